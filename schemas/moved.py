@@ -14,8 +14,8 @@ MOVED: Final = {
     "components.component": ("components.common.component",),
     "components.settings": (
         "components.common.settings",
-        "components.common.broker_settings",
-        "components.common.http_settings",
+        "components.common.settings.broker",
+        "components.common.settings.http",
     ),
     "components.cli.main": ("components.tools.cli.main",),
     "components.policy_manager.fleet": (
@@ -44,11 +44,12 @@ def forwarded(old: str) -> Callable[[str], Any]:
 
 def forward_modules(package: str, moved: Mapping[str, str]) -> None:
     """Let each old path in `moved`, which is relative to `package`, import the very module that it maps to."""
-    sys.meta_path.append(_MovedModules({f"{package}.{old}": new for old, new in moved.items()}))
+    # First, because Python would otherwise load each module of a moved package a second time, under its old name.
+    sys.meta_path.insert(0, _MovedModules({f"{package}.{old}": new for old, new in moved.items()}))
 
 
 class _MovedModules(MetaPathFinder, Loader):
-    """An import hook. Python asks it only for modules that no file provides."""
+    """An import hook that answers only for the old paths."""
 
     def __init__(self, moved: Mapping[str, str]) -> None:
         self._moved = moved

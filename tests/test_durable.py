@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from components.common.component import Instant, Output
+from components.common.database.storage import Database
 from components.common.durable import FIRST_PRUNE_S, Durable
-from components.common.storage import Database
 from schemas.scaling import VehicleMode
 from tests.fixtures.disk import full_disk
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from components.common.labelled import policy_for, thresholds_for
+from components.common.labels.merging import policy_for, thresholds_for
 from components.common.settings import Settings
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits

@@ -9,13 +9,13 @@ import pytest
 
 from components.common.component import Instant
 from components.common.settings import Settings
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind
 from components.node_agent.podman.api.rest import before, full_set, resources_for
-from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, CgroupKind
-from components.resource_manager.ledger import Ledger
-from components.resource_manager.live import Live
-from components.resource_manager.recording import rollback_of
+from components.resource_manager.actions.recording import rollback_of
 from components.resource_manager.records import NodeRecord, WorkloadRecord
-from components.resource_manager.unit_of_work import UnitOfWork
+from components.resource_manager.store.ledger import Ledger
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import Live
 from schemas import limits
 from schemas.limits import Amount, Limits, mismatches
 from schemas.scaling import ScalingAction
@@ -24,9 +24,9 @@ from tests.cli.system import Configuration
 from tests.fixtures.podman import MakeBox
 from tests.fixtures.podman import box as box
 from tests.fixtures.podman import private_podman as private_podman
+from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, SYSTEMD, Tree, crun_with_systemd, hybrid
+from tests.node_agent.cgroup.test_plan import HOST, OWN, UNLIMITED
 from tests.node_agent.conftest import update as update
-from tests.node_agent.podman.cgroup.test_cgroups import CONTAINER, ID, SYSTEMD, Tree, crun_with_systemd, hybrid
-from tests.node_agent.podman.cgroup.test_plan import HOST, OWN, UNLIMITED
 from tests.node_agent.updater import Updater
 
 

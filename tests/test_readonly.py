@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from components.common.readonly import open_readonly
-from components.common.storage import Database
+from components.common.database.readonly import open_readonly
+from components.common.database.storage import Database
 
 
 def contents(folder):

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.common.repeater import FIRST_REPEAT_S, SLOWEST_REPEAT_S, Repeater, request_id
+from components.common.messaging.repeater import FIRST_REPEAT_S, SLOWEST_REPEAT_S, Repeater, request_id
 from schemas.node import StatusRequest
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from components.common.policy_settings import PolicySettings
-from components.common.signs import Signs
+from components.common.measurement.signs import Signs
+from components.common.settings.policy import PolicySettings
 from schemas.metrics import Strain
 
 SIGNS = Signs.of(PolicySettings(cpu_percent=70, throttled_percent=30, pressure_percent=20))

@@ -21,9 +21,9 @@ from components.action_controller.refusals import (
 from components.action_controller.task import Key, Task, task_of_reconcile, task_resumed
 from components.action_controller.workflow import Step, Workflow
 from components.common.component import Instant, Output, Refusal
+from components.common.database.storage import StorageError
 from components.common.durable import Durable
 from components.common.settings import ActionControllerSettings
-from components.common.storage import StorageError
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import ActionOutcome, Reason
 from schemas.message import Reply

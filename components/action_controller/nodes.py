@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass, field
 
-from components.common.aliases import Aliases
 from components.common.component import Refusal
+from components.common.messaging.aliases import Aliases
 from schemas.enums import Reason
 from schemas.limits import Amount, rooms
 from schemas.node import NodeInfo, why_unsupported

@@ -5,7 +5,7 @@ from typing import Final
 
 from components.action_controller.task import Task
 from components.common.component import Refusal
-from components.common.repeater import request_id
+from components.common.messaging.repeater import request_id
 from schemas.codec import BadRequest
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState, UpdateResult
 from schemas.resources import ActualReport, Reconcile

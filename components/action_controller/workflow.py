@@ -12,7 +12,7 @@ from typing import Final
 
 from components.action_controller.task import Task
 from components.common.component import Instant
-from components.common.repeater import FIRST_REPEAT_S, Repeater, request_id
+from components.common.messaging.repeater import FIRST_REPEAT_S, Repeater, request_id
 from components.common.settings import ActionControllerSettings
 from schemas.enums import (
     ActionOutcome,

@@ -13,7 +13,7 @@ from schemas.topics import Role, topic_of
 if TYPE_CHECKING:
     from prometheus_client import Metric
 
-    from components.common.storage import Database
+    from components.common.database.storage import Database
 
 
 class Instant(NamedTuple):

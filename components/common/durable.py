@@ -11,8 +11,8 @@ from contextlib import suppress
 from typing import Final
 
 from components.common.component import Component, Instant, Output
-from components.common.repeater import Repeater
-from components.common.storage import Database, StorageError
+from components.common.database.storage import Database, StorageError
+from components.common.messaging.repeater import Repeater
 
 PROBE_S: Final = 2.0
 """A database is probed when no access has failed for this long.

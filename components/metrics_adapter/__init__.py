@@ -12,7 +12,7 @@ from pathlib import Path
 
 from components.common.component import Component
 from components.common.settings import Settings
-from components.common.source_settings import is_grpc
+from components.common.settings.sources import is_grpc
 from components.metrics_adapter.adapter import MetricsAdapter
 from components.metrics_adapter.grpc_health import check
 from components.metrics_adapter.http import get

@@ -11,12 +11,12 @@ from prometheus_client import Metric
 
 from broker.bus import Delivery, Subscription
 from broker.frames import matches
-from components.common.aliases import Aliases
 from components.common.component import Call, Component, Instant, Output
-from components.common.merged_metric import MergedMetric
+from components.common.measurement.merged_metric import MergedMetric
+from components.common.messaging.aliases import Aliases
 from components.common.metrics import gauges
 from components.common.settings import Settings
-from components.common.source_settings import SourceKind
+from components.common.settings.sources import SourceKind
 from components.metrics_adapter.discovery import discover
 from components.metrics_adapter.probe import OPEN_MAX, Probe
 from components.metrics_adapter.prometheus import Prometheus

@@ -8,11 +8,11 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from components.common.aliases import Aliases
-from components.common.labelled import thresholds_for
+from components.common.labels.merging import thresholds_for
+from components.common.messaging.aliases import Aliases
 from components.common.settings import Settings
-from components.common.settings_lookup import names_workload
-from components.common.source_settings import SourceKind, SourceSettings
+from components.common.settings.lookup import names_workload
+from components.common.settings.sources import SourceKind, SourceSettings
 from components.metrics_adapter.catalog import known_unit
 from components.metrics_adapter.intent import intent_of, value_name
 from components.metrics_adapter.source import (

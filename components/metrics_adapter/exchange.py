@@ -6,7 +6,7 @@ from urllib.parse import SplitResult
 
 import h11
 
-from components.common.source_settings import DEFAULT_PORTS
+from components.common.settings.sources import DEFAULT_PORTS
 from components.metrics_adapter.source import (
     ANSWER_MAX,
     TOO_LARGE,

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
-from components.common.source_settings import DEFAULT_PORTS
+from components.common.settings.sources import DEFAULT_PORTS
 from components.metrics_adapter.exchange import Exchange
 from components.metrics_adapter.source import (
     Answer,

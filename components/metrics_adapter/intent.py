@@ -6,7 +6,7 @@ a label, and which latency is shown while all of a workload's sources are health
 
 import re
 
-from components.common.source_settings import SourceSettings
+from components.common.settings.sources import SourceSettings
 from components.metrics_adapter.catalog import is_no_request, look_up
 from components.metrics_adapter.source import LATENCY, Intent, is_in_seconds
 

@@ -12,8 +12,8 @@ from functools import partial
 from typing import Final
 
 from components.common.component import Instant
-from components.common.monitoring_settings import MonitoringSettings
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
+from components.common.settings.monitoring import MonitoringSettings
 from components.metrics_adapter.redirects import Followed, Target, follow
 from components.metrics_adapter.source import (
     TIMEOUT_S,

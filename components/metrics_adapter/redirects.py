@@ -5,7 +5,7 @@ from string import punctuation
 from typing import Final, NamedTuple
 from urllib.parse import quote, urljoin, urlsplit
 
-from components.common.source_settings import DEFAULT_PORTS
+from components.common.settings.sources import DEFAULT_PORTS
 from components.metrics_adapter.source import (
     Answer,
     Get,

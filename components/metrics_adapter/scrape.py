@@ -11,7 +11,7 @@ from typing import Final
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from components.common.source_settings import METRIC_PATTERN
+from components.common.settings.sources import METRIC_PATTERN
 from components.metrics_adapter.source import SourceError
 
 SERIES_MAX: Final = 10_000

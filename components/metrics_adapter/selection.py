@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
-from components.common.source_settings import SourceSettings
+from components.common.settings.sources import SourceSettings
 from components.metrics_adapter.catalog import (
     ONE_WAY_STREAMS,
     candidates,

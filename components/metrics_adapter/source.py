@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
 from components.common.component import Instant
-from components.common.source_settings import SourceSettings
+from components.common.settings.sources import SourceSettings
 from schemas.message import NAME_LENGTH_MAX
 from schemas.sources import SourceStatus
 

@@ -8,7 +8,7 @@ shortly after it.
 
 from typing import Final
 
-from components.common.signs import Signs
+from components.common.measurement.signs import Signs
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.window import Window
 from schemas.metrics import ContainerUse

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from components.common.aliases import Aliases
-from components.common.labelled import stable_name
+from components.common.labels.merging import stable_name
+from components.common.messaging.aliases import Aliases
 from components.common.metrics import counter
 from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
-from components.common.settings_lookup import names_workload
+from components.common.settings.lookup import names_workload
 from components.monitoring_server.held_back import rivals_of
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.rules import CPU, THROTTLED, Rules, rules_of

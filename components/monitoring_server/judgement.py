@@ -1,6 +1,6 @@
 """Decides which event is due for a workload, and collects what the event reports."""
 
-from components.common.signs import cache_is_short
+from components.common.measurement.signs import cache_is_short
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Grade, Recent
 from components.monitoring_server.rules import MEMORY

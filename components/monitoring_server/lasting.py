@@ -6,7 +6,7 @@ which suggests an endless loop or a mislabelled background job.
 
 from typing import Final
 
-from components.common.signs import spends_quota
+from components.common.measurement.signs import spends_quota
 from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 

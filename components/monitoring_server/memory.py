@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from components.common.memory_forecast import reaches_limit_soon
+from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 

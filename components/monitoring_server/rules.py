@@ -3,11 +3,17 @@
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.labelled import named_uses, policy_for, stable_name, thresholds_for, thresholds_of_lender
-from components.common.monitoring_settings import MonitoringSettings, ThresholdSettings
+from components.common.labels.merging import (
+    named_uses,
+    policy_for,
+    stable_name,
+    thresholds_for,
+    thresholds_of_lender,
+)
+from components.common.measurement.signs import Signs
 from components.common.settings import Settings
-from components.common.settings_lookup import names_workload
-from components.common.signs import Signs
+from components.common.settings.lookup import names_workload
+from components.common.settings.monitoring import MonitoringSettings, ThresholdSettings
 from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.performance import HELD_BACK, USE_METRICS, measured_by_app

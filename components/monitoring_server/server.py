@@ -9,8 +9,8 @@ from typing import Final
 from prometheus_client import Metric
 
 from components.common.component import Component, Instant, Output
-from components.common.presence import away, supersedes
-from components.common.repeater import Repeater
+from components.common.messaging.presence import away, supersedes
+from components.common.messaging.repeater import Repeater
 from components.common.settings import Settings
 from components.monitoring_server import judgement
 from components.monitoring_server.ending import late_until, when_calm

@@ -9,11 +9,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
-from components.common.labelled import stable_name, thresholds_for
+from components.common.labels.merging import stable_name, thresholds_for
 from components.common.metrics import counter
 from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
-from components.common.settings_lookup import names_workload
+from components.common.settings.lookup import names_workload
 from components.monitoring_server.workload import Workload
 from schemas.codec import Malformed
 from schemas.labels import OwnPolicy

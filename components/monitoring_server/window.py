@@ -9,7 +9,7 @@ from collections import deque
 from statistics import median_high, median_low
 from typing import Final
 
-from components.common.monitoring_settings import MonitoringSettings
+from components.common.settings.monitoring import MonitoringSettings
 from components.monitoring_server.pace import NEVER, Pace
 from components.monitoring_server.rules import Threshold
 from schemas.performance import LOWER_IS_WORSE, Indicator

@@ -3,7 +3,7 @@
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from components.common.stated_latency import StatedLatency
+from components.common.measurement.stated_latency import StatedLatency
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Recent

@@ -6,9 +6,9 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from components.common.component import CallFailed, Component, Instant, Output
-from components.common.labelled import policy_for
-from components.common.policy_settings import PolicySettings
+from components.common.labels.merging import policy_for
 from components.common.settings import Settings
+from components.common.settings.policy import PolicySettings
 from components.node_agent.identity import labelled_policy
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter

@@ -4,9 +4,9 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from components.common.label_scope import combine
-from components.common.labelled import policy_for, thresholds_for
 from components.common.labels import LABELS_MAX, LENGTH_MAX, own_policy
+from components.common.labels.merging import policy_for, thresholds_for
+from components.common.labels.scope import combine
 from components.common.settings import Settings
 from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy

@@ -4,7 +4,7 @@ import mmap
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.peaks import Peaks
+from components.common.measurement.peaks import Peaks
 from components.node_agent.runtime import NO_LIMITS, NOT_COUNTED, Container, Counters, Enforced
 from schemas.limits import Amount, Limits
 from schemas.metrics import Strain

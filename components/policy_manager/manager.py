@@ -8,10 +8,10 @@ from typing import Any, Final
 from prometheus_client import Metric
 
 from components.common.component import Instant, Output
+from components.common.database.storage import StorageError
 from components.common.durable import Durable
-from components.common.pauses import after
+from components.common.messaging.pauses import after
 from components.common.settings import Settings
-from components.common.storage import StorageError
 from components.policy_manager.handlers import events, reports
 from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
 from components.policy_manager.output.exposition import present

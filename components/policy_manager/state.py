@@ -9,9 +9,9 @@ from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
-from components.common.labelled import named_uses, policy_for, stable_name, thresholds_for
-from components.common.pauses import Pause, pause_of
-from components.common.repeater import Repeater
+from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
+from components.common.messaging.pauses import Pause, pause_of
+from components.common.messaging.repeater import Repeater
 from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
 from components.policy_manager.inputs.facts import Facts

@@ -1,11 +1,10 @@
 """ResourceManager: owner of the desired state, of capacity and of reservations; judge of what is in force.
 
-`manager` maps each message to a step. An action passes `admission`, `recording`, `judgement` and `ending`.
-Between actions, `containers` takes in snapshots, `presence` follows what comes and goes, `drift` reconciles, and
-`retained` handles what people delete or overwrite. `holds` frees the capacity of absent containers early.
+`manager` maps each message to a step. An action passes the steps in `actions`, and `completion` closes it or rolls
+it back. Between actions, `reports` takes in what other components publish. `ownership` decides which limits a
+container's owner has given it.
 
-Each step gets a `unit_of_work`: the `ledger` of frozen `records`, which is stored, and `live`, which is not.
-`room` is the arithmetic of capacity.
+Each step gets a unit of work from `store`, with the ledger of frozen `records`. `capacity` computes what is free.
 """
 
 import time
@@ -14,8 +13,12 @@ from collections.abc import Callable
 from components.common.component import Component, Instant
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings, state_directory
-from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
+from components.resource_manager.moved import MOVED_MODULES
+from components.resource_manager.store.ledger import Ledger
+from schemas.moved import forward_modules
+
+forward_modules(__name__, MOVED_MODULES)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:

@@ -10,27 +10,18 @@ from prometheus_client.core import Metric
 
 from broker.bus import Subscription
 from components.common.component import Instant, Output
+from components.common.database.storage import StorageError
 from components.common.durable import Durable
 from components.common.metrics import from_zero, gauges
 from components.common.settings import Settings
-from components.common.storage import StorageError
-from components.resource_manager import (
-    admission,
-    borrowing,
-    containers,
-    drift,
-    ending,
-    holds,
-    judgement,
-    presence,
-    recording,
-    retained,
-)
-from components.resource_manager.ledger import Ledger, tables_of
-from components.resource_manager.live import DRIFT_CAUSES, Live
-from components.resource_manager.notes import Notes
+from components.resource_manager import completion
+from components.resource_manager.actions import admission, drift, recording, verification
 from components.resource_manager.records import replace
-from components.resource_manager.unit_of_work import UnitOfWork
+from components.resource_manager.reports import absent_containers, borrowing, containers, presence, retained
+from components.resource_manager.reports.notes import Notes
+from components.resource_manager.store.ledger import Ledger, tables_of
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import DRIFT_CAUSES, Live
 from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
@@ -88,7 +79,7 @@ class ResourceManager(Durable):
         self.handlers = {}
         self._register_step(ValidateRequest, admission.validate)
         self._register_step(DesiredRequest, recording.record_or_abandon)
-        self._register_step(ActualReport, judgement.judge)
+        self._register_step(ActualReport, verification.judge)
         self._register_step(NodeInfo, presence.on_node_info)
         self._register_step(NodeSnapshot, containers.on_snapshot)
         self._register_step(StatusReply, containers.on_status_reply)
@@ -205,8 +196,8 @@ class ResourceManager(Durable):
 
     def _run_housekeeping(self, work: UnitOfWork) -> None:
         """Do what is due."""
-        ending.end_recovery(work)
-        ending.expire_leases(work)
+        completion.end_recovery(work)
+        completion.expire_leases(work)
         if self.problem is None:  # otherwise the agents only seem silent: their reports cannot be stored
             if self._reports_lost:
                 self._reports_lost = False
@@ -214,7 +205,7 @@ class ResourceManager(Durable):
             presence.check_silence(work)
         if not self._postponed:  # a postponed message may say that a node is away
             presence.check_holds(work)
-            holds.yield_to_late(work)
+            absent_containers.yield_to_late(work)
         presence.judge_withheld(work)
         retained.republish_overwritten(work)
         drift.retry_due(work)
@@ -226,13 +217,13 @@ class ResourceManager(Durable):
         if cleared.message is VehicleMode:
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
-            holds.drop_demand(work, (cleared.values["node"], cleared.values["workload_id"]))
+            absent_containers.drop_demand(work, (cleared.values["node"], cleared.values["workload_id"]))
             borrowing.drop_plan(work, cleared.values["node"], cleared.values["workload_id"])
         retained.on_cleared(work, cleared)
 
 
 def _on_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    holds.note_demand(work, plan)
+    absent_containers.note_demand(work, plan)
     borrowing.note_plan(work, plan)
 
 

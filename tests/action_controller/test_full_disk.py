@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from components.action_controller.journal import Journal
-from components.common.storage import StorageError
+from components.common.database.storage import StorageError
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState, Verdict
 from schemas.limits import Limits
 from schemas.message import Wire

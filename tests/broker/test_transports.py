@@ -14,7 +14,7 @@ from broker.client import MqttBus
 from broker.configuration import MosquittoConfiguration, ServerTls
 from broker.mosquitto import SOCKET, ManagedBroker
 from broker.probe import Probe
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.identity import options_of
 from schemas.codec import MESSAGE_BYTES_MAX, Frame
 from tests.broker.started import UNIT

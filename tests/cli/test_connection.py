@@ -8,7 +8,7 @@ from threading import Timer
 import pytest
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
-from components.common.broker_settings import BrokerSettings, TlsSettings
+from components.common.settings.broker import BrokerSettings, TlsSettings
 from components.tools.cli.connection import (
     BEGIN_WITHIN_S,
     COLLECT_WITHIN_S,

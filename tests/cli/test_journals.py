@@ -7,7 +7,7 @@ import pytest
 
 from components.action_controller.journal import Journal as Inbox
 from components.common.component import Instant
-from components.common.pauses import Pause
+from components.common.messaging.pauses import Pause
 from components.common.settings import Settings, load_settings
 from components.policy_manager.storage.journal import Change
 from components.policy_manager.storage.journal import Journal as Decisions

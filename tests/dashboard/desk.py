@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from components.common.component import Instant, Output
-from components.common.http_settings import FormUse
+from components.common.settings.http import FormUse
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from schemas.enums import ActionOutcome, Phase, Reason, SyncState, TaskState

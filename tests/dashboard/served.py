@@ -12,9 +12,9 @@ from typing import Any
 
 from broker.bus import BusEvent, Delivery, Identity, Subscription
 from broker.memory import MemoryBroker, MemoryBus
-from components.common.broker_settings import BrokerSettings
-from components.common.http_settings import DashboardSettings
 from components.common.settings import Settings
+from components.common.settings.broker import BrokerSettings
+from components.common.settings.http import DashboardSettings
 from components.common.shell.run import Process
 from components.tools.dashboard import build
 from components.tools.dashboard.dashboard import Dashboard

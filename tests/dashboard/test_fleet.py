@@ -3,9 +3,9 @@
 import pytest
 from playwright.sync_api import Browser, expect
 
-from components.common.broker_settings import BrokerSettings
-from components.common.http_settings import DashboardSettings
 from components.common.settings import Settings
+from components.common.settings.broker import BrokerSettings
+from components.common.settings.http import DashboardSettings
 from components.common.shell.run import Process
 from components.tools.cli.identity import connector_for
 from components.tools.dashboard import build

@@ -7,7 +7,7 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.common.http_settings import FormUse
+from components.common.settings.http import FormUse
 from components.tools import dashboard
 from components.tools.dashboard import picture as shown
 from components.tools.dashboard.picture import difference, sections_of

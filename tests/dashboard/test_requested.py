@@ -1,6 +1,6 @@
 """The form as the bus hears it: said like any client's action, repeated until answered, bounded, switched off."""
 
-from components.common.http_settings import FormUse
+from components.common.settings.http import FormUse
 from components.tools.dashboard.items import QueryError
 from components.tools.dashboard.requested import OPEN_MAX, PATIENCE_S
 from schemas.enums import CauseType, OnShortage

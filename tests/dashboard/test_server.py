@@ -16,8 +16,8 @@ from urllib.parse import quote
 
 import pytest
 
-from components.common.http_settings import DashboardSettings
 from components.common.settings import Settings
+from components.common.settings.http import DashboardSettings
 from components.tools.dashboard import build, server
 from components.tools.dashboard.gate import HEADERS
 from components.tools.dashboard.server import PortTakenError

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from components.common.labelled import thresholds_for
+from components.common.labels.merging import thresholds_for
 from components.common.settings import load_settings
 from components.policy_manager import build
 from components.tools.cli.commands import why

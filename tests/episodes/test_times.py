@@ -10,7 +10,7 @@ import pytest
 from components.common.clock_steps import ClockSteps
 from components.common.component import Instant
 from components.common.settings import load_settings
-from components.resource_manager.notes import Notes
+from components.resource_manager.reports.notes import Notes
 from components.tools.cli.moments import read_moment
 from components.tools.cli.past import Decision, merged
 from tests.episodes.drive import Drive

@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from components.common.component import Refusal
-from components.resource_manager import containers
+from components.resource_manager.reports import containers
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import OnShortage, Reason

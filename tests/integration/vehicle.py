@@ -18,8 +18,8 @@ from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.storage.journal import Journal
-from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
+from components.resource_manager.store.ledger import Ledger
 from schemas.codec import Cleared, clear, decode, encode
 from schemas.enums import CauseType, ConnectionState, OnShortage
 from schemas.limits import Amount, Limits

@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any, cast
 
-from tests.node_agent.podman.cgroup.test_cgroups import ID, PID, SYSTEMD, V2_ALL, V2_FREE, Tree, unified
+from tests.node_agent.cgroup.test_cgroups import ID, PID, SYSTEMD, V2_ALL, V2_FREE, Tree, unified
 
 MIB = 1024 * 1024
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from components.common.http_settings import FormUse
 from components.common.labels import own_policy
+from components.common.settings.http import FormUse
 from components.tools.cli.commands.status import Selection
 from components.tools.cli.watch.texts import cells, facts, node_list
 from components.tools.dashboard.picture import sections_of

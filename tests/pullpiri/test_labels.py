@@ -4,7 +4,7 @@ import pytest
 
 from components import monitoring_server
 from components.common.component import Instant
-from components.common.labelled import policy_for
+from components.common.labels.merging import policy_for
 from components.common.pullpiri.labels import labels_of, with_model_labels
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings

@@ -41,7 +41,10 @@ def test_the_five_requests_have_their_replies():
     assert (len(replies), replies[StatusRequest]) == (5, StatusReply)
 
 
-@pytest.mark.parametrize("package", ["components.policy_manager", "components.node_agent", "components.tools.cli"])
+@pytest.mark.parametrize(
+    "package",
+    [f"components.{name}" for name in ("common", "policy_manager", "resource_manager", "node_agent", "tools.cli")],
+)
 def test_a_module_that_moved_into_a_subpackage_is_the_same_object_at_its_old_path(package):
     for old, new in importlib.import_module(f"{package}.moved").MOVED_MODULES.items():
         module = importlib.import_module(f"{package}.{old}")

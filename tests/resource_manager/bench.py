@@ -3,10 +3,10 @@
 from pathlib import Path
 from typing import Any
 
-from components.common.repeater import request_id
+from components.common.messaging.repeater import request_id
 from components.common.settings import Settings
-from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
+from components.resource_manager.store.ledger import Ledger
 from schemas.enums import ConnectionState, DesiredOperation, Reason, SnapshotTrigger, UpdateResult
 from schemas.limits import Amount, Limits
 from schemas.node import ContainerReport, NodeInfo, NodeSnapshot, StatusReply

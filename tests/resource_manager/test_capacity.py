@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.common.component import Refusal
-from components.resource_manager.ledger import Ledger
+from components.resource_manager.capacity import Share, allocated, share, together, why_refused
 from components.resource_manager.records import ActionRow, Stage, WorkloadRecord
-from components.resource_manager.room import Share, allocated, share, together, why_refused
+from components.resource_manager.store.ledger import Ledger
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits
 from schemas.resources import NodeCapacity

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from components.common.storage import StorageError
-from components.resource_manager.ledger import Ledger
+from components.common.database.storage import StorageError
 from components.resource_manager.manager import ResourceManager
+from components.resource_manager.store.ledger import Ledger
 from schemas.codec import Cleared
 from schemas.enums import ConnectionState, DesiredOperation, Reason, SnapshotTrigger, SyncState, UpdateResult
 from schemas.limits import Limits

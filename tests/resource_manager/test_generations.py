@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.resource_manager import ledger
+from components.resource_manager.store import ledger
 from schemas.codec import Cleared
 from schemas.enums import SnapshotTrigger
 from schemas.resources import ResourceState

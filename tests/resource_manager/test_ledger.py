@@ -10,9 +10,9 @@ import pytest
 from components.common.component import Instant
 from components.common.settings import Settings
 from components.resource_manager import build
-from components.resource_manager.ledger import KEEP_CLOSED_MS, Ledger
 from components.resource_manager.manager import ResourceManager
 from components.resource_manager.records import Stage
+from components.resource_manager.store.ledger import KEEP_CLOSED_MS, Ledger
 from schemas.codec import Cleared
 from schemas.enums import ConnectionState, Reason, SyncState, Verdict
 from schemas.limits import Amount, Limits

@@ -3,7 +3,7 @@
 from contextlib import closing
 from pathlib import Path
 
-from components.resource_manager.ledger import Ledger
+from components.resource_manager.store.ledger import Ledger
 
 
 def flags(path: Path) -> tuple[bool, bool]:

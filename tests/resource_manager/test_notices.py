@@ -1,6 +1,6 @@
 """Desired limits that end without an action are told in the log, and kept for `piriscale history`."""
 
-from components.resource_manager.ledger import NOTICES_MAX, Notice
+from components.resource_manager.store.ledger import NOTICES_MAX, Notice
 from schemas.codec import Cleared
 from schemas.enums import ConnectionState
 from schemas.node import NodeInfo

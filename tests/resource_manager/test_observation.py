@@ -1,6 +1,6 @@
 """What agents see is taken in when it is newer, and only then."""
 
-from components.resource_manager.containers import WAITS_FOR_A_START
+from components.resource_manager.reports.containers import WAITS_FOR_A_START
 from schemas.enums import Reason, SyncState
 from schemas.limits import Amount, Limits
 from schemas.resources import NodeCapacity, Reconcile

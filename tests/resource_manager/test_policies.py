@@ -1,7 +1,7 @@
 """A workload's policy is looked up when something changes, not at each request or report."""
 
-from components.common.labelled import policy_for
-from components.resource_manager import unit_of_work
+from components.common.labels.merging import policy_for
+from components.resource_manager.store import unit_of_work
 from schemas.labels import OwnPolicy
 from schemas.scaling import VehicleMode
 from tests.resource_manager.bench import ResourceManagerDriver, container, settings

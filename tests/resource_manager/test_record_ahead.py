@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.common.storage import StorageError
+from components.common.database.storage import StorageError
 from schemas.enums import DesiredOperation
 from schemas.limits import Limits
 from schemas.resources import DesiredReply, DesiredRequest, NodeCapacity, ValidateRequest

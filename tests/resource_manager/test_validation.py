@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from components.resource_manager.presence import COMING_S
 from components.resource_manager.records import Stage
+from components.resource_manager.reports.presence import COMING_S
 from schemas.enums import ConnectionState, Reason, Verdict
 from schemas.limits import Amount, Limits
 from schemas.message import Wire

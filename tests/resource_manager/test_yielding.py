@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.resource_manager import holds
+from components.resource_manager.reports import absent_containers
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.diagnosis import Diagnosis
@@ -46,9 +46,9 @@ def held(bench):
 def test_a_late_workload_gets_what_it_lacks_but_not_during_a_restart(bench, cpu, left):
     fill_with_absent(bench)
     demand(bench, cpu)
-    bench.advance(holds.RESTART_S / 2)
+    bench.advance(absent_containers.RESTART_S / 2)
     assert bench.capacity().available.cpu == 0
-    bench.advance(holds.RESTART_S)
+    bench.advance(absent_containers.RESTART_S)
     assert held(bench) == left
     assert bench.validate(workload="nav", cpu=cpu).allowed
 
@@ -96,7 +96,7 @@ def test_a_successor_ends_the_hold_also_after_a_power_loss_but_a_sibling_does_no
 
 
 def test_only_so_many_removed_jobs_are_remembered(bench, monkeypatch):
-    monkeypatch.setattr(holds, "GONE_MAX", 2)
+    monkeypatch.setattr(absent_containers, "GONE_MAX", 2)
     for name in "dcba":
         only(bench, container(name))
         bench.scaled(name, name, cpu_limit=6000)

@@ -16,7 +16,7 @@ from broker.bus import Disconnected, Identity
 from broker.certificates import BenchAuthority
 from broker.client import MqttBus
 from broker.options import BrokerOptions, TlsFiles
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.node_agent.updating.store import machine_id
 from components.tools.cli.connection import Session
 from components.tools.cli.errors import CliError, UsageError

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.common.presence import supersedes
+from components.common.messaging.presence import supersedes
 from schemas.enums import ConnectionState
 from schemas.operations import ComponentStatus
 

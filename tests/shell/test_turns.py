@@ -10,9 +10,9 @@ import pytest
 
 from broker.loop import on_loop
 from components.common.component import Instant, Output
+from components.common.database.storage import Database, StorageError
 from components.common.shell import shell
 from components.common.shell.shell import OBSERVER_DELAY_S
-from components.common.storage import Database, StorageError
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus
 from tests.shell.bench import VALIDATE, SteppedDispatcher, capacity_of

@@ -3,8 +3,8 @@
 from collections import defaultdict
 from typing import Any
 
+from components.resource_manager.capacity import Share, share
 from components.resource_manager.records import NEVER, Key, Stamp, WorkloadRecord
-from components.resource_manager.room import Share, share
 from schemas.enums import ConnectionState, SnapshotTrigger, SyncState
 from schemas.limits import Limits, mismatches
 from schemas.node import NodeSnapshot, StatusReply

@@ -7,7 +7,7 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
 from components.common.component import Output
-from components.resource_manager import drift
+from components.resource_manager.actions import drift
 from components.resource_manager.records import NEVER, ActionRow, Key, Stage, Stamp, WorkloadRecord
 from schemas.codec import Cleared, Frame
 from schemas.enums import SyncState, Verdict

@@ -8,9 +8,9 @@ from greenlet import getcurrent, greenlet  # type: ignore[import-untyped]  # has
 
 from broker.bus import BusCounts, BusEvent, Connected, Delivery, Disconnected
 from components.common.component import Call, CallFailed, Component, Instant
+from components.common.database.storage import StorageError
 from components.common.shell.dispatch import Dispatcher
 from components.common.shell.status import OwnStatus, identity_of
-from components.common.storage import StorageError
 from components.node_agent.work import Done, Work
 from schemas.codec import Frame
 from tests.simulation.bus import Broker, Link

@@ -5,7 +5,7 @@ from typing import Any
 
 from broker.bus import Subscription
 from components.common.component import Component, Instant, Output
-from components.common.repeater import Repeater
+from components.common.messaging.repeater import Repeater
 from schemas.performance import PerfEvent, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.topics import Role, topic_of

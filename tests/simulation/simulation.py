@@ -14,7 +14,7 @@ from typing import Final
 from components.common.shell import dispatch, outbox, status
 from components.node_agent import meters
 from components.node_agent.observing import sampling
-from components.resource_manager import drift
+from components.resource_manager.actions import drift
 from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches
 from tests.simulation.bus import once

@@ -7,6 +7,7 @@ from typing import Any, Final
 from components.action_controller.controller import ActionController
 from components.action_controller.journal import Journal
 from components.common.component import Component
+from components.common.database.storage import Database
 from components.common.settings import (
     ActionControllerSettings,
     NodeAgentSettings,
@@ -14,14 +15,13 @@ from components.common.settings import (
     Settings,
 )
 from components.common.shell.status import client_id_of
-from components.common.storage import Database
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.storage.journal import Journal as PolicyJournal
-from components.resource_manager.ledger import Ledger
 from components.resource_manager.manager import ResourceManager
 from components.resource_manager.records import WorkloadRecord
+from components.resource_manager.store.ledger import Ledger
 from schemas.codec import Frame
 from schemas.limits import Amount, Limits
 from schemas.metrics import NodeMetrics

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from components.common.component import Component, Instant, Output
-from components.common.storage import StorageError
+from components.common.database.storage import StorageError
 
 if TYPE_CHECKING:
     from tests.simulation.processes import Process

@@ -4,7 +4,7 @@ import sqlite3
 
 import pytest
 
-from components.common.storage import Database, StorageError
+from components.common.database.storage import Database, StorageError
 from components.policy_manager.sizing import Sizing, sizing
 from components.policy_manager.sizing.profile import MODES_MAX
 from schemas.codec import Cleared

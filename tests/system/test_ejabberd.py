@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from broker.access import COMPONENTS
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor.broker import check_cluster
 from components.tools.cli.doctor.checks import Level
 from tests.fixtures.ejabberd import Ejabberd, Locked, locked_ejabberd

@@ -7,7 +7,14 @@ import logging
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
-from components.common.label_scope import combine, of_other_members, protections, restraints, with_warning, without
+from components.common.labels.scope import (
+    combine,
+    of_other_members,
+    protections,
+    restraints,
+    with_warning,
+    without,
+)
 from components.common.settings import Settings
 from schemas.labels import OwnPolicy
 from schemas.node import ContainerReport

@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 import yaml
 
-from components.common.label_scope import restraints, with_warning
 from components.common.labels import LENGTH_MAX, OURS, own_policy
+from components.common.labels.scope import restraints, with_warning
 from components.common.pullpiri.places import Place
 from schemas.labels import OwnPolicy
 from schemas.message import letters

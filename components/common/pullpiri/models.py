@@ -9,8 +9,8 @@ from typing import Final
 
 import yaml
 
-from components.common.label_scope import combine, scope_to_member
 from components.common.labels import own_policy
+from components.common.labels.scope import combine, scope_to_member
 from components.common.pullpiri.misplaced import Misplaced, misplaced_in, models_of_package
 from components.common.pullpiri.places import FILE_BYTES_MAX as FILE_BYTES_MAX
 from components.common.pullpiri.places import ModelError as ModelError

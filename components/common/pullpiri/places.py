@@ -10,7 +10,7 @@ from typing import Final
 import yaml
 
 from components.common.settings import SettingsError
-from components.common.settings_file import NO_BREAK_SPACE, read_text
+from components.common.settings.file import NO_BREAK_SPACE, read_text
 from schemas.limits import SETTINGS
 from schemas.message import letters, nearest
 

@@ -7,8 +7,8 @@ from contextlib import suppress
 from typing import Final
 
 from components.common.component import Component, Instant, Output
+from components.common.database.storage import DiskRefusedError
 from components.common.shell.shell import Build
-from components.common.storage import DiskRefusedError
 from schemas.topics import Role
 
 _log = logging.getLogger(__name__)

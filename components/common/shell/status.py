@@ -13,7 +13,7 @@ from broker.bus import Identity, Subscription
 from broker.frames import matches
 from components import __version__
 from components.common.component import Component, Instant
-from components.common.presence import away, is_rival, yields
+from components.common.messaging.presence import away, is_rival, yields
 from schemas.codec import Decoded, Frame, encode
 from schemas.enums import ConnectionState
 from schemas.message import Wire

@@ -7,7 +7,7 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
 from schemas.metrics import ContainerUse
 
 CPU_LONGEST_S: Final = 1.0

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from components.common.label_scope import scope_to_member, with_warning, without
+from components.common.labels.scope import scope_to_member, with_warning, without
 from components.node_agent.identity import group_of, labelled_policy
 from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy

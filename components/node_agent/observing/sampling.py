@@ -15,10 +15,10 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
-from components.common.memory_forecast import reaches_limit_soon
-from components.common.peaks import Peaks
+from components.common.measurement.memory_forecast import reaches_limit_soon
+from components.common.measurement.peaks import Peaks
+from components.common.measurement.signs import exhausts_limit
 from components.common.settings import NodeAgentSettings
-from components.common.signs import exhausts_limit
 from components.node_agent.meters import REMEMBERED_S
 from components.node_agent.observing.fast_sampling import (
     CPU_LONGEST_S,

@@ -17,16 +17,16 @@ from pathlib import Path
 from typing import Final
 
 from components.common.component import Refusal
+from components.node_agent.cgroup.kernel import Kernel, put_back
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.cgroup.reading import no_file
+from components.node_agent.cgroup.sockets import listening_ports
+from components.node_agent.oom.causes import Machine
+from components.node_agent.oom.kills import OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.events import EventWatcher
 from components.node_agent.podman.api.orphans import Orphans
 from components.node_agent.podman.api.rest import PodmanRest, before, full_set, resources_for, version_in
-from components.node_agent.podman.cgroup.kernel import Kernel, put_back
-from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
-from components.node_agent.podman.cgroup.reading import no_file
-from components.node_agent.podman.cgroup.sockets import listening_ports
-from components.node_agent.podman.oom.causes import Machine
-from components.node_agent.podman.oom.kills import OomDeaths
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (

@@ -8,9 +8,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from components.common.component import Refusal
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, SCALE_UNIT
+from components.node_agent.cgroup.units import WEIGHT
 from components.node_agent.identity import labelled_policy
-from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, SCALE_UNIT
-from components.node_agent.podman.cgroup.units import WEIGHT
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,

@@ -8,8 +8,8 @@ from collections.abc import Container, Iterable
 from dataclasses import replace
 from itertools import chain
 
-from components.common.labelled import stable_name
-from components.common.settings_lookup import names_workload
+from components.common.labels.merging import stable_name
+from components.common.settings.lookup import names_workload
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload

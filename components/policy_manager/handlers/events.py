@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
-from components.common.by_hand import RESTORE_ID
+from components.common.messaging.manual_action import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
 from components.policy_manager.inputs.reported import Foreign, Refused

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.component import Output
-from components.common.repeater import request_id
+from components.common.messaging.repeater import request_id
 from components.policy_manager.allocation import background
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan

@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
-from components.common.label_scope import without
-from components.common.memory_forecast import reaches_limit_soon
-from components.common.pauses import after
+from components.common.labels.scope import without
+from components.common.measurement.memory_forecast import reaches_limit_soon
+from components.common.measurement.signs import Signs, unseen_in
+from components.common.messaging.pauses import after
 from components.common.pullpiri.labels import labels_of
-from components.common.signs import Signs, unseen_in
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload

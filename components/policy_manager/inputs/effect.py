@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Self
 
-from components.common.signs import Signs
+from components.common.measurement.signs import Signs
 from schemas.limits import ROOMS, Amount, Limits
 from schemas.performance import PerfEvent, Trend, measured_by_app
 from schemas.wording import compared

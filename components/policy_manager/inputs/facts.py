@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from components.common.measurement.signs import Signs
 from components.common.settings import PolicySettings
-from components.common.signs import Signs
 from components.policy_manager.inputs.headroom import Headroom
 from components.policy_manager.inputs.record import CPU_LIMIT, Account, Episode, Record
 from components.policy_manager.measurement import tuning

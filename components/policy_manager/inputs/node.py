@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.inputs.facts import Neighbourhood
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, WEIGHT
 from components.policy_manager.inputs.workload import Workload

@@ -12,8 +12,8 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from components.common.peaks import Peaks
-from components.common.signs import CpuSigns, Signs, spends_quota
+from components.common.measurement.peaks import Peaks
+from components.common.measurement.signs import CpuSigns, Signs, spends_quota
 from components.policy_manager.measurement import threads, tuning
 from components.policy_manager.measurement.cpu_need import SHORT_SAMPLE_S, Backlog, Span
 from schemas.metrics import ContainerUse, Strain

@@ -10,7 +10,7 @@ the share of throttled periods shows how large the burst was.
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS, exhausts_limit
+from components.common.measurement.signs import DEFAULT_SIGNS, exhausts_limit
 from components.policy_manager.measurement.tuning import CFS_PERIOD_S, PEAK_PERIODS
 from schemas.metrics import ContainerUse
 

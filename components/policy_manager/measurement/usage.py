@@ -3,8 +3,8 @@
 import math
 from typing import Final, NamedTuple, Self
 
-from components.common.peaks import Peaks
-from components.common.signs import Signs
+from components.common.measurement.peaks import Peaks
+from components.common.measurement.signs import Signs
 from components.policy_manager.measurement.cpu_estimate import CpuEstimator
 from schemas.metrics import ContainerUse
 

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
 
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT

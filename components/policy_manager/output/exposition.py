@@ -5,8 +5,8 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
+from components.common.messaging.pauses import Pause
 from components.common.metrics import counter, durations, from_zero, gauges
-from components.common.pauses import Pause
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
 from schemas.enums import Reason

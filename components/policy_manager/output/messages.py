@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypedDict
 
-from components.common.repeater import request_id
+from components.common.messaging.repeater import request_id
 from components.policy_manager.allocation.background import why_not_borrowing
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.inputs.effect import Result, worst_before

@@ -3,7 +3,7 @@
 import math
 from typing import Final, NamedTuple
 
-from components.common.signs import cache_is_short
+from components.common.measurement.signs import cache_is_short
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from schemas.codec import TEXT_LENGTH_MAX

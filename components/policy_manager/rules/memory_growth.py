@@ -8,7 +8,7 @@ import math
 from dataclasses import replace
 from typing import Final
 
-from components.common.signs import cache_is_short
+from components.common.measurement.signs import cache_is_short
 from components.policy_manager.inputs.effect import used_by
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import LEAK_AFTER, MEMORY_LIMIT, Growth, Record

@@ -9,7 +9,7 @@ import math
 from dataclasses import replace
 from typing import Final
 
-from components.common.signs import spends_quota
+from components.common.measurement.signs import spends_quota
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, Record, Starvation
 from components.policy_manager.measurement import tuning

@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from components.common.signs import REREADS
+from components.common.measurement.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.metrics import FULL_DEFAULT_SHM_MIB

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS, REREADS, cache_is_short, unseen_in
+from components.common.measurement.signs import DEFAULT_SIGNS, REREADS, cache_is_short, unseen_in
 from components.policy_manager.measurement import threads
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile

@@ -12,8 +12,8 @@ from typing import Final
 from prometheus_client import Metric
 
 from components.common.component import Instant, Output
+from components.common.database.storage import Database, DiskRefusedError, StorageError
 from components.common.metrics import gauges, totals
-from components.common.storage import Database, DiskRefusedError, StorageError
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.profile import Profile

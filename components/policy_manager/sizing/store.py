@@ -7,8 +7,8 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
-from components.common.readonly import open_readonly
-from components.common.storage import StorageError
+from components.common.database.readonly import open_readonly
+from components.common.database.storage import StorageError
 from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.profile import Profile
 from schemas.sizing import Recommendation

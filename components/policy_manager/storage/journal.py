@@ -10,8 +10,8 @@ from typing import Final, cast
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from components.common.component import Instant
-from components.common.pauses import Pause
-from components.common.storage import Database
+from components.common.database.storage import Database
+from components.common.messaging.pauses import Pause
 from components.policy_manager.inputs.record import Record
 from components.policy_manager.storage.migrations import LegacyRecord
 from schemas.message import Wire

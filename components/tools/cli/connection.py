@@ -10,9 +10,9 @@ from typing import Final, Self
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Inbox, Subscription
 from broker.client import MqttBus
-from components.common.broker_settings import BrokerSettings
-from components.common.by_hand import OpenActions
-from components.common.presence import away
+from components.common.messaging.manual_action import OpenActions
+from components.common.messaging.presence import away
+from components.common.settings.broker import BrokerSettings
 from components.common.shell.shell import Connect
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import IDENTITY_VARIABLE, options_of, person

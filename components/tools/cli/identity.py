@@ -12,7 +12,7 @@ from broker.bus import Deliver, Identity
 from broker.client import MqttBus
 from broker.configuration import is_loopback
 from broker.options import BrokerOptions, TlsFiles
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.common.shell.shell import Connect
 from components.tools.cli.errors import UsageError
 from schemas.topics import Role

@@ -11,9 +11,9 @@ from typing import Any, Final
 from psutil import pid_exists
 
 from components.action_controller.journal import read_endings
-from components.common.pauses import Pause
+from components.common.database.storage import StorageError, read_rows
+from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
-from components.common.storage import StorageError, read_rows
 from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, TaskState

@@ -15,7 +15,7 @@ from rich.console import Console
 
 from components.action_controller.journal import Ending
 from components.common.clock_steps import STEP_MIN_MS
-from components.common.storage import StorageError
+from components.common.database.storage import StorageError
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table

@@ -13,8 +13,8 @@ import logging
 import uuid
 from collections.abc import Callable
 
+from components.common.database.storage import StorageError
 from components.common.settings import Settings
-from components.common.storage import StorageError
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.gate import Gate
 from components.tools.dashboard.server import PageServer

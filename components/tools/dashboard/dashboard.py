@@ -10,10 +10,10 @@ from prometheus_client import Metric
 from prometheus_client.core import GaugeMetricFamily
 
 from broker.bus import Delivery, Subscription
-from components.common.by_hand import action_of, warnings_about
 from components.common.component import Component, Instant, Output
-from components.common.http_settings import FormUse
+from components.common.messaging.manual_action import action_of, warnings_about
 from components.common.metrics import counter, from_zero
+from components.common.settings.http import FormUse
 from components.tools.dashboard import first_release
 from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer

@@ -3,7 +3,7 @@
 from contextlib import suppress
 from typing import Final
 
-from components.common.storage import StorageError
+from components.common.database.storage import StorageError
 from components.tools.dashboard.items import Document
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import cause_of, how_long, lines_of

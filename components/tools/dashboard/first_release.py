@@ -5,7 +5,7 @@ Where the second release changed a type (`desired` of a workload, `simulated` of
 
 from typing import Any, Final
 
-from components.common.http_settings import FormUse
+from components.common.settings.http import FormUse
 from components.tools.overview.actions import OpenAction
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key

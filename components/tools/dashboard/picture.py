@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
-from components.common.http_settings import FormUse
+from components.common.settings.http import FormUse
 from components.tools.dashboard import first_release
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from typing import Final
 
-from components.common.by_hand import OpenActions
 from components.common.component import Instant
+from components.common.messaging.manual_action import OpenActions
 from components.tools.dashboard.items import QueryError
 from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
 from components.tools.overview.words import joined, lasting

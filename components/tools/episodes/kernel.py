@@ -3,7 +3,7 @@
 import json
 from typing import Final
 
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
 from components.tools.episodes.remedies import Remedy
 from components.tools.overview.words import listed, within
 from schemas.labels import OwnPolicy

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from components.common.component import Instant
-from components.common.presence import CONTROL_PLANE, away
+from components.common.messaging.presence import CONTROL_PLANE, away
 from components.tools.episodes.episode import Change, Episode
 from components.tools.episodes.explanation import (
     Line,

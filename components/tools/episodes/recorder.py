@@ -12,8 +12,8 @@ from pydantic_core import to_json
 from broker.bus import Delivery, Subscription
 from components.common.clock_steps import ClockSteps, corrected
 from components.common.component import Component, Instant, Output
+from components.common.database.storage import StorageError
 from components.common.settings import Settings
-from components.common.storage import StorageError
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.episodes.tracker import Tracker

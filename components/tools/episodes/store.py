@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.common.clock_steps import corrected
-from components.common.readonly import open_readonly
-from components.common.storage import Database, DiskRefusedError, StorageError
+from components.common.database.readonly import open_readonly
+from components.common.database.storage import Database, DiskRefusedError, StorageError
 
 _MIGRATIONS: Final = (
     """

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.component import Instant
-from components.common.stated_latency import StatedLatency
+from components.common.measurement.stated_latency import StatedLatency
 from components.tools.episodes.episode import Change, Chart, Episode, EpisodeState
 from components.tools.overview.decisions import BY_PEOPLE, refusal_of
 from components.tools.overview.measures import Measures

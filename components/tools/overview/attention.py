@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.presence import CONTROL_PLANE, at_odds, away
+from components.common.messaging.presence import CONTROL_PLANE, at_odds, away
 from components.tools.overview.conditions import KILLS, condition_of, presence_of, remarks_on
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.notes import THROTTLED, notes_on

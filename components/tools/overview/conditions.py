@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from signal import SIGBUS
 from typing import Final
 
-from components.common.presence import away
+from components.common.messaging.presence import away
 from components.tools.overview.actions import OpenAction
 from components.tools.overview.decisions import proposal_of, would_meet
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck

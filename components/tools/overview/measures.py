@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from components.common.aliases import Aliases
+from components.common.messaging.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
 from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import ContainerReport, NodeSnapshot, UnitReport

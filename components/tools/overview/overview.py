@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import Any, Final, TypeVar
 
-from components.common.pauses import Pause, TooManyPausesError, after, pause_of
-from components.common.presence import supersedes
-from components.common.stated_latency import StatedLatency
+from components.common.measurement.stated_latency import StatedLatency
+from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
+from components.common.messaging.presence import supersedes
 from components.tools.overview.actions import Actions
 from components.tools.overview.decisions import is_observed
 from components.tools.overview.events import Event

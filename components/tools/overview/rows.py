@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.presence import away
+from components.common.messaging.presence import away
 from components.tools.overview.conditions import (
     DEGRADED,
     KILLS,

@@ -10,7 +10,7 @@ import pytest
 from broker.bus import Identity
 from broker.client import MqttBus
 from broker.options import BrokerOptions
-from components.common.pauses import PAUSES_MAX
+from components.common.messaging.pauses import PAUSES_MAX
 from schemas.codec import Frame, decode, encode
 from schemas.enums import ConnectionState, SnapshotTrigger, SyncState
 from schemas.limits import Amount, Limits

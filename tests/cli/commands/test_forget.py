@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from broker.bus import Subscription
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session
 from schemas.codec import encode
 from schemas.enums import SyncState

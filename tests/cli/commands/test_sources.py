@@ -5,7 +5,7 @@ import json
 import pytest
 
 from components.common.settings import load_settings
-from components.common.source_settings import DEFAULT_PORTS
+from components.common.settings.sources import DEFAULT_PORTS
 from tests.cli.system import NODE, configuration, until
 from tests.metrics_adapter.endpoint import ok, serving
 

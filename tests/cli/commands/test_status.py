@@ -7,8 +7,8 @@ import pytest
 from rich.cells import cell_len
 from rich.console import Console
 
-from components.common.http_settings import FormUse
 from components.common.settings import Settings
+from components.common.settings.http import FormUse
 from components.tools.cli.commands.status import Selection, show
 from components.tools.cli.screen import console
 from components.tools.dashboard.picture import sections_of

@@ -12,8 +12,8 @@ from broker.bus import Identity
 from broker.client import MqttBus
 from broker.options import BrokerOptions
 from broker.statistics import BrokerStatistics
-from components.common.broker_settings import BrokerSettings
 from components.common.settings import MonitoringSettings, Settings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.commands.up import _statistics
 from tests.cli.system import NODE, Configuration, configuration, get, guarded_broker, status, until
 from tests.fixtures.broker import RunningBroker, free_port, running_broker

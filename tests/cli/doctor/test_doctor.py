@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from components.common.broker_settings import BrokerSettings
 from components.common.settings import ResourceManagerSettings, Settings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor.broker import check_connection
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import Cgroups, judge_host, judge_sight, read_cgroups

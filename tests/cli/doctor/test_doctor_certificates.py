@@ -10,8 +10,8 @@ import pytest
 from broker.access import Principal
 from broker.certificates import BenchAuthority
 from broker.configuration import MosquittoConfiguration, ServerTls
-from components.common.broker_settings import BrokerSettings, TlsSettings
 from components.common.settings import NodeAgentSettings, Settings
+from components.common.settings.broker import BrokerSettings, TlsSettings
 from components.tools.cli.doctor.certificates import check_certificates
 from components.tools.cli.doctor.checks import Level
 from tests.cli.findings import all_ok, only_wrong

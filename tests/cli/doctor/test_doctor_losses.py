@@ -12,7 +12,7 @@ from broker.limits import BrokerLimits
 from broker.mosquitto import SOCKET, find_mosquitto
 from broker.options import BrokerOptions
 from broker.probe import Probe
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor.broker import check_promises, judge
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.mosquitto_conf import check_configuration, running_at

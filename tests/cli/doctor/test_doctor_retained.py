@@ -4,7 +4,7 @@ import pytest
 from paho.mqtt.publish import single
 
 from broker.configuration import MosquittoConfiguration
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor import retained
 from components.tools.cli.doctor.retained import check_retained
 from tests.broker.proxy import Proxy

@@ -11,8 +11,8 @@ import pytest
 from broker.access import COMPONENTS, Principal, acl_text
 from broker.certificates import BenchAuthority
 from broker.configuration import MosquittoConfiguration, ServerTls
-from components.common.broker_settings import BrokerSettings, TlsSettings
 from components.common.settings import NodeAgentSettings, Settings, load_settings
+from components.common.settings.broker import BrokerSettings, TlsSettings
 from components.tools.cli.assembly import ROLES
 from components.tools.cli.doctor.broker import check_connection
 from components.tools.cli.doctor.checks import Finding, Level

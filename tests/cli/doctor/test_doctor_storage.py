@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from components.common.broker_settings import BrokerSettings
 from components.common.settings import NodeAgentSettings, ResourceManagerSettings, Settings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor.checks import Finding
 from components.tools.cli.doctor.storage import FREE_MIB_MIN, check_storage, directories
 from tests.cli.findings import only_wrong

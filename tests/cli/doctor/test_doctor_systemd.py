@@ -4,7 +4,7 @@ import pytest
 
 from components.common.labels import own_policy
 from components.common.settings import NodeAgentSettings, Settings
-from components.node_agent.podman.cgroup.units import Unit
+from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.runtime import ContainerRuntimeError
 from components.tools.cli.demo.private_podman import IMAGE

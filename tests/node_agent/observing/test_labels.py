@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.common.labelled import policy_for, thresholds_for
 from components.common.labels import _READ, LABELS_MAX, own_policy
+from components.common.labels.merging import policy_for, thresholds_for
 from components.common.settings import Settings, load_settings
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy

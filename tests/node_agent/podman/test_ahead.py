@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pytest
 
+from components.node_agent.cgroup.kernel import Kernel, put_back
+from components.node_agent.cgroup.paths import Levels, Placement
 from components.node_agent.podman import adapter
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.cgroup.kernel import Kernel, put_back
-from components.node_agent.podman.cgroup.paths import Levels, Placement
 from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from schemas.enums import Reason
 from schemas.limits import Limits
 from tests.fixtures.podman import Box, FaultyPodman, MakeBox
 from tests.fixtures.store import MemoryStore
+from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID
 from tests.node_agent.newer import NewerPodman
-from tests.node_agent.podman.cgroup.test_cgroups import CONTAINER, ID
 from tests.node_agent.podman.test_newer_podman import Make, make
 from tests.node_agent.updater import Updater, wait_for
 

@@ -20,8 +20,8 @@ from components.node_agent.updating.update import UpdateOrder, UpdateProcedure
 from schemas.enums import Reason
 from schemas.limits import Limits
 from tests.fixtures.store import MemoryStore
+from tests.node_agent.cgroup.test_cgroups import ID, SYSTEMD
 from tests.node_agent.newer import MIB, NewerPodman
-from tests.node_agent.podman.cgroup.test_cgroups import ID, SYSTEMD
 
 Make = Callable[[str], tuple[NewerPodman, PodmanRuntime]]
 

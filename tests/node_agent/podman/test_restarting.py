@@ -9,17 +9,15 @@ from typing import Any
 import psutil
 import pytest
 
+from components.node_agent.cgroup.paths import Levels
+from components.node_agent.cgroup.reading import RunReader
 from components.node_agent.podman.api.catalog import from_inspect
-from components.node_agent.podman.cgroup.paths import Levels
-from components.node_agent.podman.cgroup.reading import RunReader
 from components.node_agent.runtime import Container, Enforced, NotRunningError, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.node import ContainerReport
 from tests.fixtures.podman import Box, FaultyPodman
-from tests.node_agent.driver import AgentDriver
-from tests.node_agent.live import LiveAgent
-from tests.node_agent.podman.cgroup.test_cgroups import (
+from tests.node_agent.cgroup.test_cgroups import (
     CONTAINER,
     ID,
     PID,
@@ -28,6 +26,8 @@ from tests.node_agent.podman.cgroup.test_cgroups import (
     crun_with_systemd,
     unified,
 )
+from tests.node_agent.driver import AgentDriver
+from tests.node_agent.live import LiveAgent
 from tests.node_agent.updater import Updater, wait_for
 
 FIRST = Limits(cpu_limit=500, memory_limit=64)

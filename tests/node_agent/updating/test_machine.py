@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from components.common.presence import same_machine
+from components.common.messaging.presence import same_machine
 from components.node_agent.updating.store import MACHINE_LENGTH, machine_id
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.claims import claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, Account, Episode, Record

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from components.common.broker_settings import BrokerSettings
 from components.common.settings import PolicyManagerSettings, PolicySettings, Settings
+from components.common.settings.broker import BrokerSettings
 from components.policy_manager import build
 from components.policy_manager.manager import STATE_GRACE_S
 from schemas.codec import BadRequest, Cleared, decode, pack

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from components.common import pauses as module
-from components.common.pauses import Pause, TooManyPausesError, after, pause_of
+from components.common.messaging import pauses as module
+from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.scaling import ScalingControl

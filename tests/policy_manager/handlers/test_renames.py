@@ -2,8 +2,8 @@
 
 import pytest
 
+from components.common.database.storage import StorageError
 from components.common.settings import PolicySettings
-from components.common.storage import StorageError
 from schemas.codec import Cleared
 from schemas.enums import SnapshotTrigger
 from schemas.limits import Limits

@@ -1,6 +1,6 @@
 """How the estimator counts busy threads."""
 
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.measurement.cpu_estimate import CpuEstimator
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerUse

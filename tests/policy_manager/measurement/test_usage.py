@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.common.peaks import PEAKS_MAX, Peaks
-from components.common.signs import DEFAULT_SIGNS
+from components.common.measurement.peaks import PEAKS_MAX, Peaks
+from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.measurement.usage import Usage
 from schemas.limits import Amount
 from schemas.metrics import ContainerUse

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from components.common.component import Instant
-from components.common.storage import StorageError
+from components.common.database.storage import StorageError
 from components.policy_manager.manager import KEEP_S, PRUNE_S
 from components.policy_manager.state import KEPT_LONGER
 from components.policy_manager.storage.journal import Change, Journal

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.api.rest import PodmanRest
-from components.node_agent.podman.cgroup.kernel import Kernel
 from components.node_agent.updating.store import FileStore
 from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from schemas.limits import Limits

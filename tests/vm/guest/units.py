@@ -14,7 +14,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from components.common.settings import NodeAgentSettings
-from components.node_agent.podman.cgroup.kernel import Kernel
+from components.node_agent.cgroup.kernel import Kernel
 from components.tools.cli.demo.applications import free_port
 from components.tools.cli.doctor import podman, systemd
 from tests.fixtures.up import toml

@@ -13,11 +13,11 @@ from typing import Any, Final
 
 from pydantic import ValidationError
 
-from components.common.label_scope import combine
 from components.common.labels import own_policy
+from components.common.labels.scope import combine
 from components.common.pullpiri.labels import of_model
+from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.podman.api.rest import PodmanRest
-from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,

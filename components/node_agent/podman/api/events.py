@@ -12,9 +12,9 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
+from components.node_agent.oom.kills import OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.rest import PodmanRest
-from components.node_agent.podman.oom.kills import OomDeaths
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,

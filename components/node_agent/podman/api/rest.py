@@ -19,7 +19,7 @@ from typing import Any, Final
 import podman
 from podman.errors import APIError, NotFound, PodmanError
 
-from components.node_agent.podman.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
 from components.node_agent.runtime import (
     ContainerRuntimeError,
     Host,

@@ -8,8 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from components.common.component import Refusal
-from components.node_agent.podman.cgroup.kernel import Kernel
-from components.node_agent.podman.cgroup.pods import PodCgroup
+from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.podman.pods.overrides import Override, Overrides
 from components.node_agent.podman.pods.rule import Member, pod_shares
 from components.node_agent.runtime import (

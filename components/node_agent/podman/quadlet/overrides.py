@@ -12,9 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.cgroup.units import Properties, Unit
 from components.node_agent.identity import labelled_policy
-from components.node_agent.podman.cgroup.kernel import Kernel
-from components.node_agent.podman.cgroup.units import Properties, Unit
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.drop_ins import DropIn, Mark, read
 from components.node_agent.podman.quadlet.systemd import Loaded

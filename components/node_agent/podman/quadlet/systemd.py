@@ -13,7 +13,7 @@ from jeepney.bus import get_bus
 from jeepney.io.blocking import DBusConnection, prep_socket
 from jeepney.wrappers import unwrap_msg
 
-from components.node_agent.podman.cgroup.units import Properties, Unit
+from components.node_agent.cgroup.units import Properties, Unit
 from components.node_agent.podman.quadlet.unit_files import UNSET
 from components.node_agent.runtime import RuntimeRefusedError, RuntimeTimeoutError, RuntimeUnavailableError
 

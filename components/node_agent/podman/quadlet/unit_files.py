@@ -7,8 +7,8 @@ from contextlib import suppress
 from fractions import Fraction
 from typing import Final, NamedTuple
 
-from components.node_agent.podman.cgroup.units import US_PER_PERCENT, WEIGHT, Properties
-from components.node_agent.podman.cgroup.weights import WEIGHT_DEFAULT, WEIGHT_MAX
+from components.node_agent.cgroup.units import US_PER_PERCENT, WEIGHT, Properties
+from components.node_agent.cgroup.weights import WEIGHT_DEFAULT, WEIGHT_MAX
 from schemas.limits import CPU_SHARES_MAX
 from schemas.units import BYTES_PER_MIB
 

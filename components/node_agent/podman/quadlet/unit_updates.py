@@ -6,8 +6,8 @@ from threading import Lock
 from typing import TYPE_CHECKING
 
 from components.common.component import Refusal
-from components.node_agent.podman.cgroup.kernel import Kernel
-from components.node_agent.podman.cgroup.units import Properties, Unit
+from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.cgroup.units import Properties, Unit
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,

@@ -10,13 +10,13 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.label_scope import scope_to_member
-from components.common.labelled import stable_name, thresholds_for
-from components.common.lifted import lifted
+from components.common.labels.merging import stable_name, thresholds_for
+from components.common.labels.overridden import lifted
+from components.common.labels.scope import scope_to_member
 from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings
-from components.common.settings_lookup import Entry, first_match
+from components.common.settings.lookup import Entry, first_match
 from components.node_agent.identity import group_of, labelled_policy
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.rest import PodmanRest, default_url

@@ -7,8 +7,8 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.labelled import stable_name
-from components.common.presence import away
+from components.common.labels.merging import stable_name
+from components.common.messaging.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError

@@ -11,8 +11,8 @@ from pydantic import BaseModel
 from rich.text import Text
 
 from components.action_controller.journal import Ending, read_endings
+from components.common.database.storage import StorageError, read_rows
 from components.common.settings import Settings
-from components.common.storage import StorageError, read_rows
 from components.tools.cli.assembly import database_of
 from components.tools.cli.errors import CliError
 from components.tools.cli.journals import as_kept

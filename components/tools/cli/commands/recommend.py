@@ -15,8 +15,8 @@ from typing import Annotated, Final
 
 import typer
 
+from components.common.database.storage import StorageError
 from components.common.settings import Settings
-from components.common.storage import StorageError
 from components.policy_manager.sizing.store import file_beside, read_recommendations
 from components.tools.cli.assembly import database_of
 from components.tools.cli.connection import Session, subscriptions_to

@@ -9,7 +9,7 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.by_hand import RESTORE_ID, action_of, warnings_about
+from components.common.messaging.manual_action import RESTORE_ID, action_of, warnings_about
 from components.tools.cli.connection import Session, node_of, state_of, subscriptions_to
 from components.tools.cli.errors import (
     EXIT_NOT_DONE,

@@ -9,10 +9,10 @@ from typing import Annotated, Any
 import typer
 from rich.text import Text
 
-from components.common.aliases import Aliases
-from components.common.presence import away
+from components.common.messaging.aliases import Aliases
+from components.common.messaging.presence import away
 from components.common.settings import Settings
-from components.common.source_settings import SourceSettings, check_url
+from components.common.settings.sources import SourceSettings, check_url
 from components.metrics_adapter.discovery import workloads_of
 from components.metrics_adapter.http import get
 from components.metrics_adapter.offers import offers_of

@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.padding import Padding
 from rich.text import Text
 
-from components.common.presence import away
+from components.common.messaging.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK

@@ -12,8 +12,8 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from components.common.labelled import policy_for
-from components.common.pauses import Pause
+from components.common.labels.merging import policy_for
+from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.commands.status import MEASURED_WITHIN_S
 from components.tools.cli.connection import Session, now_ms, subscriptions_to

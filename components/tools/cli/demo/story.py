@@ -17,7 +17,7 @@ from typing import Annotated, Any, Final, TypeVar
 import typer
 from rich.console import Console
 
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.demo.applications import (
     SIMULATED,

@@ -12,7 +12,7 @@ from broker.limits import BrokerLimits
 from broker.mosquitto import BrokerError, find_mosquitto
 from broker.options import BrokerOptions
 from broker.probe import Probe
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wrong
 from components.tools.cli.errors import CliError, UsageError

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from components.node_agent.podman.cgroup.kinds import CONTROLLERS
-from components.node_agent.podman.cgroup.paths import Cgroups
+from components.node_agent.cgroup.kinds import CONTROLLERS
+from components.node_agent.cgroup.paths import Cgroups
 from components.node_agent.runtime import QueryFailedError
 from components.tools.cli.doctor.checks import Finding, note
 

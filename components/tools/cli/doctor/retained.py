@@ -12,8 +12,8 @@ from typing import Final
 from broker.access import MAIN
 from broker.bus import Identity, Subscription
 from broker.client import MqttBus
-from components.common.broker_settings import BrokerSettings
-from components.common.presence import CONTROL_PLANE
+from components.common.messaging.presence import CONTROL_PLANE
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session
 from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wrong
 from components.tools.cli.errors import CliError

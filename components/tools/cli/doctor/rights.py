@@ -16,8 +16,8 @@ from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 from broker.paho_client import REFUSED_FROM
 from broker.probe import Probe, ask_to_publish
-from components.common.broker_settings import BrokerSettings
 from components.common.settings import Settings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.assembly import ROLES
 from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wrong
 from components.tools.cli.errors import UsageError

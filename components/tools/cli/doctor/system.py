@@ -9,8 +9,8 @@ from typing import Final
 from broker.access import BROKER_MEMORY, rights_of
 from broker.bus import Delivery, Subscription
 from broker.configuration import MEMORY_MAX
-from components.common.broker_settings import BrokerSettings
 from components.common.settings import Settings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.doctor.checks import Finding, Level, note, ok, wrong
 from components.tools.cli.doctor.rights import identity_of, needed_by

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.by_hand import RESTORE_ID
+from components.common.messaging.manual_action import RESTORE_ID
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.pausing import FOR_PAUSING
 from components.tools.cli.restoring.plan import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Change, Goal, changes, outdated

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from components.common.broker_settings import BrokerSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session
 from components.tools.cli.pausing import control_of, switch
 from components.tools.cli.restoring.plan import changes, without_loans

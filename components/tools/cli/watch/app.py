@@ -17,7 +17,7 @@ from textual.geometry import Size
 from textual.screen import ModalScreen, Screen
 from textual.widgets import DataTable, Footer, Input, Label, Sparkline, Static
 
-from components.common.by_hand import action_of, warnings_about
+from components.common.messaging.manual_action import action_of, warnings_about
 from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError
 from components.tools.cli.screen import STYLE_OF_LEVEL, ago, printable

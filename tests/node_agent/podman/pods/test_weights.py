@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.node_agent.podman.cgroup.pods import PodCgroup
+from components.node_agent.cgroup.pods import PodCgroup
 from components.tools.cli.demo.private_podman import IMAGE
 from schemas.enums import Reason
 from tests.fixtures.podman import Box

@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from components.common.settings import NodeAgentSettings, Settings
-from components.node_agent.podman.cgroup.kernel import Kernel
-from components.node_agent.podman.cgroup.units import Unit
+from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.runtime import RuntimeTimeoutError, RuntimeUnavailableError
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
 from schemas.enums import Reason
 from schemas.limits import Limits
+from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, MIB, V2_ALL, V2_FREE, V2_USE, unified
 from tests.node_agent.live import LiveAgent
-from tests.node_agent.podman.cgroup.test_cgroups import CONTAINER, ID, MIB, V2_ALL, V2_FREE, V2_USE, unified
 from tests.node_agent.updater import wait_for
 
 UNIT = "system.slice/app.service"

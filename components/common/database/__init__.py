@@ -1,0 +1,1 @@
+"""The SQLite files of the components: opening, migrating and reading them."""

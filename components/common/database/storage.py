@@ -1,0 +1,237 @@
+"""The components' SQLite files: synced before messages are sent, set aside when broken, versioned."""
+
+import contextlib
+import errno
+import fcntl
+import logging
+import os
+import sqlite3
+import weakref
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
+
+from broker.disk import REFUSALS
+from components.common.database.readonly import open_readonly
+
+_log = logging.getLogger(__name__)
+
+BUSY_TIMEOUT_S: Final = 5.0
+CACHE_KIB: Final = 256
+"""SQLite's own cache would grow with the file, up to 2 MB. The kernel caches the same pages, and can free them."""
+PAGE_BYTES: Final = 1024
+"""Of a new file. Each commit writes whole pages, for each table and index, and most rows are smaller than this."""
+PRIVATE: Final = 0o600
+_REFUSALS: Final = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
+_REMEDY: Final = "; free space, or make it writable"
+
+
+class StorageError(Exception):
+    """The database cannot be written (full or read-only disk, for example). The transaction was undone."""
+
+
+class DiskRefusedError(StorageError):
+    """The disk is full, read-only or failing. That may pass, unlike a wrong path."""
+
+    read_only = False
+
+
+def _storage_error(path: Path | None, text: str, error: Exception, remedy: str = "") -> StorageError:
+    """Names the cause, since SQLite calls a full disk an I/O error when it cannot grow its index."""
+    number = error.errno if isinstance(error, OSError) else None
+    if path is None or (number not in REFUSALS and getattr(error, "sqlite_errorcode", 0) & 0xFF not in _REFUSALS):
+        return StorageError(f"{path}: {text}{remedy}")
+    with contextlib.suppress(OSError):
+        disk = os.statvfs(path.parent)
+        if not disk.f_bavail or (disk.f_files and not disk.f_favail):
+            text = text if "disk is full" in text else f"{text}: the disk is full"
+    refused = DiskRefusedError(f"{path}: {text}{_REMEDY}")
+    refused.read_only = number == errno.EROFS
+    return refused
+
+
+def _keep_private(path: Path) -> None:
+    """Make the file private to its owner, whatever the umask. SQLite's side files get the same mode."""
+    os.close(os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE))
+    for each in (path, *(path.with_name(f"{path.name}-{kind}") for kind in ("wal", "shm"))):
+        with contextlib.suppress(OSError):  # the file may belong to another user who lets us write
+            each.chmod(PRIVATE)
+
+
+class Database:
+    """One SQLite file with a schema version and a write-ahead log (WAL).
+
+    A committed transaction survives a crash of the process. After the next `sync` it survives a loss of power,
+    too. This equals SQLite's synchronous FULL, but many transactions share one wait for the disk (group commit).
+
+    A file that is corrupt, or written by a newer version, is renamed, and a new one is created. `set_aside` then
+    has the new name, and the owner must rebuild its state. A file has one owner at a time. Otherwise a second
+    instance, started by mistake, would overwrite data that the first also keeps in memory.
+    """
+
+    def __init__(self, path: Path | None, migrations: tuple[str, ...]) -> None:
+        """Open or create `path` (None: in memory, for tests). `migrations[k]` leads from version k to k + 1.
+
+        Raises StorageError when the file can neither be used nor set aside, or has an owner.
+        """
+        self.path = path
+        self.set_aside: Path | None = None
+        self.problem: str | None = None
+        """Why the last access failed; None: something was written since."""
+        self.failures = 0
+        self._broken = ""
+        self._files = contextlib.ExitStack()
+        weakref.finalize(self, self._files.close)
+        self._migrations = migrations
+        self.unsynced = True
+        """Whether something may not be on disk yet. At first that is true of an earlier process's last writes."""
+        try:
+            if path is not None:
+                path.parent.mkdir(parents=True, exist_ok=True)
+                self._own(path)
+            try:
+                self._connection = self._open()
+            except _UnusableError as reason:
+                self._set_aside(str(reason))
+                self._connection = self._open()
+            self._files.callback(self._connection.close)
+            self._wal = None if path is None else self._descriptor(f"{path}-wal")
+        except (sqlite3.Error, OSError) as error:
+            self.close()
+            raise _storage_error(path, f"cannot open the database: {error}", error) from error
+
+    def _descriptor(self, name: str) -> int:
+        """Open a file beside the database, until `close`."""
+        descriptor = os.open(name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE)
+        self._files.callback(os.close, descriptor)
+        return descriptor
+
+    def _own(self, path: Path) -> None:
+        """Lock the file until `close`. Raises StorageError."""
+        try:
+            fcntl.flock(self._descriptor(f"{path}.lock"), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            self.close()
+            raise StorageError(f"{path}: another process uses it; stop that one first") from None
+
+    def _open(self) -> sqlite3.Connection:
+        """Raises _UnusableError, sqlite3.Error or OSError."""
+        if self.path is not None:
+            _keep_private(self.path)
+        connection = sqlite3.connect(
+            self.path or ":memory:", timeout=BUSY_TIMEOUT_S, isolation_level=None, check_same_thread=False
+        )
+        try:
+            connection.execute(f"PRAGMA page_size = {PAGE_BYTES}")
+            connection.execute("PRAGMA journal_mode = WAL")
+            connection.execute("PRAGMA synchronous = NORMAL")
+            connection.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
+            _check(connection)
+            self._migrate(connection)
+        except (sqlite3.DatabaseError, _UnusableError) as error:
+            connection.close()
+            if _says_corrupt(error):
+                raise _UnusableError(f"it is corrupt: {error}") from error
+            raise
+        return connection
+
+    def _migrate(self, connection: sqlite3.Connection) -> None:
+        version = connection.execute("PRAGMA user_version").fetchone()[0]
+        if version > len(self._migrations):
+            raise _UnusableError(f"its schema version {version} is newer than ours, {len(self._migrations)}")
+        for number, script in enumerate(self._migrations[version:], start=version + 1):
+            connection.executescript(f"BEGIN IMMEDIATE; {script}; PRAGMA user_version = {number}; COMMIT;")
+
+    def _set_aside(self, why: str) -> None:
+        if self.path is None:
+            raise StorageError(f"the database in memory is unusable: {why}")
+        stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%S%f")
+        self.set_aside = self.path.with_name(f"{self.path.name}.set-aside-{stamp}")
+        try:
+            for suffix in ("", "-wal", "-shm"):
+                source = self.path.with_name(self.path.name + suffix)
+                if source.exists():
+                    source.rename(self.set_aside.with_name(self.set_aside.name + suffix))
+        except OSError as error:
+            raise _storage_error(self.path, f"{why}, and it cannot be set aside: {error}", error) from error
+        _log.error("%s: %s; set aside as %s, the state is rebuilt from what runs", self.path, why, self.set_aside)
+
+    @contextlib.contextmanager
+    def transaction(self) -> Iterator[sqlite3.Connection]:
+        """All or nothing. Raises StorageError when it cannot be written."""
+        try:
+            changes = self._connection.total_changes
+            self._connection.execute("BEGIN IMMEDIATE")
+            with self._connection:  # commits, or rolls back after any exception
+                yield self._connection
+        except sqlite3.Error as error:
+            raise self._failed(error, _REMEDY) from error
+        self.unsynced = True
+        if self._connection.total_changes > changes:  # a transaction without changes succeeds on a full disk, too
+            self.problem = None
+
+    def probe(self) -> None:
+        """Write without changing anything. Raises StorageError when that is not possible."""
+        with self.transaction() as connection:
+            connection.execute(f"PRAGMA user_version = {len(self._migrations)}")
+        self.problem = None
+
+    def _failed(self, error: sqlite3.Error, remedy: str = "") -> StorageError:
+        failure = _storage_error(self.path, str(error), error, remedy)
+        self.problem = str(failure)
+        self.failures += 1
+        return failure
+
+    def sync(self) -> None:
+        """Wait until all transactions are on disk.
+
+        Raises StorageError. The disk's contents are then unknown, so the owner must end and reload from the disk.
+        """
+        if self.unsynced and self._wal is not None:
+            try:
+                os.fdatasync(self._wal)
+            except OSError as error:
+                self._broken = f"{self.path}: the disk did not take what was written: {error}; check the disk"
+        if self._broken:  # Linux reports a lost write once; the next sync would seem to succeed
+            raise StorageError(self._broken)
+        self.unsynced = False
+
+    def query(self, statement: str, *values: object) -> list[tuple[object, ...]]:
+        """Rows of a SELECT. Raises StorageError when they cannot be read."""
+        try:
+            return self._connection.execute(statement, values).fetchall()
+        except sqlite3.Error as error:
+            raise self._failed(error) from error
+
+    def close(self) -> None:
+        """Close the file, and let another process have it."""
+        self._wal = None
+        self._files.close()
+
+
+def read_rows(path: Path, statement: str, *values: object) -> list[tuple[object, ...]]:
+    """Rows of a SELECT on the file of another process, which is neither written nor set aside.
+
+    Raises StorageError when it cannot be read.
+    """
+    try:
+        with open_readonly(path) as connection:
+            return connection.execute(statement, values).fetchall()
+    except sqlite3.Error as error:
+        raise StorageError(f"{path}: {error}") from error
+
+
+class _UnusableError(Exception):
+    """The file must be set aside."""
+
+
+def _check(connection: sqlite3.Connection) -> None:
+    if connection.execute("PRAGMA quick_check").fetchone()[0] != "ok":
+        raise _UnusableError("it is corrupt")
+
+
+def _says_corrupt(error: Exception) -> bool:
+    if isinstance(error, sqlite3.OperationalError):
+        return any(word in str(error) for word in ("malformed", "not a database", "corrupt"))
+    return isinstance(error, sqlite3.DatabaseError)

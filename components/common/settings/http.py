@@ -1,0 +1,52 @@
+"""The configuration of what is served over HTTP: metrics and health, and the web page."""
+
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated
+
+from pydantic import Field, model_validator
+
+from broker.configuration import is_loopback
+from components.common.settings.quantities import Section
+
+
+class MetricsSettings(Section):
+    """Where /metrics and /healthz are served. The default is loopback. Only `up` uses this port."""
+
+    host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
+    port: Annotated[int, Field(ge=0, le=65_535)] = 9464
+    """0: not served."""
+
+
+class FormUse(StrEnum):
+    """What the page's form does."""
+
+    NOTHING = "nothing"
+    ASK = "ask"
+    """Dry runs only."""
+    SCALE = "scale"
+
+
+class DashboardSettings(Section):
+    """The web page of `up` and `run dashboard`. A port has no login, so it allows scaling only on loopback."""
+
+    port: Annotated[int, Field(ge=0, le=65_535)] = 9465
+    """0: not served."""
+    socket: Path | None = None
+    """A Unix socket in place of the port: whoever may open the file may use the page."""
+    host: Annotated[str, Field(min_length=1)] = "127.0.0.1"
+    names: tuple[Annotated[str, Field(min_length=1, max_length=128)], ...] = ()
+    """Host names of the page besides `host` and the loopback names, for example a proxy's name."""
+    scale_form: bool | None = None
+    """Whether the page allows scaling; None: only if the broker does not use TLS."""
+
+    @model_validator(mode="after")
+    def _form_needs_loopback(self) -> "DashboardSettings":
+        if self.socket is None and self.scale_form is not False and not is_loopback(self.host):
+            raise ValueError(f"on host {self.host!r} anyone could scale, so this needs scale_form = false")
+        return self
+
+    @property
+    def served(self) -> bool:
+        """Whether there is a page."""
+        return self.socket is not None or self.port > 0

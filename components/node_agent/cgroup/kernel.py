@@ -1,0 +1,366 @@
+"""What the kernel enforces on containers: read from their cgroups, and written where Podman cannot or is slow."""
+
+import errno
+import logging
+import os
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from components.common.component import Refusal
+from components.node_agent.cgroup.enclosure import Enclosure
+from components.node_agent.cgroup.formats import V1, V2, Format, number
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
+from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
+from components.node_agent.cgroup.pods import PodCgroup
+from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundings
+from components.node_agent.cgroup.units import (
+    WEIGHT,
+    Unit,
+    UpdatePlan,
+    plan_update,
+    unit_directory,
+    unit_of,
+)
+from components.node_agent.cgroup.watches import Watch, Watches
+from components.node_agent.cgroup.weights import Weights
+from components.node_agent.runtime import (
+    NO_LIMITS,
+    Container,
+    Enforced,
+    Host,
+    NotRunningError,
+    QueryFailedError,
+    QuickReading,
+    RuntimeRefusedError,
+)
+from schemas.enums import Reason
+from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
+from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
+
+_log = logging.getLogger(__name__)
+
+CGROUPS_MAX: Final = 1000
+"""At most this many cgroups inside a container are checked."""
+
+Written = dict[str, str]
+"""The old contents of files, in the order in which the files were written."""
+
+
+class Kernel:
+    """The cgroups of one machine. Thread-safe.
+
+    Methods about a container raise NotRunningError when it does not run, or QueryFailedError.
+    """
+
+    def __init__(
+        self,
+        root: Path = Path("/"),
+        *,
+        capacity: Limits = NO_LIMITS,
+        scales_unit: Callable[[Container], bool] = lambda _container: False,
+    ) -> None:
+        """Raises QueryFailedError when no cgroup hierarchy is mounted below `root`."""
+        self._root = f"{root}/"
+        self.cgroups = Cgroups(root, CONTROLLERS)
+        self.weights = Weights()
+        self._form: Format = V1() if self.cgroups.version == 1 else V2(self.weights)
+        self.watches = Watches()
+        self._enclosure = Enclosure(self.cgroups, self._form)
+        self._capacity, self._scales_unit = capacity, scales_unit
+        self._readers: dict[tuple[str, int], RunReader] = {}
+        """By container id and pid."""
+        self._lock = threading.Lock()
+
+    # The machine.
+
+    def host(self) -> Host:
+        """The least of the machine, the enclosing cgroups and the configured capacity. Raises QueryFailedError."""
+        try:
+            cpus = parse_cpuset(read_text(f"{self._root}sys/devices/system/cpu/online").strip())
+            memory = self._machine_memory("MemTotal")
+            enclosing = self._enclosure.limits()
+        except (OSError, ValueError) as error:
+            raise QueryFailedError(f"cannot tell CPUs and memory of the machine: {error}") from error
+        if enclosing.cpuset_cpus:
+            cpus &= parse_cpuset(enclosing.cpuset_cpus)
+        machine = Limits(cpu_limit=len(cpus) * MILLICORES_PER_CPU, memory_limit=memory // BYTES_PER_MIB)
+        return Host(amount_of(machine.at_most(enclosing).at_most(self._capacity).numbers), cpus)
+
+    def locate(self, containers: Iterable[Container]) -> None:
+        """Learn from new runs which cgroups enclose the node."""
+        for container in containers:
+            if container.alive and (container.id, container.pid) not in self._readers:
+                with suppress(NotRunningError, QueryFailedError), self._lock:
+                    self._enclose(self.cgroups.of(container))
+
+    def _enclose(self, placement: Placement) -> None:
+        if self._enclosure.include(placement):
+            for reader in self._readers.values():
+                reader.watch.written = True
+
+    def watch_starts(self) -> None:
+        """Have the cgroups of new containers reported."""
+        if top := self.cgroups.root_directory("memory"):
+            self.watches.watch_starts(top)
+
+    def _machine_slab(self) -> int:
+        with suppress(OSError, ValueError):
+            return self._machine_memory("SReclaimable")
+        return 0
+
+    def _machine_memory(self, kind: str) -> int:
+        """A line of /proc/meminfo, bytes. Raises OSError, or ValueError when there is none."""
+        for line in read_text(f"{self._root}proc/meminfo").splitlines():
+            if line.startswith(f"{kind}:"):
+                return int(line.split()[1]) * 1024
+        raise ValueError(f"no {kind} in /proc/meminfo")
+
+    # Reading a container.
+
+    def read(self, container: Container, *, exact: bool = True) -> Enforced:
+        """The limits in force now, and the use. Unless `exact`, what is known to be unchanged is not read."""
+        run = (container.id, container.pid)
+        try:
+            known = None if exact else self._readers.get(run)
+            if known is not None and (seen := known.unchanged()) is not None:
+                return seen
+            placement = self.cgroups.of(container)
+            reader = self._reader(container, placement)
+            around = Surroundings(self._enclosure.directories, partial(self._scales_unit, container))
+            seen = reader.read(around, exact=exact)
+            if self.cgroups.of(container) == placement:  # else files that were gone have read as "unlimited"
+                return seen
+        except (OSError, ValueError) as error:
+            self.cgroups.forget(run)
+            raise _runtime_error(container, error) from error
+        except NotRunningError:
+            self._forget(run)
+            raise
+        self._forget(run)
+        raise NotRunningError(f"{container.name} has just stopped")
+
+    def _reader(self, container: Container, placement: Placement) -> RunReader:
+        run = (container.id, container.pid)
+        with self._lock:
+            known = self._readers.get(run)
+            if known is not None and known.placement == placement:
+                return known
+            self._enclose(placement)
+            slab = self._machine_slab
+            self._readers[run] = RunReader(self._form, placement, self.watches, f"{self._root}proc", slab)
+            if known is not None:
+                self.watches.remove(known.watch)
+            return self._readers[run]
+
+    def read_quickly(self, container: Container, *, memory: bool) -> QuickReading:
+        """The earliest signs of shortage, in the fewest reads. Empty for a container that was never read."""
+        reader = self._readers.get((container.id, container.pid))
+        try:
+            return QuickReading() if reader is None else reader.read_quickly(memory=memory)
+        except (OSError, ValueError):  # it is gone
+            return QuickReading()
+
+    def keep_only(self, containers: Iterable[Container]) -> None:
+        """Forget all other runs."""
+        with self._lock:
+            gone = self._readers.keys() - {(one.id, one.pid) for one in containers}
+        for run in gone:
+            self._forget(run)
+
+    def _forget(self, run: tuple[str, int]) -> None:
+        with self._lock:
+            if reader := self._readers.pop(run, None):
+                self.watches.remove(reader.watch)
+        self.cgroups.forget(run)
+
+    @contextmanager
+    def updating(self, container: Container) -> Iterator[None]:
+        """Meanwhile, writes to the container's limits are the agent's own, and no news."""
+        reader = self._readers.get((container.id, container.pid))
+        watch = Watch() if reader is None else reader.watch
+        watch.expected = True
+        try:
+            yield
+        finally:
+            watch.expected = False
+
+    def own_values(self, container: Container) -> OwnValues:
+        """The values that the OCI runtime wrote for the container."""
+        levels, form = self.cgroups.of(container).levels, self._form
+        if not levels["cpu"].own or not levels["memory"].own:
+            raise QueryFailedError(NO_CGROUP)
+        try:
+            # crun wrote into the scope only, into the cgroup below it only, or into both, by version.
+            quotas = [form.quota(level) for level in levels["cpu"].own]
+            limits = [(form.memory(level), level) for level in levels["memory"].own]
+            quota, period = next((pair for pair in quotas if pair[0]), quotas[0])
+            limit, level = next((pair for pair in limits if pair[0] is not None), limits[0])
+            return OwnValues(quota, period, limit, *form.memory_and_swap(level))
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def unit(self, container: Container) -> Unit | None:
+        """The systemd unit that holds the container alone. Reads nothing for a known run outside of a service."""
+        reader = self._readers.get((container.id, container.pid))
+        return unit_of(reader.placement if reader else self.cgroups.of(container))
+
+    def unit_values(self, container: Container) -> tuple[object, ...]:
+        """The limits in the cgroup of the container's unit, to be compared with earlier ones."""
+        placement, form = self.cgroups.of(container), self._form
+        cpu, memory = unit_directory(placement, "cpu_limit"), unit_directory(placement, "memory_limit")
+        try:
+            return form.quota(cpu), form.shares(cpu), form.memory(memory), form.memory_high(memory)
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def unit_memory(self, container: Container) -> int:
+        """The bytes that the container's unit uses, and that the kernel cannot take back."""
+        directory = unit_directory(self.cgroups.of(container), "memory_limit")
+        try:
+            return self._form.memory_use(directory, self._machine_slab).used
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse limits below those of a cgroup inside the container. Only cgroup v1 forbids them.
+
+        The OCI runtime would only report "invalid argument", in the log of Podman's service.
+        """
+        if self.cgroups.version != 1:
+            return None
+        with suppress(NotRunningError, QueryFailedError, OSError, ValueError):  # a cgroup may vanish at any moment
+            placement = self.cgroups.of(container)
+            for name, wanted in changes.by_name.items():
+                inside, top = CGROUP_KINDS[name].inside, next(iter(CGROUP_KINDS[name].own(placement)), None)
+                if inside is None or top is None:
+                    continue
+                for directory, _, _ in islice(os.walk(top), 1, CGROUPS_MAX):
+                    if why := inside(self._form, directory, wanted):
+                        text = f"{name} {KINDS[name].show(wanted)} {why.format(os.path.relpath(directory, top))}"
+                        return Refusal(Reason.UNSUPPORTED, f"{container.name}: {text}")
+        return None
+
+    def refuse_weight(self, container: Container) -> Refusal | None:
+        """Refuse a CPU weight that could not be taken back."""
+        placement = self.cgroups.of(container)
+        with suppress(OSError, ValueError):
+            if (unit := unit_of(placement)) and number(f"{unit_directory(placement, WEIGHT)}/cpu.idle"):
+                text = f"{unit.name} has CPUWeight=idle, which a weight would end; give the unit a number first"
+                return Refusal(Reason.UNSUPPORTED, text)
+        return None
+
+    def pod_cgroup(self, container: Container) -> PodCgroup | None:
+        """The cgroup of the container's pod; None if it has no pod, or runs outside of the pod's cgroup."""
+        above = self.cgroups.of(container).levels["cpu"].above
+        inside = container.pod and container.pod in Path(above[0]).name
+        return self.pod_cgroup_at(above[0].removeprefix(above[-1])) if inside else None
+
+    def pod_cgroup_at(self, path: str) -> PodCgroup:
+        """The cgroup of a pod, by its path from the top of the hierarchy."""
+        return PodCgroup(self._form, self.cgroups.root_directory("cpu") or "", path)
+
+    # Writing.
+
+    def plan_update(self, container: Container, changes: Limits) -> UpdatePlan:
+        """Divide changes between a container and the systemd unit that holds it alone, if there is one."""
+        placement = self.cgroups.of(container)
+        if (unit := unit_of(placement)) is None:
+            return UpdatePlan(changes)
+        if changes.cpu_shares:
+            self.weights.remember(unit_directory(placement, WEIGHT), changes.cpu_shares)
+        try:
+            return plan_update(self._form, placement, unit, changes, scale_unit=self._scales_unit(container))
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def write_directly(self, container: Container, changes: Limits) -> None:
+        """Write the limits that Podman's API lacks. Raises RuntimeRefusedError, too."""
+        placement = self.cgroups.of(container)
+        for name, value in changes.by_name.items():
+            kind = CGROUP_KINDS[name]
+            for directory, file in kind.own(placement).items() if kind.oci is None else ():
+                try:
+                    _write({file: kind.write(self._form, directory, value)})
+                except (OSError, ValueError) as error:
+                    raise RuntimeRefusedError(f"{name}: {file} cannot be written: {error}") from error
+
+    def lower_first(self, container: Container, changes: Limits, body: Resources) -> Written:
+        """Prepare for a request to Podman: lower the limits that would make the kernel refuse it.
+
+        Returns the old values. Raises RuntimeRefusedError if that fails; then nothing is lowered.
+        """
+        placement, texts = self.cgroups.of(container), dict[str, str]()
+        for name, value in changes.by_name.items():
+            for directory in CGROUP_KINDS[name].own(placement):
+                CGROUP_KINDS[name].announce(self._form, directory, value)
+        bounds = {name: most for name, kind in CGROUP_KINDS.items() if (most := kind.most(body))}
+        try:
+            for name, most in bounds.items():
+                files = CGROUP_KINDS[name].own(placement).values()
+                texts |= {file: str(most) for file in files if (number(file) or 0) > most}
+            return _write(texts)
+        except (OSError, ValueError) as error:
+            text = f"{Limits(**bounds)} is the most that the new limits allow, and lowering it failed: {error}"
+            raise RuntimeRefusedError(text) from error
+
+    def write_ahead(self, container: Container, changes: Limits, *, starts: bool = False) -> Written:
+        """Write the changes that need not wait for Podman. `starts`: its run just began. Returns what to undo.
+
+        Podman starts an OCI runtime for each update, which takes most of the time until a limit is in force.
+        If the kernel refuses, or the cgroups are read-only, nothing is written and Podman does it alone.
+        """
+        placement, texts, final = self.cgroups.of(container), dict[str, str](), set[str]()
+        try:
+            for name, value in changes.by_name.items():
+                kind = CGROUP_KINDS[name]
+                if kind.ahead is None or (kind.ahead_only_at_start and not starts):
+                    continue
+                # Under cgroup v1 no cgroup may have more than the one above it: the outermost first.
+                for directory in reversed(kind.own(placement)):
+                    found = kind.ahead(self._form, directory, value)
+                    files = {f"{directory}/{file}": text for file, text in found.items()}
+                    texts |= files
+                    final.update(files if kind.ahead_only_at_start else ())
+            return {file: old for file, old in _write(texts).items() if file not in final}
+        except (OSError, ValueError) as error:
+            _log.debug("nothing was written ahead of Podman: %s", error)
+            return {}
+
+    def lift(self, container: Container, names: frozenset[str]) -> None:
+        """Remove limits of CPU or memory from the container's own cgroups. Errors are ignored."""
+        with suppress(NotRunningError, QueryFailedError):
+            placement = self.cgroups.of(container)
+            files = [file for name in names for file in CGROUP_KINDS[name].own(placement).values()]
+            put_back(dict.fromkeys(files, self._form.no_limit))
+
+
+def put_back(before: Written) -> None:
+    """Undo writes in reverse order. Errors are ignored."""
+    for file, value in reversed(before.items()):
+        with suppress(OSError):
+            Path(file).write_text(value, encoding="ascii")
+
+
+def _write(texts: Mapping[str, str]) -> Written:
+    """Write to cgroup files, all or none. Returns their old contents. Raises OSError."""
+    before: dict[str, str] = {}
+    try:
+        for file, text in texts.items():
+            held = read_text(file)
+            Path(file).write_text(text, encoding="ascii")
+            before[file] = held
+    except OSError:
+        put_back(before)
+        raise
+    return before
+
+
+def _runtime_error(container: Container, error: OSError | ValueError) -> NotRunningError | QueryFailedError:
+    if isinstance(error, OSError) and error.errno in (errno.ENOENT, errno.ENODEV):
+        return NotRunningError(f"{container.name} has just stopped")
+    return QueryFailedError(f"cannot read the cgroup of {container.name}: {error}")

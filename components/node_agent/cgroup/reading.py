@@ -1,0 +1,248 @@
+"""Reads the cgroups of one run of a container, and as little of them as it can.
+
+Limits are read again only after they were written. Nothing else is read while the CPU counter stands still: a
+container that did not run was neither throttled nor killed, and took no memory.
+The exception is a container with the lowest weight, which may stand still because it gets no CPU at all.
+"""
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from components.node_agent.cgroup.formats import Format, number, throttling
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
+from components.node_agent.cgroup.paths import Levels, Placement, read_text
+from components.node_agent.cgroup.runqueue import RunQueue
+from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
+from components.node_agent.cgroup.watches import Watches
+from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
+from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
+from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
+from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
+from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
+
+PARENT_ID_MAX: Final = 256
+CACHE_LEFT: Final = 0.1
+"""With page cache of this share of its memory limit, a container can still make room."""
+_NO_LEVELS: Final = Levels((), ())
+
+NO_CGROUP: Final = (
+    "the container has no cgroup of its own; create it without --cgroups=disabled, "
+    "and rootless ones on a machine with cgroup v2"
+)
+
+
+def no_file(kind: CgroupKind) -> str:
+    """Why a limit cannot be changed where its file is absent, and what to do."""
+    if kind.since:
+        return f"needs Linux {'.'.join(map(str, kind.since))} or newer, and cgroups that the agent may write to"
+    return (
+        f"the cgroup controller {kind.controller} is not delegated here; for rootless Podman: "
+        "`systemctl edit user@.service`, add [Service] Delegate=cpu cpuset io memory pids, and log in again"
+    )
+
+
+class Surroundings(NamedTuple):
+    """Which cgroups above a container are not simply its parents."""
+
+    enclosure: frozenset[str]
+    """The directories whose limits are the node's size."""
+    scales_unit: Callable[[], bool]
+    """Whether the limits of its systemd unit are its own."""
+
+
+class RunReader:
+    """One run in one place. Thread-safe. Its methods raise OSError or ValueError, as the formats do."""
+
+    def __init__(
+        self, form: Format, placement: Placement, watches: Watches, proc: str, machine_slab: Callable[[], int]
+    ) -> None:
+        """`machine_slab` returns the reclaimable slab of the whole machine."""
+        self.placement = placement
+        self.watch = watches.add(_limit_files(form, placement))
+        self._form, self._machine_slab = form, machine_slab
+        self._cpu, self._memory = placement.levels["cpu"].own, placement.levels["memory"].own
+        self._counting = placement.levels.get("cpuacct", placement.levels["cpu"]).own
+        self._measured = bool(self._cpu and self._memory and self._counting)
+        self._queue = RunQueue(proc, f"{self._cpu[0]}/{form.tasks_file}") if self._measured else None
+        self._peaks, self._use = RecentPeaks(), MemoryUse(0)
+        self._working_set = WorkingSet()
+        self._unit: UnitCounters | None = None
+        self._last: Enforced | None = None
+        self._last_counter: str | None = None
+        self._quick: tuple[str | None, QuickReading] = (None, QuickReading())
+        self._lock = threading.Lock()
+        """Without it, limits from before an update could be stored after those that the update read back."""
+
+    def unchanged(self) -> Enforced | None:
+        """The last reading, if it still holds. Reads one file."""
+        with self._lock:
+            if self._last is None or not self.watch.quiet or is_lowest_weight(self._last.limits.cpu_shares):
+                return None
+            if self._last_counter is None or self._counter() != self._last_counter:
+                return None
+            if (peak := self._peaks.seen(self._use, time.monotonic())) != self._last.peak_bytes:
+                self._last = replace(self._last, peak_bytes=peak)
+            return self._last
+
+    def read(self, around: Surroundings, *, exact: bool) -> Enforced:
+        """Use and limits. Unless `exact`, the limits are not read if no write was reported."""
+        with self._lock:
+            seen, self._last = self._last, None
+            self._last_counter = self._counter()
+            if exact or seen is None or not self.watch.quiet or self._last_counter is None:  # it may be gone
+                self.watch.written = False
+                seen = _limits(self._form, self.placement, around)
+                self._unit = (self._unit or UnitCounters(self._form, self.placement)) if seen.unit else None
+            self._last = self._with_use(seen) if self._measured else seen
+            return self._last
+
+    def read_quickly(self, *, memory: bool) -> QuickReading:
+        """The earliest signs of shortage."""
+        counter, (last_counter, last) = self._counter(), self._quick
+        if counter is None:
+            return QuickReading()
+        if counter == last_counter and memory == bool(last.memory_bytes):
+            return last
+        unit = self._unit
+        reading = QuickReading(
+            throttled=throttling(self._cpu).get("nr_throttled", 0) + (unit.throttled() if unit else 0),
+            cpu_time_us=self._form.cpu_time_us(counter),
+            memory_bytes=number(f"{self._memory[-1]}/{self._form.memory_file}") or 0 if memory else 0,
+        )
+        self._quick = (counter, reading)
+        return reading
+
+    def _counter(self) -> str | None:
+        """The text of the file with the CPU time; None: there is none."""
+        try:
+            return read_text(f"{self._counting[-1]}/{self._form.cpu_time_file}") if self._measured else None
+        except FileNotFoundError:
+            return None
+
+    def _with_use(self, seen: Enforced) -> Enforced:
+        form, now, most = self._form, time.monotonic(), seen.limits.memory_limit
+        use = self._use = form.memory_use(self._memory[-1], self._machine_slab)
+        counters = form.counters(self._cpu, self._memory[-1])
+        if self._unit is not None:
+            counters = self._unit.add_to(counters)
+        waited_us = counters.cpu_pressure_us
+        if waited_us is None and self._queue is not None:
+            waited_us = self._queue.waited_us(now, may_starve=is_lowest_weight(seen.limits.cpu_shares))
+        left = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
+        fill = round(100 * (use.used + use.reclaimable) / (most * BYTES_PER_MIB)) if most else None
+        return replace(
+            seen,
+            memory_bytes=use.used,
+            shared_bytes=use.shared,
+            cpu_time_us=form.cpu_time_us(self._last_counter) if self._last_counter else 0,
+            working_set_bytes=self._working_set.measure(use, now),
+            peak_bytes=self._peaks.seen(use, now),
+            counters=replace(
+                counters,
+                cache_left=left,
+                memory_refaults=use.refaults,
+                memory_fill_percent=fill,
+                cpu_pressure_us=waited_us,
+            ),
+        )
+
+
+def _limit_files(form: Format, placement: Placement) -> Iterator[str]:
+    """Each file that a limit of the container depends on."""
+    for kind in CGROUP_KINDS.values():
+        levels = placement.levels.get(kind.controller, _NO_LEVELS)
+        names = (kind.files[form.version - 1], *kind.beside[form.version - 1])
+        for level in (*levels.own, *(levels.above if kind.inherited else levels.above[:1])):
+            yield from (f"{level}/{name}" for name in names)
+
+
+class _Found(NamedTuple):
+    """One kind of limit, as read from a container's cgroup and those above it. None means unlimited."""
+
+    in_force: Any
+    of_parents: Any
+    shared: dict[str, int]
+    """For CPU and memory, the limit of each parent that is not a part of the node's size, by its path."""
+
+
+def _read_limit(form: Format, name: str, levels: Levels, enclosure: frozenset[str]) -> _Found:
+    kind = CGROUP_KINDS[name]
+    own = kind.binds(kind.read(form, level) for level in levels.own)
+    above = {level: kind.read(form, level) for level in levels.above if kind.inherited}
+    of_parents = kind.binds(above.values())
+    if name not in ROOMS:
+        return _Found(kind.binds((own, of_parents)), of_parents, {})
+    shared = {
+        level.removeprefix(levels.above[-1]): limit
+        for level, limit in above.items()
+        if limit is not None and level not in enclosure
+    }
+    # The node's size is not the container's limit, or one container without a limit would fill the node.
+    return _Found(kind.binds((own, of_parents)) if own is not None or shared else None, of_parents, shared)
+
+
+def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforced:
+    """The limits in force: the minimum from the container's own cgroup up to the root."""
+    unit = unit_of(placement)
+    scaled = unit is not None and around.scales_unit()
+    parents, limits, shared = {}, {}, {}
+    for name, kind in CGROUP_KINDS.items():
+        levels = placement.levels.get(kind.controller, _NO_LEVELS)
+        if unit and (name == WEIGHT or (scaled and name in UNIT_LIMITS)):  # the unit's value is the workload's
+            levels = Levels((levels.above[0], *levels.own), levels.above[1:])
+        limits[name], parents[name], shared[name] = _read_limit(form, name, levels, around.enclosure)
+    ceiling = {name: shared[name].get(unit.cgroup) for name in UNIT_LIMITS if unit}
+    quotas = [form.quota(level) for level in placement.levels["cpu"].own] or [(None, DEFAULT_PERIOD_US)]
+    memory = placement.levels["memory"]
+    high = least(map(form.memory_high, (*memory.own, *(memory.above[1:] if scaled else memory.above))))
+    return Enforced(
+        limits=Limits(**limits),
+        parents=Limits(**parents),
+        period_us=next((period for quota, period in quotas if quota), quotas[0][1]),
+        memory_high=None if high is None else high // BYTES_PER_MIB,
+        unchangeable=_unchangeable(placement),
+        groups=_groups(shared),
+        cpu_place=_cpu_place(form, placement.levels["cpu"].above[1 if unit else 0 :], Limits(**parents)),
+        default_shares=form.default_shares,
+        unit=unit.name if unit else None,
+        unit_ceiling=Limits(**ceiling),
+    )
+
+
+def _cpu_place(form: Format, above: tuple[str, ...], parents: Limits) -> CpuPlace | None:
+    """Where a weight counts. `above`: the cgroups over the one that has it, the innermost first."""
+    if len(path := above[0].removeprefix(above[-1])) > CGROUP_PATH_MAX:
+        return None
+    processors = len(parse_cpuset(parents.cpuset_cpus)) if parents.cpuset_cpus else os.cpu_count() or 1
+    binds = parents.cpu_limit is not None and parents.cpu_limit < processors * MILLICORES_PER_CPU
+    shares = tuple(CGROUP_KINDS[WEIGHT].read(form, level) or 0 for level in reversed(above[:-1]))
+    return CpuPlace(path=path, shares=shares, quota=parents.cpu_limit if binds else None)
+
+
+def _groups(shared: Mapping[str, Mapping[str, int]]) -> tuple[Parent, ...]:
+    """The parents with a limit that takes room, the outermost first. `shared`: their limits by kind and path."""
+    found: dict[str, dict[str, int]] = {}
+    for name, limits in shared.items():
+        for path, limit in limits.items():
+            found.setdefault(path, {})[name] = limit
+    return tuple(Parent(id=path[-PARENT_ID_MAX:], limits=Limits(**found[path])) for path in sorted(found, key=len))
+
+
+def _unchangeable(placement: Placement) -> dict[str, str]:
+    """Limits that have no file to be written to, and why. Raises FileNotFoundError when the cgroup is gone."""
+    missing = {}
+    for limit, kind in CGROUP_KINDS.items():
+        files = list(kind.own(placement).values())
+        if kind.controller not in placement.levels:
+            missing[limit] = no_file(kind)
+        elif not files:
+            missing[limit] = NO_CGROUP
+        elif not os.access(files[0], os.F_OK if kind.oci else os.W_OK):
+            Path(files[0]).parent.stat()
+            missing[limit] = no_file(kind)
+    return missing

@@ -1,0 +1,84 @@
+"""CPU pressure where the kernel has no PSI for a cgroup: the time that its tasks spent in the run queue.
+
+The kernel counts this for each task, in /proc/TID/schedstat. A task that begins and ends between two readings is
+missed. Tasks that wait at the same time are added up, so the result can be above PSI's, but not above 100 %.
+
+The kernel adds a wait to the counter only when the task gets a CPU. A task with the lowest weight can wait for
+seconds, so for such tasks a wait that is still going on is counted too.
+"""
+
+from dataclasses import dataclass
+from typing import Final
+
+from components.node_agent.cgroup.paths import read_text
+
+TASKS_MAX: Final = 64
+"""The most tasks of one container that one reading looks at."""
+
+
+@dataclass(slots=True)
+class _Task:
+    waited_us: int | None
+    """None: it is older than the first reading, and was not read yet."""
+    read_at: float
+    share: float = 0.0
+    """The share of the time that it waited, between its last two readings."""
+    runnable_with: list[str] | None = None
+    """Its counters, if it was runnable at the last reading. If they stay the same, it has waited ever since."""
+
+
+class RunQueue:
+    """Adds up how long the tasks of one cgroup waited for a CPU. Not thread-safe."""
+
+    def __init__(self, proc: str, tasks_file: str) -> None:
+        self._proc, self._tasks_file = proc, tasks_file
+        self._tasks: dict[str, _Task] = {}
+        self._read_at: float | None = None
+        self._total_us: int | None = None
+
+    def waited_us(self, now: float, *, may_starve: bool = False) -> int | None:
+        """The total from the first reading until `now` (seconds); None: the kernel does not count it.
+
+        With `may_starve`, waits that have not ended yet count too. That costs one more file for each task.
+        """
+        try:
+            ids = read_text(self._tasks_file).split()
+        except OSError:
+            return None
+        first, since = self._read_at is None, now if self._read_at is None else self._read_at
+        self._tasks = {tid: self._tasks.get(tid) or _Task(None if first else 0, since) for tid in ids}
+        found = (self._share(tid, now, may_starve=may_starve) for tid in self._chosen())
+        shares = [share for share in found if share is not None]
+        self._read_at = now
+        if shares:
+            self._total_us = (self._total_us or 0) + round(min(1.0, sum(shares)) * (now - since) * 1_000_000)
+        return self._total_us
+
+    def _chosen(self) -> set[str]:
+        """Of too many tasks, half are those that waited most. The others take turns."""
+        tasks = self._tasks
+        if len(tasks) <= TASKS_MAX:
+            return set(tasks)
+        by_share = sorted(tasks, key=lambda tid: -tasks[tid].share)
+        waiting = [tid for tid in by_share[: TASKS_MAX // 2] if tasks[tid].share]
+        by_turn = sorted(by_share[len(waiting) :], key=lambda tid: tasks[tid].read_at)
+        return {*waiting, *by_turn[: TASKS_MAX - len(waiting)]}
+
+    def _share(self, tid: str, now: float, *, may_starve: bool) -> float | None:
+        """Read one task; None: it has ended."""
+        try:
+            fields = read_text(f"{self._proc}/{tid}/schedstat").split()
+            waited_us = int(fields[1]) // 1000
+            runnable = may_starve and read_text(f"{self._proc}/{tid}/stat").rpartition(")")[2].split()[0] == "R"
+        except (OSError, ValueError, IndexError):
+            return None
+        if fields == ["0", "0", "0"]:  # the file is there, but counting is switched off
+            return None
+        task = self._tasks[tid]
+        if task.waited_us is not None and runnable and fields == task.runnable_with:
+            # Advance the counter now, so that this time is not counted again when the kernel adds it.
+            waited_us = task.waited_us + round((now - task.read_at) * 1_000_000)
+        if task.waited_us is not None and now > task.read_at:
+            task.share = max(0, waited_us - task.waited_us) / 1_000_000 / (now - task.read_at)
+        task.waited_us, task.read_at, task.runnable_with = waited_us, now, fields if runnable else None
+        return task.share

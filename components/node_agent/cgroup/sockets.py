@@ -1,0 +1,49 @@
+"""The TCP ports on which a container listens. A pod's members share a network, so only their open files tell."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from components.node_agent.cgroup.paths import Placement
+
+FILES_MAX: Final = 4096
+"""The most open files of one container that are looked at. A server opens its listening socket early."""
+_LISTEN: Final = "0A"
+_VANISHED: Final = (FileNotFoundError, ProcessLookupError)
+
+
+def listening_ports(proc: Path, pid: int, placement: Placement) -> frozenset[int] | None:
+    """The ports of the container whose first process is `pid`; None: they cannot be seen.
+
+    Reading the open files of another's process needs CAP_SYS_PTRACE.
+    """
+    try:
+        files = set(islice(_open_files(proc, pid, placement), FILES_MAX))
+        return frozenset(port for port, inode in _listeners(proc / str(pid)) if f"socket:[{inode}]" in files)
+    except OSError:
+        return None
+
+
+def _open_files(proc: Path, pid: int, placement: Placement) -> Iterator[str]:
+    pids = {pid}
+    for cgroup in next((levels.own for levels in placement.levels.values() if levels.own), ()):
+        with suppress(*_VANISHED):
+            pids.update(map(int, Path(cgroup, "cgroup.procs").read_bytes().split()))
+    for process in sorted(pids):
+        with suppress(*_VANISHED):
+            for link in (proc / str(process) / "fd").iterdir():
+                with suppress(*_VANISHED):
+                    yield str(link.readlink())
+
+
+def _listeners(process: Path) -> Iterator[tuple[int, str]]:
+    """Port and inode of the listening sockets in a process's network. The kernel lists them before all others."""
+    for table in ("tcp", "tcp6"):
+        with suppress(*_VANISHED), (process / "net" / table).open(encoding="ascii") as lines:
+            for line in islice(lines, 1, None):
+                _, local, _, state, *_, inode = line.split()[:10]
+                if state != _LISTEN:
+                    break
+                yield int(local.rpartition(":")[2], 16), inode

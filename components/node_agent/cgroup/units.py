@@ -1,0 +1,166 @@
+"""The systemd unit that holds one container alone, as a quadlet's does, and which changes belong to that unit.
+
+A CPU weight counts only among siblings, so the unit's weight is the workload's. The unit's limits of CPU and
+memory are a ceiling, unless the workload has `scale_unit`. Shared units are never changed.
+"""
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from components.node_agent.cgroup.formats import V2, Format, throttling
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, least
+from components.node_agent.cgroup.paths import Placement
+from components.node_agent.cgroup.weights import systemd_weight
+from components.node_agent.runtime import Counters
+from schemas.limits import Limits, mismatches
+from schemas.units import BYTES_PER_MIB
+
+WEIGHT: Final = "cpu_shares"
+CGROUPS_MAX: Final = 100
+"""A unit with more cgroups than this beside the container counts as shared."""
+MILLICORES_PER_PERCENT: Final = 10
+US_PER_PERCENT: Final = 10_000
+SYSTEM_CONTROL: Final = "/run/systemd/system.control"
+_USER_MANAGER: Final = re.compile(r"/user@([0-9]+)\.service/")
+_CONTAINER_ID: Final = re.compile(r"[0-9a-f]{64}")
+
+Properties = dict[str, int]
+"""Properties of a unit, by their names on D-Bus."""
+
+
+@dataclass(frozen=True, slots=True)
+class Unit:
+    """A service of systemd, or the slice of a pod."""
+
+    cgroup: str
+    """The unit's path from the top of the hierarchy."""
+
+    @property
+    def name(self) -> str:
+        """The unit's name. In a cgroup's name, systemd puts `_` before one such as cpu.service."""
+        return self.cgroup.rpartition("/")[2].removeprefix("_")
+
+    @property
+    def uid(self) -> int | None:
+        """The user whose systemd runs the unit; None: the system's does."""
+        found = _USER_MANAGER.search(self.cgroup)
+        return int(found[1]) if found else None
+
+    @property
+    def drop_ins(self) -> str:
+        """The folder in which systemd keeps the unit's changes until the next boot."""
+        control = SYSTEM_CONTROL if self.uid is None else f"/run/user/{self.uid}/systemd/user.control"
+        return f"{control}/{self.name}.d"
+
+
+def unit_of(placement: Placement) -> Unit | None:
+    """The service right above a container, if no other container is in it."""
+    cpu = placement.levels["cpu"]
+    if not cpu.own or not placement.levels["memory"].own:
+        return None
+    unit = Unit(cpu.above[0].removeprefix(cpu.above[-1]))
+    if not unit.name.endswith(".service") or unit.name.startswith("user@"):
+        return None
+    for count, (directory, inner, _) in enumerate(os.walk(cpu.above[0])):
+        inner[:] = [name for name in inner if f"{directory}/{name}" != cpu.own[-1]]
+        if count > CGROUPS_MAX or any(map(_CONTAINER_ID.search, inner)):
+            return None
+    return unit
+
+
+def unit_directory(placement: Placement, limit: str) -> str:
+    """The cgroup of the container's unit that has this kind of limit."""
+    return placement.levels[CGROUP_KINDS[limit].controller].above[0]
+
+
+class UnitCounters:
+    """The kernel counts throttling and limit hits in the cgroup that has the limit, which may be the unit's.
+
+    Throttling counts from the first reading: before that, it was mostly Podman's, while it started the container.
+    """
+
+    def __init__(self, form: Format, placement: Placement) -> None:
+        self._form = form
+        self._cpu = (unit_directory(placement, "cpu_limit"),)
+        self._memory = unit_directory(placement, "memory_limit")
+        self._first = form.counters(self._cpu, self._memory)
+
+    def throttled(self) -> int:
+        """The periods in which the unit was throttled. Reads one file."""
+        return max(0, throttling(self._cpu).get("nr_throttled", 0) - (self._first.cpu_throttled or 0))
+
+    def add_to(self, own: Counters) -> Counters:
+        """The container's counters with the unit's."""
+        unit, merged = self._form.counters(self._cpu, self._memory), {}
+        for name in ("cpu_throttled", "cpu_throttled_us"):
+            if count := getattr(unit, name):
+                merged[name] = (getattr(own, name) or 0) + count - (getattr(self._first, name) or 0)
+        for name in ("cpu_periods", "memory_limit_hits"):  # both cgroups count the same ones
+            if count := getattr(unit, name):
+                merged[name] = max(getattr(own, name) or 0, count)
+        return replace(own, **merged)
+
+
+def weight_properties(form: Format, shares: int) -> Properties:
+    """The properties that give a unit the weight which a container with these shares would have."""
+    return {"CPUWeight": form.weights.weight(shares) if isinstance(form, V2) else systemd_weight(shares)}
+
+
+def _cpu_properties(_form: Format, _directory: str, millicores: int) -> Properties:
+    """The quota in whole percents, since an older systemd stores no fraction for its next reload."""
+    return {"CPUQuotaPerSecUSec": -(-millicores // MILLICORES_PER_PERCENT) * US_PER_PERCENT}
+
+
+def _memory_properties(form: Format, directory: str, mib: int) -> Properties:
+    """The lower of MemoryHigh and MemoryMax becomes the limit. The other one keeps its distance."""
+    present = {"MemoryHigh": form.memory_high(directory), "MemoryMax": form.memory(directory)}
+    more = mib * BYTES_PER_MIB - (least(present.values()) or 0)
+    return {name: value + more for name, value in present.items() if value is not None}
+
+
+UNIT_LIMITS: Final[Mapping[str, Callable[[Format, str, int], Properties]]] = {
+    "cpu_limit": _cpu_properties,
+    "memory_limit": _memory_properties,
+}
+"""The limits of a unit that `scale_unit` makes the workload's own."""
+
+
+@dataclass(frozen=True, slots=True)
+class UpdatePlan:
+    """An update, divided between Podman and systemd. Under cgroup v1 a unit may never have less than its child."""
+
+    container: Limits
+    unit: Unit | None = None
+    """None: systemd is not needed."""
+    before: Properties = field(default_factory=dict)
+    """What the unit gets before the container is changed."""
+    after: Properties = field(default_factory=dict)
+
+
+def plan_update(
+    form: Format, placement: Placement, unit: Unit, changes: Limits, *, scale_unit: bool
+) -> UpdatePlan:
+    """Divide changes between a container and its unit. Raises OSError or ValueError, as the formats do.
+
+    Where the unit has a limit, each of the two gets the new value if it binds now, or would be in the way.
+    """
+    before, after, of_container = Properties(), Properties(), changes.by_name.keys() - {WEIGHT}
+    if shares := changes.cpu_shares:
+        before |= weight_properties(form, shares)
+    for name, wanted in changes.only(UNIT_LIMITS if scale_unit else ()).numbers.items():
+        kind, directory = CGROUP_KINDS[name], unit_directory(placement, name)
+        outer, inner = kind.read(form, directory), least(kind.read(form, one) for one in kind.own(placement))
+        if outer is None:
+            continue
+        if inner is None or inner > max(wanted, outer):
+            of_container.remove(name)
+        if inner is None or outer < max(wanted, inner) or _equal(name, inner, outer):
+            (before if wanted > outer else after).update(UNIT_LIMITS[name](form, directory, wanted))
+    return UpdatePlan(changes.only(of_container), unit if before or after else None, before, after)
+
+
+def _equal(name: str, exact: int, rounded: int) -> bool:
+    return not mismatches(Limits.model_validate({name: exact}), Limits.model_validate({name: rounded}))

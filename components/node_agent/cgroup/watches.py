@@ -1,0 +1,164 @@
+"""Learns from inotify when a limit is written, so that limits need no reading in between, and when a run begins.
+
+Podman has events for the latter, but where it keeps them in a file, they come up to 250 ms late.
+"""
+
+import logging
+import os
+import select
+import threading
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from components.node_agent.cgroup.starts import StartWatches
+
+_log = logging.getLogger(__name__)
+
+PAUSE_S: Final = 0.01
+"""After each report, so that somebody who writes in a loop cannot keep the agent busy."""
+_OVERFLOW: Final = -1
+"""The descriptor of the event which says that events were lost."""
+
+
+@dataclass(eq=False, slots=True)
+class Watch:
+    """The files with the limits of one container."""
+
+    descriptors: list[int] = field(default_factory=list)
+    whole: bool = False
+    """Whether all of them are watched."""
+    written: bool = True
+    """Whether one was written. The reader clears this before it reads them."""
+    expected: bool = False
+    """Whether the agent itself is writing. It reads them afterwards anyway."""
+
+    @property
+    def quiet(self) -> bool:
+        """Whether the limits are known to be as they were last read."""
+        return self.whole and not self.written
+
+
+class Watches:
+    """One inotify instance. Until it is started, and where watches run out, no watch is quiet. Thread-safe.
+
+    Files are watched, not their directory: the kernel also reports each change of `memory.events` there.
+    """
+
+    def __init__(self) -> None:
+        self._inotify: Any = None
+        self._mask = 0
+        self._starts: StartWatches | None = None
+        self._stop_reading: Callable[[], None] = lambda: None
+        self._watches: dict[int, set[Watch]] = {}
+        """By descriptor. Containers share the files of their parents."""
+        self._warned = False
+        self._lock = threading.Lock()
+
+    def start(self, written: Callable[[], None], begins: Callable[[str], None] = lambda _id: None) -> None:
+        """From now on a thread calls `written` when somebody else wrote a limit, and `begins` for a new cgroup."""
+        try:
+            from inotify_simple import INotify, flags  # noqa: PLC0415 - the agent works without it
+
+            self._inotify, self._mask = INotify(), flags.MODIFY
+            self._starts = StartWatches(self._inotify, flags.CREATE, flags.DELETE)
+        except (ImportError, OSError) as error:
+            self._warn(error, "install inotify-simple, or raise fs.inotify.max_user_instances")
+            return
+        stop = os.eventfd(0, os.EFD_CLOEXEC)
+        stopped = threading.Event()
+        arguments = (self._inotify, stop, stopped, written, begins)
+        thread = threading.Thread(target=self._read, args=arguments, name="limit-writes", daemon=True)
+        thread.start()
+
+        def stop_reading() -> None:
+            stopped.set()
+            os.eventfd_write(stop, 1)
+            thread.join()
+            os.close(stop)
+
+        self._stop_reading = stop_reading
+
+    def close(self) -> None:
+        """End watching. May be called twice."""
+        stop_reading, self._stop_reading = self._stop_reading, lambda: None
+        stop_reading()
+        with self._lock:
+            for watch in set().union(*self._watches.values()):
+                watch.whole = False
+            if self._inotify is not None:
+                self._inotify.close()
+            self._inotify, self._starts, self._watches = None, None, {}
+
+    def add(self, files: Iterable[str]) -> Watch:
+        """Watch those of the files that exist."""
+        watch = Watch()
+        with self._lock:
+            if self._inotify is None:
+                return watch
+            try:
+                for file in files:
+                    with suppress(FileNotFoundError):
+                        watch.descriptors.append(descriptor := self._inotify.add_watch(file, self._mask))
+                        self._watches.setdefault(descriptor, set()).add(watch)
+            except OSError as error:
+                self._warn(error, "raise fs.inotify.max_user_watches")
+            else:
+                watch.whole = True
+        return watch
+
+    def watch_starts(self, top: str) -> None:
+        """Watch a hierarchy for the cgroups of new containers. May be repeated."""
+        with self._lock:
+            if self._starts is not None:
+                self._starts.watch(top)
+
+    def remove(self, watch: Watch) -> None:
+        """Free a watch. The kernel does not do that when a cgroup is removed."""
+        with self._lock:
+            watch.whole = False
+            for descriptor in self._watches.keys() & watch.descriptors:
+                self._watches[descriptor].discard(watch)
+                if not self._watches[descriptor]:
+                    del self._watches[descriptor]
+                    with suppress(OSError):
+                        self._inotify.rm_watch(descriptor)
+
+    def _read(
+        self,
+        inotify: Any,
+        stop: int,
+        stopped: threading.Event,
+        written: Callable[[], None],
+        begins: Callable[[str], None],
+    ) -> None:
+        poller = select.poll()
+        poller.register(inotify, select.POLLIN)
+        poller.register(stop, select.POLLIN)
+        while poller.poll() and not stopped.is_set():
+            events = inotify.read(timeout=0)
+            for container_id in self._begun(events):
+                begins(container_id)
+            heard = {event.wd for event in events if event.mask & self._mask or event.wd < 0}
+            with self._lock:
+                descriptors = self._watches if _OVERFLOW in heard else heard
+                watches = {watch for one in descriptors for watch in self._watches.get(one, ())}
+            for watch in watches:
+                watch.written = True
+            if not all(watch.expected for watch in watches):
+                written()
+            stopped.wait(PAUSE_S)
+
+    def _begun(self, events: list[Any]) -> set[str]:
+        with self._lock:
+            if self._starts is None:
+                return set()
+            if any(event.wd == _OVERFLOW for event in events):
+                self._starts.reset()
+            return {container_id for event in events for container_id in self._starts.handle(event)}
+
+    def _warn(self, error: Exception, remedy: str) -> None:
+        if not self._warned:
+            _log.warning("cannot watch limits (%s), so they are read for each sample; %s", error, remedy)
+        self._warned = True

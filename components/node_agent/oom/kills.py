@@ -1,0 +1,283 @@
+"""OOM kills, and how containers ended.
+
+A living container shows its kills in its cgroup. The cgroup of a dead one is gone, and only Podman 6 says in its
+event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
+container that died of SIGKILL. Three things clear a container: it was seen alive long after the kill, Podman had
+sent it a signal, or no limit over it ran out.
+"""
+
+import threading
+import time
+from collections import OrderedDict, deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from components.node_agent.meters import YOUNG_MS
+from components.node_agent.oom.causes import TOGETHER_S, Suspect, Witness
+from components.node_agent.runtime import NO_LIMITS, Container, ContainerState, Enforced, OomKills
+from schemas.limits import Limits
+from schemas.node import Parent
+
+KILLED: Final = 137
+"""The exit code of a first process that was ended by SIGKILL."""
+SIGNAL_S: Final = 1.0
+"""A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
+CLEANUP_S: Final = 60.0
+"""Podman dates a death when it cleans up. On a slow node that is late, so a kill is kept this long."""
+CONTAINERS_MAX: Final = 2000
+RUNS_KEPT: Final = 3
+"""Of each container. In a crash loop, the next run may be read before the death of the last is reported."""
+
+
+@dataclass(slots=True)
+class _Run:
+    """A run of a container, as it was last read."""
+
+    container: Container
+    limits: Limits
+    kills: int = 0
+    killed_at: float = -TOGETHER_S
+    read_at: float = 0.0
+    spared_under: int | None = None
+    """The run's memory limit at the last reading without a kill."""
+    ended: bool = False
+    witness: Witness | None = None
+    parents: tuple[Parent, ...] | None = None
+    """The limited parents that its witness watches; None: it never had one."""
+
+    def suspects(self, at: float) -> list[Suspect] | None:
+        """The limits that may have caused a new kill at `at`; None: nobody watched them."""
+        return self.witness.suspects(at, self.kills) if self.witness else None
+
+    def dismiss_witness(self) -> None:
+        """Free the files of its witness."""
+        if self.witness is not None:
+            self.witness.close()
+        self.witness = None
+
+
+@dataclass(slots=True)
+class _History:
+    container: Container
+    runs: deque[_Run] = field(default_factory=lambda: deque(maxlen=RUNS_KEPT))
+    killed_at: float = -TOGETHER_S
+    """In any run."""
+    signalled_at: float = -SIGNAL_S
+    """In the present run."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Death:
+    container: Container
+    at: float
+    by_signal: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Evidence:
+    """What speaks for an OOM kill as the cause of a death. "Lately" means since the run's last sign of life."""
+
+    death: _Death
+    watched: bool
+    """Whether the machine's counter of kills was read before the death and soon after it."""
+    unclaimed: list[float]
+    """When the machine lately counted kills that no living container showed."""
+    unexplained: bool
+    """Whether the run failed, and one of those kills may be the reason."""
+    suspects: list[Suspect] | None
+    """The limits above the run that ran out; None if nobody watched them."""
+    run_had_kills: bool
+    run_killed_lately: bool
+    any_run_killed_lately: bool
+
+    @property
+    def uncounted_kill(self) -> bool:
+        """Whether the run was ended by an OOM kill that no reading of its cgroup has shown."""
+        event = self.death.container
+        killed = event.exit_code == KILLED and not self.death.by_signal
+        inferred = killed and self.unexplained and self.suspects != []
+        return inferred or bool(event.oom_killed and not self.run_had_kills)
+
+    @property
+    def oom_killed(self) -> bool | None:
+        """Whether an OOM kill ended the run; None if that cannot be decided."""
+        event = self.death.container
+        if self.uncounted_kill or (event.exit_code and (self.run_killed_lately or event.oom_killed)):
+            return True
+        # In a crash loop, the kill may have been counted for another run.
+        doubt = self.unexplained or (event.exit_code == KILLED and self.any_run_killed_lately)
+        return False if self.watched and not doubt else None
+
+
+class OomDeaths:
+    """Counts each OOM kill once, under the limits at which it happened. Thread-safe."""
+
+    def __init__(
+        self,
+        machine: Callable[[], int | None],
+        clock: Callable[[], float] = time.time,
+        witness: Callable[[Container], Witness | None] = lambda _container: None,
+    ) -> None:
+        """`machine` returns how many processes were killed on the whole machine; None: nobody knows.
+
+        `clock` is the wall clock, as in Podman's events.
+        """
+        self._machine = machine
+        self._clock = clock
+        self._witness = witness
+        self._began = clock()
+        self._counted = machine()
+        self._unclaimed: list[float] = []
+        """When kills were seen that no living container showed."""
+        self._shown = 0
+        self._histories: OrderedDict[str, _History] = OrderedDict()
+        self._deaths: deque[_Death] = deque(maxlen=CONTAINERS_MAX)
+        self._kills: deque[OomKills] = deque(maxlen=CONTAINERS_MAX)
+        self._lock = threading.Lock()
+
+    def inspected(self, container: Container) -> None:
+        """Remember a new run, which may be gone before it is ever read."""
+        with self._lock:
+            history = self._history(container)
+            history.container, history.signalled_at = container, -SIGNAL_S
+
+    def read(self, container: Container, reading: Enforced) -> None:
+        """Note what a living container's own cgroup shows. An update reads right before and after it writes."""
+        kills = reading.counters.oom_kills or 0
+        with self._lock:
+            runs = self._history(container).runs
+            run = next((run for run in runs if run.container.pid == container.pid), None)
+            if run is None:
+                old = container.started_at < self._began * 1000 - YOUNG_MS
+                if len(runs) == RUNS_KEPT:
+                    runs[0].dismiss_witness()
+                runs.append(run := _Run(container, reading.limits, kills if old else 0))
+                self._watch(run, reading)
+            if kills > run.kills:
+                raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
+                limits = run.limits if raised and run.limits.memory_limit else reading.limits
+                self._kills.append(_attributed(container, kills - run.kills, limits, run.suspects(self._clock())))
+                self._shown += kills - run.kills
+                run.kills = kills
+                run.killed_at = self._history(container).killed_at = self._clock()
+            run.limits, run.read_at = reading.limits, self._clock()
+            run.spared_under = run.spared_under if kills else reading.limits.memory_limit
+            self._watch(run, reading)
+
+    def _watch(self, run: _Run, reading: Enforced) -> None:
+        if run.parents != reading.groups and not run.ended:
+            run.dismiss_witness()
+            run.witness, run.parents = self._witness(run.container), reading.groups
+        elif run.witness is not None:
+            run.witness.refresh()
+
+    def close(self) -> None:
+        """Free the files of all witnesses."""
+        with self._lock:
+            for history in self._histories.values():
+                for run in history.runs:
+                    run.dismiss_witness()
+
+    def spared_under(self, container: Container) -> int | None:
+        """The last memory limit that a run had before any kill; None: it had none, or was never read."""
+        with self._lock:
+            runs = self._history(container).runs
+            return next((run.spared_under for run in runs if run.container.pid == container.pid), None)
+
+    def signalled(self, container: Container, at: float) -> None:
+        """Note that Podman sent a signal at `at` (epoch seconds), as for `podman stop` and `podman kill`."""
+        with self._lock:
+            self._history(container).signalled_at = at
+
+    def died(self, container: Container, at: float) -> None:
+        """Note an end at `at` (epoch seconds). `container` holds what the event told, with the exit code."""
+        with self._lock:
+            self._deaths.append(_Death(container, at, at - self._history(container).signalled_at < SIGNAL_S))
+
+    def kills(self) -> Sequence[OomKills]:
+        """The kills since the last call."""
+        with self._lock:
+            self._count()
+            kills = list(self._kills)
+            self._kills.clear()
+            return kills
+
+    def ended(self) -> Sequence[Container]:
+        """The containers that ended since the last call. All living ones must have been read just before."""
+        with self._lock:
+            self._count()
+            ended = [self._judge(death) for death in self._deaths]
+            self._deaths.clear()
+            return ended
+
+    def _history(self, container: Container) -> _History:
+        history = self._histories.get(container.id) or self._histories.setdefault(
+            container.id, _History(container)
+        )
+        self._histories.move_to_end(container.id)
+        if len(self._histories) > CONTAINERS_MAX:
+            for run in self._histories.popitem(last=False)[1].runs:
+                run.dismiss_witness()
+        return history
+
+    def _count(self) -> None:
+        counted, now = self._machine(), self._clock()
+        if counted is None or self._counted is None:
+            return
+        more = counted - self._counted - self._shown
+        self._counted, self._shown = counted, 0
+        # Negative: a container shows only now a kill that the machine had counted before.
+        unclaimed = self._unclaimed[:more] if more < 0 else [*self._unclaimed, *[now] * min(more, CONTAINERS_MAX)]
+        self._unclaimed = [moment for moment in unclaimed if moment >= now - CLEANUP_S][-CONTAINERS_MAX:]
+
+    def _judge(self, death: _Death) -> Container:
+        """The run that ended, and whether an OOM kill ended it. A kill that no reading showed is counted now."""
+        event, history = death.container, self._history(death.container)
+        runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
+        last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
+        evidence = self._evidence(death, last, history)
+        for run in runs:
+            run.ended = True
+            run.dismiss_witness()
+        container = replace(
+            last.container,
+            state=ContainerState.STOPPED,
+            started_at=last.container.started_at or event.started_at,
+            address=None,
+            exit_code=event.exit_code,
+            oom_killed=evidence.oom_killed,
+        )
+        if evidence.uncounted_kill:
+            if evidence.unclaimed:
+                self._unclaimed.remove(evidence.unclaimed[0])
+            history.killed_at = death.at
+            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects))
+        return container
+
+    def _evidence(self, death: _Death, last: _Run, history: _History) -> _Evidence:
+        """Collect what is known about the end of the run `last`. Its witness must still be open."""
+        event = death.container
+        watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
+        # The run died between its last sign of life and the date that Podman gives.
+        alive_at = last.read_at or last.container.started_at / 1000 or death.at
+        since = max(min(alive_at, death.at) - TOGETHER_S, death.at - CLEANUP_S)
+        unclaimed = [moment for moment in self._unclaimed if moment >= since]
+        unexplained = watched and bool(event.exit_code and unclaimed)
+        killed_at = min(max(unclaimed[-1], alive_at), death.at) if unclaimed else death.at
+        return _Evidence(
+            death=death,
+            watched=watched,
+            unclaimed=unclaimed,
+            unexplained=unexplained,
+            suspects=last.suspects(killed_at) if unexplained or event.oom_killed else None,
+            run_had_kills=bool(last.kills),
+            run_killed_lately=last.killed_at >= since,
+            any_run_killed_lately=history.killed_at >= since,
+        )
+
+
+def _attributed(container: Container, number: int, limits: Limits, suspects: list[Suspect] | None) -> OomKills:
+    """Kills with their cause, if only one is possible."""
+    cause, parent_limit = suspects[0] if suspects and len(suspects) == 1 else (None, None)
+    return OomKills(container, number, limits, cause, parent_limit)

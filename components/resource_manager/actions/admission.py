@@ -1,0 +1,311 @@
+"""Asked → reserved: decides whether limits may be granted, and reserves capacity for those that are.
+
+A granted validation with `reserve` is the reservation, made in the same transaction. The same attempt of an action
+gets the same answer.
+"""
+
+from datetime import UTC, datetime
+from typing import Final
+
+from components.common.component import Refusal
+from components.resource_manager.capacity import allocated, share, why_refused
+from components.resource_manager.completion import end_reconcile, free_reservation, start_lease
+from components.resource_manager.records import (
+    ActionRow,
+    Granted,
+    Result,
+    Stage,
+    WorkloadRecord,
+    failed,
+    replace,
+    verdict_of,
+)
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import KeptCapacity
+from schemas.enums import Reason
+from schemas.kinds import Kind
+from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
+from schemas.node import why_unsupported
+from schemas.resources import ValidateReply, ValidateRequest
+from schemas.topics import Role
+from schemas.wording import overcommit_remedy
+
+CAPACITY_KEPT_S: Final = 10.0
+"""How long capacity is kept for a waiting action. Others are lowered in a fraction of this time, or never."""
+HOLDERS_NAMED: Final = 4
+"""How many holders of capacity a refusal names."""
+CAUSES_MAX: Final = 1000
+"""The most characters that a refusal quotes of unreadable labels."""
+_NOTHING: Final = Amount()
+
+
+def validate(work: UnitOfWork, request: ValidateRequest) -> None:
+    """Answer `resources/validate`: whether limits may be given. Reserve capacity for them if asked to."""
+    if _awaits_first_report(work, request.node):
+        return
+    found = find_workload(work, request.node, request.workload_id, request.wanted)
+    record = found if isinstance(found, WorkloadRecord) else None
+    available = work.available(request.node)
+    result = _refuse_reservation(request) or _grant(work, request, found)
+    fits_in_headroom = takes_preallocated = False
+    if record is not None and result.reason in SHORTAGES:
+        takes_preallocated, fits_in_headroom = (
+            freed != _NOTHING and why_no_capacity(work, record, request.wanted, freed=freed) is None
+            for freed in _reclaimable(work, record)
+        )
+    if takes_preallocated and not request.reserve:
+        result = Granted()  # a reservation must wait until PolicyManager has taken the preallocation back
+    work.send(
+        ValidateReply(
+            in_reply_to=request.id,
+            wire=request.wire,
+            allowed=isinstance(result, Granted),
+            node=request.node,
+            workload_id=record.name if record else request.workload_id,
+            available=available,
+            generation=record.generation if record and record.managed else 0,
+            reason=result.reason,
+            message=result.message,
+            verdict=verdict_of(result),
+            fits_in_headroom=(fits_in_headroom and not isinstance(result, Granted)) or None,
+            takes_preallocated=takes_preallocated or None,
+        )
+    )
+
+
+def _reclaimable(work: UnitOfWork, asking: WorkloadRecord) -> tuple[Amount, Amount]:
+    """What the other workloads of a node would give up: their preallocation alone, and with unused headroom."""
+    preallocated = unused = Amount()
+    for one in work.ledger.workloads_of(asking.node):
+        if one.key != asking.key and not one.dormant:
+            held = work.live.preallocated.get(one.key, Amount())
+            preallocated += held
+            unused += held.larger(Amount(cpu=work.live.reclaimable.get(one.key, 0)))
+    return preallocated, unused
+
+
+def _awaits_first_report(work: UnitOfWork, name: str) -> bool:
+    """Whether a node's agent has just connected, and has yet to report the node's size or containers."""
+    agent = work.agent(name)
+    return agent.connected and not work.node(name).reported and work.now.monotonic < agent.first_report_by
+
+
+def _refuse_reservation(request: ValidateRequest) -> Refusal | None:
+    """Why this request may not reserve. A broker with access rules already keeps other senders out."""
+    text, sender = "", (request.source or "").partition("/")[0]
+    if request.reserve and request.action_id is None:
+        text = "a reservation needs the action_id that it is for"
+    elif request.reserve and sender not in ("", Role.ACTION_CONTROLLER):
+        text = f"only action_controller reserves, not {sender}: publish scaling/action, or ask without `reserve`"
+    return Refusal(Reason.INVALID_TARGET, text) if text else None
+
+
+def _grant(work: UnitOfWork, request: ValidateRequest, found: WorkloadRecord | Refusal) -> Result:
+    """Grant the limits, or return why not. With `reserve` the answer is stored, and a grant holds capacity."""
+    wanted = request.wanted
+    if not request.reserve:
+        return found if isinstance(found, Refusal) else _refuse_limits(work, request, found, wanted) or Granted()
+    row = work.ledger.row(str(request.action_id))
+    if row is not None and (row.ended is not None or row.open):
+        # After a crash an action begins again, possibly at an attempt that was once refused. Its finished steps
+        # are confirmed, because a late RECORD from the earlier process run may still arrive.
+        if row.stage is Stage.RESERVED and request.attempt > row.attempt:
+            # That RECORD may come after the lease. A late copy of this request must not reopen the row then.
+            work.ledger.save_row(replace(row, attempt=request.attempt))
+        return row.ended or Granted()
+    if row is not None and row.reason is not None and request.attempt == row.attempt:
+        return Refusal(row.reason, row.message)
+    if row is not None and request.attempt < row.attempt:
+        return Refusal(Reason.EXPIRED, "an earlier attempt of this action; its reservation has ended")
+    if isinstance(found, Refusal):
+        refusal: Refusal | None = found
+    else:
+        refusal = _refuse_limits(work, request, found, wanted)
+        _keep_capacity(work, request, found, wanted, refusal)
+    name = request.workload_id if isinstance(found, Refusal) else found.name
+    fresh = ActionRow(str(request.action_id), request.node, name, Stage.RESERVED, request.attempt, wanted)
+    if refusal is not None:
+        free_reservation(work, fresh.answered(refusal))  # a late copy cannot open it
+        return refusal
+    work.ledger.save_row(fresh)
+    start_lease(work, fresh.action_id)
+    record = work.ledger.workloads.get(fresh.key)
+    if record is not None and record.reconcile is not None:
+        end_reconcile(work, record, failed(Reason.SUPERSEDED, "an action took its place"))
+    return Granted()
+
+
+def find_workload(work: UnitOfWork, node_name: str, workload_id: str, wanted: Limits) -> WorkloadRecord | Refusal:
+    """Find a workload that can take `wanted`, by its name, full container id, or Pullpiri model."""
+    node, agent = work.node(node_name), work.agent(node_name)
+    unknown = node_name not in work.ledger.nodes
+    if unknown and work.ledger.replaces_lost:
+        text = f"the ledger was lost, and the agent of {node_name} has not reported since; try again in a moment"
+        return Refusal(Reason.OVERLOADED, text)
+    if unknown and not agent.connected:
+        known = ", ".join(sorted(work.ledger.nodes)[:8]) or "none"
+        text = f"node {node_name} is unknown: its agent never connected; known nodes: {known}"
+        return Refusal(Reason.UNKNOWN_NODE, text)
+    if not node.reported:
+        lack = "what runs there" if node.total is not None else "how large the node is"
+        text = f"the agent of {node_name} has not reported yet {lack}; ask again in a moment, or see its log"
+        return Refusal(Reason.NODE_UNAVAILABLE, text)
+    if not agent.reachable:
+        away = "is away; nothing there can be scaled without it. Start it, then ask again"
+        silent = "is connected, but does not report its limits. Read its log, then restart it"
+        text = f"the agent of {node_name} {silent if agent.silent else away}"
+        return Refusal(Reason.NODE_UNAVAILABLE, text)
+    record = work.ledger.workloads.get((node_name, workload_id)) or _find_by_alias(work, node_name, workload_id)
+    if isinstance(record, Refusal):
+        return record
+    if record is None or (record.dormant and record.managed):
+        text = f"{node_name} has no container {workload_id}; give its exact name or full id"
+        return Refusal(Reason.UNKNOWN_WORKLOAD, text)
+    if not record.can_take(wanted):
+        return Refusal(Reason.NOT_RUNNING, f"{record.name} is not running on {node_name}; start it first")
+    return record
+
+
+def _find_by_alias(work: UnitOfWork, node: str, wanted: str) -> WorkloadRecord | Refusal | None:
+    """The workload of a container's full id, else the only running one with this stable name or model."""
+    here = work.ledger.workloads_of(node)
+    same_id = next((record for record in here if record.runtime_id == wanted), None)
+    named = [record for record in here if wanted in (record.stable_name, record.model) and record.running]
+    if same_id is None and len(named) > 1:
+        names = ", ".join(record.name for record in named)
+        what = "model" if named[0].model == wanted else "workload"
+        text = f"the {what} {wanted} has several containers on {node}; name one: {names}"
+        return Refusal(Reason.UNKNOWN_WORKLOAD, text)
+    return same_id or next(iter(named), None)
+
+
+def _refuse_limits(
+    work: UnitOfWork, request: ValidateRequest, record: WorkloadRecord, wanted: Limits
+) -> Refusal | None:
+    if record.policy is not None and record.policy.untouchable:
+        return Refusal(Reason.UNSUPPORTED, record.policy.refusal(record.name))
+    if text := why_bound_unreadable(record, wanted):
+        return Refusal(Reason.UNSUPPORTED, text)
+    generation = record.generation if record.managed else 0
+    if request.base_generation is not None and request.base_generation != generation:
+        text = f"decided on generation {request.base_generation}, the present one is {generation}; decide again"
+        return Refusal(Reason.SUPERSEDED, text)
+    other = work.ledger.open_row(record.key)
+    if other is not None and other.action_id != request.action_id:
+        text = f"action {other.action_id} on {record.name} is under way; try again when it has ended"
+        return Refusal(Reason.OVERLOADED, text)
+    if work.ledger.replaces_lost:
+        text = "the ledger was rebuilt and may not know every reservation yet; try again in a moment"
+        return Refusal(Reason.OVERLOADED, text)
+    if unknown := unmeasured_workloads(work, record.node):
+        text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
+        return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
+    refusal = why_no_capacity(work, record, wanted, request.action_id or "")
+    return refusal and _explain_shortage(work, record, wanted, refusal)
+
+
+def why_bound_unreadable(record: WorkloadRecord, wanted: Limits) -> str:
+    """Why `wanted` may not be put in force: it changes a limit whose bound is unreadable. Empty: it does not."""
+    labels = record.policy
+    held = wanted.only(labels.held) if labels else Limits()
+    names = mismatches(held, record.in_force)
+    if labels is None or not names:
+        return ""
+    prefixes = tuple(f"piriscale.{SETTINGS[name].key}-" for name in names)
+    causes = [f"{label}: {why}" for label, why in (labels.unreadable or {}).items() if label.startswith(prefixes)]
+    return (
+        f"{' and '.join(names)} of {record.name} cannot be changed while a bound cannot be read "
+        f"({'; '.join(causes)[:CAUSES_MAX]}). Correct the label and re-create the container"
+    )
+
+
+def unmeasured_workloads(work: UnitOfWork, node: str) -> tuple[str, ...]:
+    """Unlimited containers whose use is not known, since their agent has not reported since our own start.
+
+    A change of usage alone is not stored, so a new process has only old values.
+    """
+    return () if work.agent(node).has_reported else work.ledger.taken(node)[1]
+
+
+def why_no_capacity(
+    work: UnitOfWork, record: WorkloadRecord, wanted: Limits, action_id: str = "", freed: Amount = _NOTHING
+) -> Refusal | None:
+    """Why there is no capacity for `wanted` on top of what the workload has; None: there is."""
+    node = work.node(record.node)
+    if node.total is None:
+        return Refusal(Reason.UNKNOWN_NODE, f"the size of {record.node} is not known")
+    if text := why_unsupported(record.node, node.unsupported, wanted):
+        return Refusal(Reason.UNSUPPORTED, text)
+    counted = replace(record, withheld=False, desired=record.desired_limits.merged(wanted))
+    trial = ActionRow(action_id, record.node, record.name, Stage.RESERVED, target=wanted)
+    rows = [*work.ledger.active_rows(record.key), trial]
+    maximum = work.policy(record).max
+    kept, room = _kept_for_others(work, record), work.capacity(node)
+    taken = work.capacity(node, {record.name: share(counted, rows)}).allocated + kept
+    room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
+    return why_refused(room, work.allocated(record), allocated(counted, rows), taken.less(freed), maximum, wanted)
+
+
+def _keep_capacity(
+    work: UnitOfWork, request: ValidateRequest, record: WorkloadRecord, wanted: Limits, refusal: Refusal | None
+) -> None:
+    """Keep freed capacity for an action that lacks capacity and set `keeps_room`, until the action is granted.
+
+    This is not stored: after a restart the action asks again, and others may have been quicker.
+    """
+    before = work.live.kept.pop(record.key, None)
+    if refusal is None or refusal.reason not in SHORTAGES or not request.keeps_room:
+        return
+    same = before is not None and before.action_id == request.action_id
+    until = before.until if before and same else work.now.monotonic + CAPACITY_KEPT_S
+    asked = amount_of(wanted.numbers)
+    work.live.kept[record.key] = KeptCapacity(request.action_id or "", asked.less(work.allocated(record)), until)
+
+
+def _kept_for_others(work: UnitOfWork, record: WorkloadRecord) -> Amount:
+    """The capacity kept on a workload's node for other workloads that began to wait earlier."""
+    kept, own = Amount(), work.live.kept.get(record.key)
+    for key, one in list(work.live.kept.items()):
+        if one.until <= work.now.monotonic:
+            del work.live.kept[key]
+        elif key[0] == record.node and key != record.key and (own is None or one.until < own.until):
+            kept += one.lacks
+    return kept
+
+
+def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, refusal: Refusal) -> Refusal:
+    """Add to a shortage who holds the capacity, and the remedy if the node is overcommitted."""
+    kind = SHORTAGES.get(refusal.reason)
+    if kind is None:
+        return refusal
+    more = kind.room(amount_of(wanted.numbers).less(work.allocated(asking)))
+    capacity, remedy = work.capacity(work.node(asking.node)), ""
+    if kind.room(capacity.allocated) > kind.room(capacity.grantable) > 0:
+        remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
+    holders = _describe_holders(work, asking, kind)
+    if preallocated := kind.room(_reclaimable(work, asking)[0]):
+        holders += f"; {kind.show(preallocated)} of that is only preallocated, and can be taken back"
+    return Refusal(refusal.reason, ". ".join(filter(None, [refusal.message, holders, remedy])))
+
+
+def _describe_holders(work: UnitOfWork, asking: WorkloadRecord, one: Kind) -> str:
+    """Name the workloads that hold the capacity. Absent holders come first, with the end of their hold."""
+    others = [record for record in work.ledger.workloads_of(asking.node) if record.key != asking.key]
+    held = [(not record.running, one.room(work.allocated(record)), record) for record in others]
+    holders = sorted((holder for holder in held if holder[1]), key=lambda h: (-h[0], -h[1], h[2].name))
+    named = [
+        f"{record.name} {one.show(amount)}"
+        + (f" (does not run; kept for it until {held_until(work, record)})" if absent else "")
+        for absent, amount, record in holders[:HOLDERS_NAMED]
+    ]
+    if len(holders) > HOLDERS_NAMED:
+        rest = sum(amount for _, amount, _ in holders[HOLDERS_NAMED:])
+        named.append(f"{len(holders) - HOLDERS_NAMED} others {one.show(rest)}")
+    return f"Held by {', '.join(named)}" if named else ""
+
+
+def held_until(work: UnitOfWork, record: WorkloadRecord) -> str:
+    """When the capacity of a workload that does not run will be free, as people read it."""
+    until = work.live.absent.get(record.key, work.now.monotonic + work.rules.absent_hold_s)
+    epoch_s = work.now.epoch_ms / 1000 + until - work.now.monotonic
+    return f"{datetime.fromtimestamp(round(epoch_s), UTC):%H:%M:%S} UTC"

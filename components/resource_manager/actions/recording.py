@@ -1,0 +1,203 @@
+"""Reserved → recorded: a granted target becomes desired, under a new generation; or the action is abandoned."""
+
+from typing import Final
+
+from components.common.component import Refusal
+from components.resource_manager.actions.admission import why_bound_unreadable, why_no_capacity
+from components.resource_manager.completion import close_action, defer_to_next_start, roll_back, start_lease
+from components.resource_manager.records import (
+    ActionRow,
+    Ended,
+    Granted,
+    Result,
+    Stage,
+    SyncEvent,
+    WorkloadRecord,
+    failed,
+    replace,
+    verdict_of,
+)
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas.enums import DesiredOperation, Reason, SyncState
+from schemas.limits import KINDS, ROOMS, Amount, Limits, is_lowest_weight
+from schemas.node import why_unsupported
+from schemas.resources import DesiredReply, DesiredRequest
+from schemas.scaling import LOAN
+
+_RESERVATION_ENDED: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
+_EARLY_RECORD_REFUSED: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
+"""A RECORD sent ahead is valid only with a reservation, in the same term, and under the container's own name.
+
+One from another term may be a late copy for an action that already ended with STORAGE_ERROR. With an alias,
+ActionController must first check whether another action on that container comes first.
+"""
+
+
+def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
+    """Answer `resources/desired`: record a granted target as desired, or abandon the action."""
+    abandons = request.operation is DesiredOperation.ABANDON
+    result = _abandon_action(work, request) if abandons else _record_target(work, request)
+    row = work.ledger.row(request.action_id)
+    recorded = row if isinstance(result, Granted) else None
+    record = work.ledger.workloads.get(recorded.key) if recorded else None
+    work.send(
+        DesiredReply(
+            in_reply_to=request.id,
+            wire=request.wire,
+            success=abandons or isinstance(result, Granted),
+            generation=row.generation if row else 0,
+            desired=record.desired if record else None,
+            runtime_id=recorded.runtime_id if recorded else "",
+            boot_id=work.node(request.node).boot_id if recorded else 0,
+            reason=result.reason,
+            message=result.message,
+            verdict=verdict_of(result),
+        )
+    )
+    if record is not None and record.sync_state is SyncState.PENDING:
+        record = work.publish(record)  # publishes PENDING, then APPLYING
+        work.publish(work.save(record, SyncEvent.HANDED_OVER))
+
+
+def _record_target(work: UnitOfWork, request: DesiredRequest) -> Result:
+    """Record a target, if its reservation still holds."""
+    row = work.ledger.row(request.action_id)
+    if row is not None and row.ended is not None:
+        return row.ended
+    if row is None or row.stage is Stage.CLOSED:
+        return _EARLY_RECORD_REFUSED if request.term else _RESERVATION_ENDED
+    if row.stage is Stage.RECORDED:
+        if request.attempt > row.attempt:
+            work.ledger.save_row(replace(row, attempt=request.attempt))
+        return Granted()
+    if request.term is not None and (request.term != str(work.live.term) or request.workload_id != row.workload):
+        return _EARLY_RECORD_REFUSED
+    lease = work.live.leases.get(row.action_id)
+    if lease is not None and lease.until <= work.now.monotonic:
+        return close_action(work, row, _RESERVATION_ENDED)  # do not wait for housekeeping
+    record = work.ledger.workloads.get(row.key)
+    if record is None or not record.can_take(row.target):
+        text = f"{row.workload} stopped in the meantime"
+        return close_action(work, row, failed(Reason.NOT_RUNNING, text))
+    end = _why_not_recorded(work, request, row, record)
+    if end is not None:
+        return close_action(work, row, end)
+    recorded = _record_granted(work, request, row, record)
+    return Granted() if record.running else defer_to_next_start(work, recorded)
+
+
+def _why_not_recorded(
+    work: UnitOfWork, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
+) -> Refusal | Ended | None:
+    """Why a reservation cannot be recorded with this target."""
+    asked = request.target.only(ROOMS)
+    if asked != row.target:
+        text = f"target ({asked}) is not what was reserved, ({row.target})"
+        return failed(Reason.INVALID_TARGET, text)
+    late = why_no_capacity(work, record, row.target, row.action_id) if record.withheld else None
+    if late is not None:
+        # Recording would count the withheld limits again. They were not reserved, and others took their capacity.
+        return Refusal(Reason.EXPIRED, late.message)
+    if record.actual is None and record.created_with is None and not record.managed:
+        return failed(
+            Reason.QUERY_FAILED, f"the limits of {row.workload} are not known, so nothing could be undone"
+        )
+    own = _own_cpu(record, request)
+    if (
+        own != record.cpu_baseline
+        and asked.cpu_limit is None
+        and (short := why_no_capacity(work, record, Limits(cpu_limit=own)))
+    ):
+        text = f"{record.name} may borrow only at the lowest weight; lower its CPU limit in the same action"
+        return failed(short.reason, f"{text}. Else it {short.message}")
+    unsupported = work.node(row.node).unsupported
+    text = why_unsupported(row.node, unsupported, request.target) or why_bound_unreadable(record, request.target)
+    return failed(Reason.UNSUPPORTED, text) if text else None
+
+
+def _own_cpu(record: WorkloadRecord, request: DesiredRequest) -> int | None:
+    """A background job's baseline once this is recorded. Only a loan at the lowest weight is not its own."""
+    target = request.target
+    heavier = target.cpu_shares is not None and not is_lowest_weight(target.cpu_shares)
+    granted = target.cpu_limit is not None and not request.action_id.startswith(LOAN)
+    if record.cpu_baseline is None or not (heavier or granted):
+        return record.cpu_baseline
+    return max(record.cpu_baseline, record.in_force.merged(record.desired_limits).merged(target).cpu_limit or 0)
+
+
+def _record_granted(
+    work: UnitOfWork, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
+) -> ActionRow:
+    rollback, unlimited = rollback_of(work, record, request.target)
+    generation = work.ledger.next_generation(record)
+    work.live.contests.pop(record.key, None)
+    names = frozenset(request.target.by_name)
+    desired = replace(
+        record,
+        desired=record.desired_limits.merged(request.target),
+        generation=generation,
+        unlimited=record.unlimited - names,
+        restoring=record.restoring - names,
+        attempt=0,
+        withheld=False,
+        cpu_baseline=_own_cpu(record, request),
+    )
+    work.save(desired, SyncEvent.RECORDED)
+    start_lease(work, row.action_id)
+    recorded = replace(
+        row,
+        stage=Stage.RECORDED,
+        attempt=request.attempt,
+        target=request.target,
+        generation=generation,
+        rollback=rollback,
+        rollback_unlimited=unlimited,
+        added=names - set(record.desired_limits.by_name),
+        restoring=names & record.restoring,
+        settled=not record.managed or record.confirmed_generation == record.generation,
+        boot_id=work.node(row.node).boot_id,
+        runtime_id=record.runtime_id,
+    )
+    return work.ledger.save_row(recorded)
+
+
+def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tuple[Limits, frozenset[str]]:
+    """The value that each limit of `target` returns to if the action fails, and which of them mean "unlimited".
+
+    Each limit returns to its last synchronized desired value, else to the value in force. While an earlier failure
+    is rolled back, that rollback is used, since the value in force may be the failed target. Unlimited is desired
+    as the node's total; the agent then lifts a limit that nobody had asked for before.
+    """
+    total = work.node(record.node).total or Amount()
+    held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
+    before = record.desired if held else record.synchronized
+    settled = {} if record.withheld or before is None else before.by_name
+    present = (record.actual or record.created_with or Limits()).by_name  # no run of a crash loop may be read
+    desired = record.desired_limits.by_name
+    written = {n for n in record.unlimited if n in present and present[n] == desired.get(n, present[n])}
+    values = {}
+    unlimited = set()
+    for name in target.by_name:
+        if name in settled:
+            was_unlimited, values[name] = name in record.unlimited, settled[name]
+        else:
+            was_unlimited = name not in present or name in written
+            values[name] = KINDS[name].none(total) if was_unlimited else present[name]
+        if was_unlimited and name in ROOMS:
+            unlimited.add(name)
+    return Limits(**values), frozenset(unlimited)
+
+
+def _abandon_action(work: UnitOfWork, request: DesiredRequest) -> Ended:
+    """End an action that is not to be carried out."""
+    row = work.ledger.row(request.action_id)
+    if row is None:  # its row keeps a late copy of the action from opening one
+        row = ActionRow(request.action_id, request.node, request.workload_id, Stage.CLOSED)
+    if row.ended is not None:
+        return row.ended
+    record, text = work.ledger.workloads.get(row.key), "abandoned by its ActionController"
+    ended = failed(Reason.SUPERSEDED, text)
+    if row.stage is Stage.RECORDED and record is not None:
+        roll_back(work, record, row, Reason.SUPERSEDED, text)
+        return ended
+    return close_action(work, row, ended)

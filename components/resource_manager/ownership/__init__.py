@@ -1,0 +1,1 @@
+"""Decides which limits a container's owner has given it."""

@@ -1,0 +1,94 @@
+"""A limit that the owner changes replaces the desired one. These are the places that `created_with` lacks."""
+
+from collections.abc import Iterable, Iterator
+
+from components.resource_manager.completion import cancel_open_work, release_limits
+from components.resource_manager.records import WorkloadRecord, replace
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas.limits import KINDS, ROOMS
+from schemas.node import ContainerReport, Parent, UnitReport
+from schemas.wording import override_remedy
+
+Edits = Iterator[tuple[str, str]]
+"""Each changed limit's name, and the change in words."""
+
+
+def release_edited(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """Forget the desired limits that the owner has stated anew. Returns the record with what is stated now."""
+    unit = container.unit
+    if record.managed:
+        found = (*_of_parents(record, container), *_of_options(record, container), *_of_unit(record, container))
+        if edits := {name: text for name, text in found if name in record.desired_limits.by_name}:
+            record = _release(work, record, edits, unit)
+        if unit is not None:
+            _tell_first_sight(work, record, unit)
+    if unit is not None:
+        known = {name: text for name, text in unit.stated.items() if name in KINDS}
+        record = replace(record, unit_limits=record.unit_limits | known)
+    return record if container.options is None else replace(record, options=container.options)
+
+
+def _release(
+    work: UnitOfWork, record: WorkloadRecord, edits: dict[str, str], unit: UnitReport | None
+) -> WorkloadRecord:
+    text = (
+        f"{'; '.join(edits.values())}. "
+        f"The desired limits ({record.desired_limits.only(edits)}) were dropped; scale it again if you need them"
+    )
+    record = release_limits(work, cancel_open_work(work, record, text), frozenset(edits))
+    remedy = override_remedy(unit, record.desired) if unit else ""
+    work.notice(*record.key, f"{text}. But {remedy}" if remedy else text)
+    withheld = record.withheld and record.managed
+    return work.save(replace(record, message=text, unlimited=record.unlimited - set(edits), withheld=withheld))
+
+
+def _of_unit(record: WorkloadRecord, container: ContainerReport) -> Edits:
+    """A unit's limit that is only a ceiling above the container's own is left to `_of_parents`."""
+    if (unit := container.unit) is None:
+        return
+    for name, now in unit.stated.items():
+        only_ceiling = name in ROOMS and not unit.scaled and _has_own(record, name)
+        if (before := record.unit_limits.get(name, now)) != now and not only_ceiling:
+            yield name, f"{unit.name} now states {now or f'no {name}'} (before: {before or 'none'})"
+
+
+def _of_options(record: WorkloadRecord, container: ContainerReport) -> Edits:
+    before, now = record.options, container.options
+    if before is None or now is None or before == now:
+        return
+    for name in KINDS:
+        if before.get(name) != now.get(name):
+            yield name, f"re-created with {now.get(name, f'no {name}')} (before: {before.get(name, 'none')})"
+
+
+def _of_parents(record: WorkloadRecord, container: ContainerReport) -> Edits:
+    """A container without a limit has that of its pod or slice. After a loan, that value is the desired one.
+
+    A unit that is no longer scaled becomes a parent.
+    """
+    if container.actual is None or record.parents == (parents := container.parents or ()):
+        return
+    unit = [one for one in parents if container.unit and one.id.endswith(container.unit.name)]
+    for name, desired in record.desired_limits.only(ROOMS).numbers.items():
+        before, now = _ceiling(record.parents, name), _ceiling(parents, name)
+        if (most := _ceiling(unit, name)) and KINDS[name].exceeds(desired, most):
+            yield name, f"its unit now allows only {name} {KINDS[name].show(most)}"
+        elif desired == before != now and not (_has_own(record, name) or record.unit_limits.get(name)):
+            shown = f"no {name}" if now is None else f"{name} {KINDS[name].show(now)}"
+            yield name, f"its pod or slice now has {shown} (before: {KINDS[name].show(desired)})"
+
+
+def _tell_first_sight(work: UnitOfWork, record: WorkloadRecord, unit: UnitReport) -> None:
+    """Limits may have been desired before any agent reported the unit. An edit since then cannot be seen."""
+    names = [name for name in record.desired_limits.by_name if name not in record.unit_limits]
+    if stated := " ".join(filter(None, map(unit.stated.get, names))):
+        text = f"{unit.name} states {stated}, and the desired limits ({record.desired}) stay"
+        work.notice(*record.key, f"{text}. If the unit was edited since, run `piriscale release {record.name}`")
+
+
+def _has_own(record: WorkloadRecord, name: str) -> bool:
+    return record.created_with is None or record.created_with.number(name) is not None
+
+
+def _ceiling(parents: Iterable[Parent], name: str) -> int | None:
+    return min(filter(None, (parent.limits.number(name) for parent in parents)), default=None)

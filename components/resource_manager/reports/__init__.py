@@ -1,0 +1,1 @@
+"""Handles what other components report between actions: containers, agents, demands and retained states."""

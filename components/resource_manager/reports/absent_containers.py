@@ -1,0 +1,95 @@
+"""When the hold of an absent container ends early: it will not return, or a late workload needs the capacity.
+
+Its desired limits stay remembered. If it returns after all, it gets them as soon as they fit.
+"""
+
+from typing import Final
+
+from components.resource_manager.capacity import Share
+from components.resource_manager.records import WorkloadRecord
+from components.resource_manager.reports.presence import end_hold
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas.allocation import WorkloadDemand
+from schemas.diagnosis import Bottleneck
+from schemas.kinds import Kind
+from schemas.limits import ROOMS, amount_of
+from schemas.node import NodeSnapshot
+
+RESTART_S: Final = 2.0
+"""A hold yields to nobody for this long, so that a restart does not lose its capacity."""
+GONE_MAX: Final = 1000
+"""The most removed containers of a node whose desired limits are remembered. Jobs may have random names."""
+
+
+def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
+    """Note what PolicyManager would give to a late workload if there were capacity, and what it would take."""
+    key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
+    drop_demand(work, key)
+    if plan.reclaimable and key in work.ledger.workloads:
+        work.live.reclaimable[key] = plan.reclaimable
+    if plan.preallocated is not None and key in work.ledger.workloads:
+        work.live.preallocated[key] = plan.preallocated
+    if Bottleneck.NODE_FULL in bottlenecks and not plan.observe and key in work.ledger.workloads:
+        work.live.late[key] = amount_of(plan.demand.only(ROOMS).numbers)
+
+
+def drop_demand(work: UnitOfWork, key: tuple[str, str]) -> None:
+    """Forget PolicyManager's plan for a workload."""
+    work.live.late.pop(key, None)
+    work.live.reclaimable.pop(key, None)
+    work.live.preallocated.pop(key, None)
+
+
+def yield_to_late(work: UnitOfWork) -> None:
+    """End as many holds as the running workloads need that are late."""
+    for key, demand in work.live.late.items() if work.live.absent else ():
+        late = work.ledger.workloads[key]
+        if late.running and work.agent(late.node).has_reported:
+            for kind in ROOMS.values():
+                if lacks := kind.room(demand.less(work.allocated(late))):
+                    _free_capacity(work, late, kind, lacks)
+
+
+def _free_capacity(work: UnitOfWork, late: WorkloadRecord, kind: Kind, lacks: int) -> None:
+    """The lowest priority yields first, then the longest absence. No hold ends if even all would free nothing."""
+    node = work.node(late.node)
+    holders = [
+        one
+        for one in work.ledger.workloads_of(late.node)
+        if _may_yield(work, one) and kind.room(work.allocated(one))
+    ]
+    possible = kind.room(work.capacity(node, {one.name: Share() for one in holders}).available)
+    for holder in sorted(holders, key=lambda one: (work.policy(one).priority, work.live.absent[one.key])):
+        if kind.room(work.capacity(node).available) >= min(lacks, possible):
+            return
+        work.notice(*holder.key, f"does not run, so its capacity goes to {late.name}, which is degraded")
+        end_hold(work, holder)
+
+
+def _may_yield(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    if record.key not in work.live.absent or not _is_idle_hold(work, record):
+        return False
+    absent_since = work.live.absent[record.key] - work.rules.absent_hold_s
+    return work.now.monotonic - absent_since >= RESTART_S and work.policy(record).reclaim
+
+
+def _is_idle_hold(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether a workload is in its hold, and no action or write for it is under way."""
+    idle = not record.busy and record.reconcile is None and work.ledger.open_row(record.key) is None
+    return idle and not (record.running or record.dormant)
+
+
+def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:
+    """End the holds of removed containers that finished their work, or whose stable name another has now."""
+    successors = {one.history_name: one.workload_id for one in snapshot.containers if one.running}
+    gone = [one for one in work.ledger.workloads_of(snapshot.node) if work.live.missing[one.key]]
+    for record in (one for one in gone if _is_idle_hold(work, one)):
+        successor = None if record.model else successors.get(record.stable_name)  # a model's members share theirs
+        if successor and record.managed:
+            work.notice(*record.key, f"replaced by {successor}, which begins with its own limits")
+        if successor or record.exit_code == 0:
+            end_hold(work, record)
+    for record in sorted((one for one in gone if one.dormant), key=lambda one: one.stamp)[:-GONE_MAX]:
+        text = f"its desired limits ({record.desired}) were dropped: {GONE_MAX} containers were removed after it"
+        work.notice(*record.key, text)
+        work.forget(record.key)

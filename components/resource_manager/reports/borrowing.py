@@ -1,0 +1,104 @@
+"""Background jobs: while the kernel lets everybody else go first, only a job's baseline of CPU is allocated.
+
+PolicyManager's plan names the baseline. What agents report decides whether it counts, anew in each unit of work.
+"""
+
+from itertools import takewhile
+from typing import Final
+
+from components.common.labels.merging import thresholds_for
+from components.resource_manager.records import WorkloadRecord, replace
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas.allocation import WorkloadDemand
+from schemas.limits import CPU, is_lowest_weight
+from schemas.node import CpuPlace
+
+OUTWEIGHS_FROM: Final = 256
+"""CPU shares. Under cgroup v2 this is ten times the lowest weight, or more."""
+PLANS_MAX: Final = 10_000
+
+
+def note_plan(work: UnitOfWork, plan: WorkloadDemand) -> None:
+    """Note whether PolicyManager wants a workload to borrow. A retained plan may arrive before its container."""
+    key = (plan.node, plan.workload_id)
+    if plan.borrowed is None:
+        drop_plan(work, *key)
+    elif key in work.live.borrowers or len(work.live.borrowers) < PLANS_MAX:
+        work.live.borrowers[key] = plan
+
+
+def drop_plan(work: UnitOfWork, node: str, name: str) -> None:
+    """Count a workload's whole limit again."""
+    work.live.borrowers.pop((node, name), None)
+    if (record := work.ledger.workloads.get((node, name))) and record.cpu_baseline is not None:
+        work.save(replace(record, cpu_baseline=None, not_borrowing=None))
+
+
+def review(work: UnitOfWork) -> None:
+    """Judge the jobs of each node on which something has changed."""
+    nodes = work.ledger.touched | {node for node, _ in work.live.borrowers.before}
+    for key in sorted(key for key in {*work.live.borrowers, *work.ledger.borrowers} if key[0] in nodes):
+        if (record := work.ledger.workloads.get(key)) is None:
+            continue
+        baseline = _baseline(work, record)
+        why = None if baseline is None else _why_not(work, record)
+        if (baseline, why) != (record.cpu_baseline, record.not_borrowing):
+            work.save(replace(record, cpu_baseline=baseline, not_borrowing=why))
+
+
+def _baseline(work: UnitOfWork, job: WorkloadRecord) -> int | None:
+    """The plan's baseline, unless the plan was made for another limit. A job without a limit has none to keep."""
+    if not (job.managed or job.running):  # its next start brings its own limits
+        return None
+    plan, limit = work.live.borrowers.get(job.key), job.in_force.merged(job.desired_limits).cpu_limit
+    if plan is None or work.ledger.active_rows(job.key) or not CPU.same(plan.given.cpu_limit or 0, limit or 0):
+        return job.cpu_baseline
+    return plan.baseline.cpu_limit or 0
+
+
+def _why_not(work: UnitOfWork, job: WorkloadRecord) -> str | None:
+    """Why a job could take CPU time that is promised to others; None: it cannot."""
+    if not work.policy(job).background:
+        return "its class is not background for ResourceManager; give all components the same configuration"
+    # An open action that raises the weight has had its whole CPU limit allocated.
+    coming = None if work.ledger.open_row(job.key) else job.desired_limits.cpu_shares
+    if job.dormant or not is_lowest_weight(job.in_force.cpu_shares) or (coming and not is_lowest_weight(coming)):
+        return "the lowest weight is not in force"
+    if (place := job.cpu_place) is None:
+        return f"the agent of {job.node} does not report where a weight counts; upgrade it"
+    if place.quota is not None:
+        return (
+            f"it is under a pod's, unit's or slice's limit of {CPU.show(place.quota)} CPU, "
+            "which it could use up whatever its weight; take it out of there, or lift that limit"
+        )
+    others = (one for one in work.ledger.workloads_of(job.node) if one.running and one.actual and one is not job)
+    return next((why for one in others if (why := _why_not_first(one, place)) and _is_promised(work, one)), None)
+
+
+def _why_not_first(other: WorkloadRecord, place: CpuPlace) -> str | None:
+    """Why the kernel does not prefer a container to a job that has the lowest weight at `place`; None if it does.
+
+    The kernel compares only sibling cgroups. So the two weights that decide are those right below the cgroup where
+    the paths of the two containers part. For a job in /machine.slice/pod-a and a service in /machine.slice/pod-b,
+    these are the weights of the two pods.
+    """
+    if (there := other.cpu_place) is None:
+        return f"the place of {other.name} among the cgroups is not known"
+    ours, theirs = place.path.split("/")[1:], there.path.split("/")[1:]
+    depth = len(list(takewhile(lambda names: names[0] == names[1], zip(ours, theirs, strict=False))))
+    if depth < len(ours) and not is_lowest_weight(next(iter(place.shares[depth:]), None)):
+        return (
+            f"its weight counts only inside {place.path}, and {other.name} runs outside; run the job in a pod "
+            "of its own or in none (podman-compose --in-pod=false), and in the same slice as the services"
+        )
+    weight = next(iter(there.shares[depth:]), other.in_force.cpu_shares) or 0
+    if weight < OUTWEIGHS_FROM:
+        return f"{other.name}, or its pod or slice, has only {weight} shares; give that at least {OUTWEIGHS_FROM}"
+    return None
+
+
+def _is_promised(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether a container counts on CPU time: it has a limit or is watched, and does not yield itself."""
+    if work.policy(record).background and is_lowest_weight(record.in_force.cpu_shares):
+        return False
+    return bool(record.in_force.cpu_limit or thresholds_for(work.settings, record.name, record.policy))

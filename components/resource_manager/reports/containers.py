@@ -1,0 +1,354 @@
+"""Containers seen: snapshots and status replies; containers that come, change, and get another name."""
+
+from typing import Final
+
+from components.common.pullpiri.labels import labels_of
+from components.resource_manager.actions.admission import why_bound_unreadable
+from components.resource_manager.actions.drift import check_drift
+from components.resource_manager.completion import cancel_open_work, judge_expired_lease, release, release_limits
+from components.resource_manager.ownership.edits import release_edited
+from components.resource_manager.records import (
+    ABSENT,
+    ActionRow,
+    NodeRecord,
+    Stage,
+    Stamp,
+    SyncEvent,
+    WorkloadRecord,
+    replace,
+)
+from components.resource_manager.reports import absent_containers, presence
+from components.resource_manager.reports.retained import take_over
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import Live, Query
+from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
+from schemas.limits import Limits
+from schemas.message import is_name
+from schemas.node import ContainerReport, NodeSnapshot, StatusReply
+from schemas.resources import credible
+
+CAUSE_OF: Final = {
+    SnapshotTrigger.START: ReconcileCause.AGENT_START,
+    SnapshotTrigger.PERIODIC: ReconcileCause.PERIODIC,
+    SnapshotTrigger.UPDATE: ReconcileCause.UPDATE,
+    SnapshotTrigger.CONTAINER: ReconcileCause.CONTAINER_START,
+}
+MODELS_NAMED: Final = 5
+WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied when it keeps running"
+
+
+def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
+    """Take in all containers of a node."""
+    node = presence.node_of(work, report)
+    if presence.reject_outdated_boot(work, node, report.boot_id):
+        return
+    if not node.heard:
+        work.ledger.nodes[report.node] = node = replace(node, heard=True)
+    cause = _apply_report(work, node, report, CAUSE_OF[report.trigger])
+    for record in work.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
+        if record.withheld and record.running and not record.confirmed_generation:
+            check_drift(work, presence.admit_again(work, record), cause)
+    if not report.truncated:
+        presence.note_missing_containers(work, report)
+        absent_containers.end_obsolete(work, report)
+    _note_unread_models(work, report.node)
+
+
+def _note_unread_models(work: UnitOfWork, node: str) -> None:
+    here = work.ledger.workloads_of(node)
+    unread = {
+        one.model
+        for one in here
+        if one.running and is_name(one.model) and not (one.policy and one.policy.from_model)
+    }
+    work.live.unread_models.pop(node, None)
+    if unread:
+        work.live.unread_models[node] = frozenset(unread)
+
+
+def unread_models(live: Live) -> str | None:
+    """A warning of Pullpiri's containers whose models nobody has read; None: there are none."""
+    names = sorted({name for of_node in live.unread_models.values() for name in of_node})
+    if not names:
+        return None
+    more = f" and {len(names) - MODELS_NAMED} more" if len(names) > MODELS_NAMED else ""
+    return (
+        f"Pullpiri runs {', '.join(names[:MODELS_NAMED])}{more}, which no configured model describes. Pullpiri "
+        "drops a model's labels, so even piriscale.enabled=false does nothing: list its file in [pullpiri] models"
+    )
+
+
+def on_status_reply(work: UnitOfWork, report: StatusReply) -> None:
+    """Take in an agent's answer, also for an action that waits for it."""
+    _apply_status_reply(work, report)
+    judge_expired_lease(work, report)
+
+
+def _apply_status_reply(work: UnitOfWork, report: StatusReply) -> None:
+    """An answer proves nothing about containers that it does not name."""
+    if not report.success or report.node not in work.ledger.nodes:
+        return
+    node = presence.node_of(work, report)
+    if report.boot_id < node.boot_id or not credible(report.boot_id, work.now.epoch_ms):
+        return
+    if Query.ALL.is_answered_by(report):
+        work.live.requests.answered((Query.ALL, report.node))
+    if presence.reveals_forgery(work, report):
+        later = presence.note_boot(work, node, node.boot_id + 1)  # above all reports sent in the agent's name
+        presence.reject_outdated_boot(work, later, report.boot_id)
+        return
+    _apply_report(work, node, report, ReconcileCause.PERIODIC)
+
+
+def judge_ended(work: UnitOfWork) -> None:
+    """Judge observations made during an action or reconcile that just ended: agents report a difference once."""
+    for key in list(work.ended):
+        record = work.ledger.workloads.get(key)
+        if record is None or record.dormant:
+            continue
+        if not record.running:
+            presence.note_absent(work, record)  # it was confirmed late
+        elif record.sync_state is SyncState.SYNCHRONIZED and not work.agent(record.node).reachable:
+            text = f"the agent of {record.node} is away; what is in force there is not known"
+            presence.mark_unobserved(work, record, text)
+        elif record.confirmed_generation == record.generation:
+            check_drift(work, record, ReconcileCause.UPDATE)
+
+
+def _apply_report(
+    work: UnitOfWork, node: NodeRecord, report: NodeSnapshot | StatusReply, cause: ReconcileCause
+) -> ReconcileCause:
+    """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
+    stamp = (report.boot_id, report.seq)
+    presence.note_heartbeat(work, report.node, stamp)
+    presence.note_boot(work, node, report.boot_id)
+    agent = work.agent(report.node)
+    work.live.agents[report.node] = replace(agent, has_reported=True)
+    cause = cause if agent.has_reported else ReconcileCause.STARTUP
+    # A rename or a rollback below takes a new generation. That must not hide a fence above the known one.
+    known = {
+        one.workload_id: work.ledger.last_generation((report.node, one.workload_id)) for one in report.containers
+    }
+    for container in _apply_renames(work, report, stamp):
+        _apply_container_report(work, report.node, container, stamp, cause, known[container.workload_id])
+    return cause
+
+
+def _apply_container_report(
+    work: UnitOfWork, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause, known: int
+) -> None:
+    """Take in one container, if this observation is newer than the last. `known`: its name's generation before."""
+    key = (node, container.workload_id)
+    record = work.ledger.workloads.get(key)
+    if record is None:
+        if stamp < work.agent(node).counted:
+            return  # a late report: a newer complete snapshot no longer named the container
+        generation = work.ledger.last_generation(key)
+        dormant, since = not container.running, work.now.epoch_ms
+        record = WorkloadRecord(*key, generation=generation, since=since, dormant=dormant)
+    if not work.is_newer(record, stamp):
+        return
+    work.live.missing.pop(key, None)
+    known = min(known, record.generation)
+    record = release_edited(work, _release_if_redeployed(work, record, container), container)
+    was_running, was_dormant = record.running, record.dormant
+    if _is_new_oom_kill(record, container):
+        record = _hold_killed(work, record, container)
+    record = _release_if_disabled(work, work.save(_merge_report(work, record, container, stamp)))
+    record = _release_unreadable_bounds(work, record)
+    record = presence.recognize_unlimited(work, record)
+    record = _check_fence(work, record, known)
+    if container.running:
+        work.live.absent.pop(key, None)
+    if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):
+        record = presence.admit_again(work, record)
+    if container.running and not was_running:
+        work.live.retry_at.pop(key, None)
+        cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START
+    _judge_container(work, record, container, cause)
+
+
+def _judge_container(
+    work: UnitOfWork, record: WorkloadRecord, container: ContainerReport, cause: ReconcileCause
+) -> None:
+    """Act on a container's report after it was merged into the record: it is unreadable, absent, or may drift."""
+    unreadable = container.running and container.actual is None and not container.restarting
+    unreadable = unreadable and not (container.busy or record.withheld)
+    if record.managed and unreadable and work.ledger.open_row(record.key) is None:
+        text = f"the agent of {record.node} could not read the limits of {record.name}"
+        work.fail(record, Reason.QUERY_FAILED, text)
+    elif not container.running and not record.dormant:
+        presence.note_absent(work, record)
+    else:
+        check_drift(work, record, cause)
+
+
+def _is_new_oom_kill(record: WorkloadRecord, container: ContainerReport) -> bool:
+    """Whether the report is the first to tell that this run was killed for lack of memory."""
+    known = record.oom_killed and record.start == (container.runtime_id, container.started_at)
+    return bool(container.oom_killed) and not (container.running or known)
+
+
+def _hold_killed(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """Begin the hold of a killed container, whose run may have been too short for any report.
+
+    Limits that were desired before a long absence count again only once they are known to fit.
+    """
+    work.live.absent.pop(record.key, None)
+    withheld = record.withheld or (record.dormant and record.managed)
+    return replace(record, dormant=False, withheld=withheld, actual=record.actual or container.created_with)
+
+
+def _check_fence(work: UnitOfWork, record: WorkloadRecord, known: int) -> WorkloadRecord:
+    """A fence above the known generation shows that this ledger is not the one that sent the commands."""
+    if record.fence is None or record.fence.generation <= known:
+        return record
+    work.ledger.begin_recovery(record.key, record.fence.generation)
+    claim = work.live.claims.pop(record.key, None)
+    if claim is not None:
+        take_over(work, claim)
+    return work.ledger.workloads[record.key]
+
+
+def _merge_report(
+    work: UnitOfWork, record: WorkloadRecord, container: ContainerReport, stamp: Stamp
+) -> WorkloadRecord:
+    """The record, updated from its container's report. Unreported values stay as last known."""
+    waits = bool(container.restarting) and record.managed and record.sync_state is not SyncState.SYNCHRONIZED
+    message = "" if record.message == WAITS_FOR_A_START else record.message
+    if container.running and record.sync_state is SyncState.UNKNOWN and record.reason in ABSENT:
+        record, message = replace(record, reason=None), None
+    read = container.actual is not None
+    in_force = container.running and read
+    return replace(
+        record,
+        stamp=stamp,
+        running=container.running,
+        busy=container.busy,
+        exit_code=None if container.running else container.exit_code,
+        oom_killed=None if container.running else container.oom_killed,
+        runtime_id=container.runtime_id or record.runtime_id,
+        image_id=container.image_id or record.image_id,
+        model=container.model,
+        policy=labels_of(work.settings, container),
+        started_at=container.started_at,
+        fence=work.credible(container.fence),
+        usage=container.usage if read else record.usage,
+        actual=container.actual if in_force else record.actual,
+        actual_known=read if container.running else record.actual_known,
+        cpu_place=container.cpu_place if in_force else record.cpu_place,
+        parents=(container.parents or ()) if in_force else record.parents,
+        dormant=record.dormant and not container.running,
+        message=WAITS_FOR_A_START if waits else message,
+    )
+
+
+def _release_if_redeployed(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """Forget what was asked for when the name now belongs to a container of another image.
+
+    Also when the container was recreated with other limits than before: its owner wants the new limits.
+    """
+    other_image = container.image_id and record.image_id and container.image_id != record.image_id
+    if other_image and container.runtime_id != record.runtime_id:
+        text = f"{record.name} has another image now; its earlier limits do not apply"
+        if record.managed:
+            work.notice(*record.key, f"{text} ({record.desired})")
+        record = release(work, cancel_open_work(work, record, text))
+    creation_limits = _new_creation_limits(work, record, container)
+    if creation_limits is None:
+        return record
+    if record.managed and record.created_with not in (None, creation_limits):
+        text = (
+            f"re-created with {creation_limits} (before: {record.created_with}). These limits stay. "
+            f"The desired limits ({record.desired}) were dropped; scale it again if you need them"
+        )
+        work.notice(*record.key, text)
+        record = replace(release(work, cancel_open_work(work, record, text)), message=text)
+    return work.save(replace(record, created_with=creation_limits, created_id=container.runtime_id))
+
+
+def _release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Forget what was asked for when the container's label says that nobody may touch it."""
+    if not record.managed or record.policy is None or not record.policy.untouchable:
+        return record
+    text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
+    work.notice(*record.key, text)
+    return work.save(replace(release(work, cancel_open_work(work, record, text)), message=text))
+
+
+def _release_unreadable_bounds(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Forget desired limits that are not in force and whose bound is unreadable: a reconcile would change them."""
+    why = why_bound_unreadable(record, record.desired_limits) if record.running and record.actual_known else ""
+    if not why or record.policy is None:
+        return record
+    names = record.policy.held.intersection(record.mismatched)
+    text = f"{why}. The desired limits ({record.desired_limits.only(names)}) were dropped"
+    work.notice(*record.key, text)
+    return work.save(replace(release_limits(work, cancel_open_work(work, record, text), names), message=text))
+
+
+def _new_creation_limits(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
+    """The limits a container was created with, at their first report; None: already known, or not trusted.
+
+    Since Podman 5.1 these values follow updates, so a report after our update may show our own limits.
+    """
+    if container.created_with is None or record.created_id == container.runtime_id:
+        return None
+    sent_to = {row.runtime_id for row in work.ledger.active_rows(record.key)} | {record.confirmed_start[0]}
+    if record.reconcile is not None:
+        sent_to.add(record.reconcile.runtime_id)
+    lost = work.ledger.replaces_lost and record.managed
+    return None if lost or container.runtime_id in sent_to else container.created_with
+
+
+def _apply_renames(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:
+    """Move a renamed container's desired state to its new name, before the report under that name is applied.
+
+    Returns the containers, except those that a late report still calls by an earlier name.
+    """
+    by_id = {record.runtime_id: record for record in work.ledger.workloads_of(report.node) if record.runtime_id}
+    # An answer about one container does not tell what has become of another that had its name.
+    about_one = isinstance(report, StatusReply) and Query.LEASE.is_answered_by(report)
+    moved, named = [], []
+    for container in report.containers:
+        record = by_id.get(container.runtime_id)
+        if record is None or record.name == container.workload_id:
+            named.append(container)
+        elif work.is_newer(record, stamp) and not about_one:
+            named.append(container)
+            moved.append((record, container.workload_id))
+    # All containers leave their names before any takes a new one: two may have swapped names.
+    left = [(*_vacate_name(work, record, name), name) for record, name in moved]
+    for record, rows, name in left:
+        _move_to_name(work, record, rows, name)
+    return named
+
+
+def _vacate_name(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
+    """Give up a name. Returns the actions whose commands may still be written: it is the same container."""
+    text = f"{record.name} was renamed to {name}"
+    sent = [row for row in work.ledger.active_rows(record.key) if row.stage is not Stage.RESERVED]
+    record = cancel_open_work(work, record, text)
+    work.forget(record.key)
+    work.clear(record.key)
+    return record, sent
+
+
+def _move_to_name(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
+    """Keep a workload under its new name, with a new generation: generations and fences belong to a name."""
+    there = work.ledger.workloads.get((record.node, name))
+    if not record.managed:
+        return  # any desired state of that name is judged as for any other container that takes the name
+    if there is not None:
+        cancel_open_work(work, there, f"another container has the name {name} now")
+    revision = there.revision if there else 0
+    moved = replace(record, name=name, fence=None, attempt=0, confirmed_generation=0, revision=revision)
+    generation = work.ledger.next_generation(moved)
+    moved = work.save(replace(moved, generation=generation), SyncEvent.RECORDED)
+    work.save(
+        replace(moved, message=f"was called {record.name} before; its limits are confirmed under the new name")
+    )
+    for row in sent:
+        held = replace(row, stage=Stage.HELD, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0)
+        copy_id = f"{name}:{generation}:{row.action_id}"
+        work.ledger.save_row(replace(held, action_id=copy_id, workload=name))

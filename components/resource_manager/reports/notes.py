@@ -1,0 +1,38 @@
+"""What people should know about the configuration in force, although it may be as they want it."""
+
+import math
+from collections.abc import Iterable
+from typing import Final
+
+from components.common.labels.overridden import lifted
+from components.common.settings import Settings
+from components.resource_manager.records import WorkloadRecord
+from schemas.operations import NOTE_LENGTH_MAX, NOTES_MAX
+
+RENEW_S: Final = 1.0
+WORKLOADS_PER_S: Final = 200
+"""A large fleet is looked through less often."""
+
+
+class Notes:
+    """Lifted protections, and warnings about Pullpiri's models."""
+
+    def __init__(self) -> None:
+        self._texts: tuple[str, ...] = ()
+        self._renew_at = -math.inf
+
+    def texts(self, settings: Settings, workloads: Iterable[WorkloadRecord], now: float) -> tuple[str, ...]:
+        """The notes. The last one counts those that did not fit."""
+        if now >= self._renew_at:
+            labelled = [(one.key, one.policy) for one in workloads if one.policy] if settings.policy else []
+            every = [
+                f"{name} on {node}: {text}"
+                for (node, name), own in labelled
+                for text in lifted(settings, name, own)
+            ]
+            every += (*settings.notes, *settings.model_warnings)
+            if len(every) > NOTES_MAX:
+                every[NOTES_MAX - 1 :] = [f"and {len(every) - NOTES_MAX + 1} more notes on labels and models"]
+            self._texts = tuple(text[:NOTE_LENGTH_MAX] for text in every)
+            self._renew_at = now + max(RENEW_S, len(labelled) / WORKLOADS_PER_S)
+        return self._texts

@@ -1,0 +1,361 @@
+"""What comes and goes: node agents, the machines that they run on, and containers.
+
+An agent reports at an interval that only the agent knows. So silence proves nothing: a silent agent is asked.
+"""
+
+from signal import SIGABRT, SIGBUS, SIGKILL, SIGSEGV, SIGTERM
+from typing import Final
+
+from components.common.component import Instant
+from components.common.messaging.presence import away, same_machine, supersedes
+from components.resource_manager.actions.admission import held_until, unmeasured_workloads, why_no_capacity
+from components.resource_manager.actions.drift import check_drift
+from components.resource_manager.completion import cancel_open_work, end_reconcile
+from components.resource_manager.records import (
+    NEVER,
+    NodeRecord,
+    Stamp,
+    SyncEvent,
+    WorkloadRecord,
+    failed,
+    replace,
+)
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import Agent, Heartbeat, Live, Query
+from schemas.codec import Cleared
+from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState
+from schemas.limits import ROOMS, Limits
+from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest
+from schemas.operations import ComponentStatus
+from schemas.resources import NodeCapacity, credible
+
+COMING_S: Final = 5.0
+"""After an agent connects, validations may stay unanswered for this long. Their senders repeat them."""
+NOTICE_S: Final = 3600.0
+"""How long the notice is shown that another machine took a node's name."""
+INTERVALS_MISSED: Final = 3
+"""An agent is asked after this many intervals without a report."""
+ANSWER_WITHIN_S: Final = 10.0
+SNAPSHOTS_TO_VANISH: Final = 2
+"""A container counts as gone after this many complete snapshots without it. After an event, one is enough."""
+_SIGNALS: Final = {128 + one.value: one.name for one in (SIGABRT, SIGBUS, SIGKILL, SIGSEGV, SIGTERM)}
+"""The exit codes of a process that a signal ended."""
+_ORDINARY_EXITS: Final = (None, 0, 128 + SIGTERM)
+_KEPT_UNTIL: Final = "; its limits and its capacity are kept for it until "
+
+
+def on_agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
+    """Note that an agent came or went."""
+    name = status.instance
+    agent = work.agent(name)
+    if not supersedes(agent.presence, status):
+        return
+    restarted = agent.presence is None or agent.presence.boot_id != status.boot_id
+    until = work.now.monotonic + COMING_S if restarted else agent.first_report_by
+    work.live.agents[name] = replace(agent, presence=status, first_report_by=until)
+    if away(status) and not agent.away:
+        mark_node_unobserved(
+            work, name, f"the agent of {name} is {status.state}; what is in force there is not known"
+        )
+        work.live.requests.answered((Query.ALL, name))
+    elif agent.away and not away(status):
+        request_status(work, work.node(name))
+
+
+def mark_node_unobserved(work: UnitOfWork, node: str, text: str) -> None:
+    """Note that nothing is known of a node's containers any more."""
+    for record in work.ledger.workloads_of(node):
+        if not record.dormant:
+            mark_unobserved(work, record, text)
+
+
+def mark_unobserved(work: UnitOfWork, record: WorkloadRecord, text: str) -> None:
+    """Note that no agent reports a workload's limits. An open action ends first."""
+    unknown = work.save(replace(record, actual_known=False))
+    if unknown.managed and work.ledger.open_row(unknown.key) is None:
+        work.fail(unknown, Reason.NODE_UNAVAILABLE, text)
+
+
+def request_status(work: UnitOfWork, node: NodeRecord) -> None:
+    """Ask an agent what runs. The request is repeated until the agent answers or is away."""
+    question = StatusRequest(
+        id=f"{Query.ALL}:{node.node}:{work.now.epoch_ms}", node=node.node, boot_id=node.boot_id
+    )
+    work.send(work.live.requests.repeat((Query.ALL, node.node), question, work.now.monotonic))
+
+
+def request_all_statuses(work: UnitOfWork) -> None:
+    """Ask every agent that may be present. Earlier silence does not count: this process could not listen."""
+    for name, agent in list(work.live.agents.items()):
+        work.live.agents[name] = replace(
+            agent, heartbeat=agent.heartbeat and Heartbeat(work.now.monotonic, agent.heartbeat.stamp)
+        )
+    for node in work.ledger.nodes.values():
+        if not work.agent(node.node).away:
+            request_status(work, node)
+
+
+def on_node_info(work: UnitOfWork, report: NodeInfo) -> None:
+    """Store a node's size and capabilities."""
+    node = node_of(work, report)
+    if reject_outdated_boot(work, node, report.boot_id):
+        return
+    known = note_boot(work, node, report.boot_id)
+    changed = replace(known, total=report.total, unsupported=report.unsupported)
+    if changed != work.ledger.nodes.get(report.node):
+        work.ledger.nodes[report.node] = changed
+    if known.total is None:
+        for record in work.ledger.workloads_of(report.node):
+            recognize_unlimited(work, record)
+
+
+def reject_outdated_boot(work: UnitOfWork, node: NodeRecord, boot_id: int) -> bool:
+    """Whether a boot id is older than the one in the ledger, or is not credible.
+
+    The message may be late, or the agent lost its state and its clock went back. Asking sends it the later id.
+    """
+    if boot_id >= node.boot_id:
+        return not credible(boot_id, work.now.epoch_ms)
+    if (Query.ALL, node.node) not in work.live.requests and not work.agent(node.node).away:
+        request_status(work, node)
+    return True
+
+
+def note_boot(work: UnitOfWork, node: NodeRecord, boot_id: int) -> NodeRecord:
+    """Note an agent's restart: its fences are gone, and commands sent to the earlier boot will not run."""
+    if boot_id <= node.boot_id:
+        return node
+    work.ledger.nodes[node.node] = later = replace(node, boot_id=boot_id)
+    if (Query.ALL, node.node) in work.live.requests:
+        request_status(work, later)  # the request names the boot id that the agent must exceed
+    for record in work.ledger.workloads_of(node.node):
+        if record.reconcile is not None and record.reconcile.boot_id < boot_id:
+            text = f"the agent restarted (boot {boot_id})"
+            end_reconcile(work, record, failed(Reason.EXPIRED, text))
+        work.live.retry_at.pop(record.key, None)
+    return later
+
+
+def recognize_unlimited(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Mark the limits that mean "unlimited": no grant reaches a node's total, and a higher limit has no effect."""
+    node = work.node(record.node)
+    if node.total is None:
+        return record
+    kept = work.reserved(node)
+    marks = set()
+    for name, kind in ROOMS.items():
+        total, share = kind.room(node.total), kind.room(kept)
+        desired = record.desired_limits.number(name)
+        value = record.in_force.number(name) if desired is None else desired
+        whole = value is not None and (value > total or (value == total and share > 0))
+        if whole or (desired is not None and name in record.unlimited):
+            marks.add(name)
+    return record if marks == record.unlimited else work.save(replace(record, unlimited=frozenset(marks)))
+
+
+def note_heartbeat(work: UnitOfWork, node: str, stamp: Stamp) -> None:
+    """Note an agent's report as a heartbeat. A repeated report, such as a retained one, does not count."""
+    if stamp > _latest_stamp(work, node):
+        work.live.agents[node] = replace(
+            work.agent(node), heartbeat=Heartbeat(work.now.monotonic, stamp), silent=False
+        )
+
+
+def _latest_stamp(work: UnitOfWork, node: str) -> Stamp:
+    """The stamp of the newest observation of a node."""
+    beat = work.agent(node).heartbeat
+    return max((beat.stamp if beat else NEVER, *(record.stamp for record in work.ledger.workloads_of(node))))
+
+
+def reveals_forgery(work: UnitOfWork, report: StatusReply) -> bool:
+    """Whether the answer is no newer than the reports before our question. Then somebody else sent those."""
+    beat = work.agent(report.node).heartbeat
+    return beat is not None and beat.question == report.in_reply_to and (report.boot_id, report.seq) <= beat.stamp
+
+
+def check_silence(work: UnitOfWork) -> None:
+    """Ask agents that were silent for long; those that do not answer either are as good as away."""
+    now, interval_s = work.now.monotonic, work.settings.node_agent.sync_interval_s
+    for name, agent in list(work.live.agents.items()):
+        beat = agent.heartbeat or Heartbeat(now)
+        if not agent.connected or name not in work.ledger.nodes:
+            work.live.agents[name] = replace(agent, heartbeat=None, silent=False)
+        elif now - beat.at < INTERVALS_MISSED * interval_s:
+            work.live.agents[name] = replace(agent, heartbeat=beat)
+        elif beat.queried_at is None or now - beat.queried_at >= max(interval_s, 2 * ANSWER_WITHIN_S):
+            question = StatusRequest(id=f"{Query.SILENT}:{name}:{work.now.epoch_ms}", node=name)
+            work.send(question)
+            asked = Heartbeat(beat.at, _latest_stamp(work, name), queried_at=now, question=question.id)
+            work.live.agents[name] = replace(agent, heartbeat=asked)
+        elif now - beat.queried_at >= ANSWER_WITHIN_S and not agent.silent:
+            work.live.agents[name] = replace(agent, silent=True)
+            text = f"the agent of {name} is connected, but has not reported its limits for {now - beat.at:.0f} s"
+            mark_node_unobserved(work, name, f"{text}; see its log, and restart it")
+
+
+# Which machine owns a node name. Limits desired on one machine are never applied on another.
+
+
+def node_of(work: UnitOfWork, report: NodeInfo | NodeSnapshot | StatusReply) -> NodeRecord:
+    """The record of the node that an agent reports on. The record is reset if the machine has changed."""
+    node = work.node(report.node)
+    if not same_machine(node.machine, report.machine):
+        _reset_node(work, node, str(report.machine))
+        node = NodeRecord(report.node)
+    if report.machine not in (None, node.machine):
+        work.ledger.nodes[report.node] = node = replace(node, machine=report.machine)
+    return node
+
+
+def _reset_node(work: UnitOfWork, node: NodeRecord, machine: str) -> None:
+    name = node.node
+    ended = _describe_desired(work, name)
+    text = f"{name} is another machine now ({machine}; before: {node.machine})"
+    presence = work.agent(name)
+    forget_node(work, name, text)
+    work.live.agents[name] = agent = Agent(presence.presence, presence.first_report_by)
+    if ended:
+        text += f". Its desired limits were dropped: {ended}. Scale again if you need them. "
+        text += "If both machines are in use, give one of them another name (node_agent.node)"
+        work.live.agents[name] = replace(agent, notice=text, notice_until=work.now.monotonic + NOTICE_S)
+
+
+def describe_machine_changes(live: Live, now: Instant) -> str | None:
+    """A notice of nodes that recently changed machine: which limits ended, and what to do; None: no such node."""
+    return "; ".join(one.notice for one in live.agents.values() if now.monotonic < one.notice_until) or None
+
+
+def _describe_desired(work: UnitOfWork, node: str) -> str:
+    return ", ".join(f"{one.name} ({one.desired})" for one in work.ledger.workloads_of(node) if one.managed)
+
+
+def forget_node(work: UnitOfWork, name: str, why: str) -> None:
+    """Forget a node, except the generations of its workloads, and delete its retained topics."""
+    if name in work.ledger.nodes:
+        work.notice(name, None, f"{why}; dropped desired limits: {_describe_desired(work, name) or 'none'}")
+    for record in work.ledger.workloads_of(name):
+        cancel_open_work(work, record, why)
+        work.forget(record.key)
+        work.clear(record.key)
+    work.ledger.nodes.pop(name, None)
+    work.live.forget_node(name)
+    work.out.append(Cleared(NodeCapacity, {"node": name}))
+
+
+# A container that does not run has no limits in force. Only managed containers keep their capacity, until the
+# hold ends. If they come back before that, they get their limits again. One that was killed for lack of memory is
+# remembered as long, so that its next run can be given more.
+
+
+def note_missing_containers(work: UnitOfWork, report: NodeSnapshot) -> None:
+    """Notice containers missing from a complete snapshot. Each snapshot counts once; an event counts even late."""
+    stamp, event = (report.boot_id, report.seq), report.trigger is SnapshotTrigger.CONTAINER
+    agent = work.agent(report.node)
+    if stamp <= agent.counted and not event:
+        return
+    work.live.agents[report.node] = replace(agent, counted=max(stamp, agent.counted))
+    named = {container.workload_id for container in report.containers}
+    for record in work.ledger.workloads_of(report.node):
+        if record.name in named or record.stamp >= stamp:
+            continue
+        work.live.missing[record.key] += 1
+        if not (record.managed or record.running or record.awaits_start):
+            end_hold(work, record)
+        elif (record.running or record.busy) and (event or work.live.missing[record.key] >= SNAPSHOTS_TO_VANISH):
+            gone = work.save(replace(record, running=False, busy=False, stamp=stamp))  # no write can reach it
+            if record.running:
+                note_absent(work, gone)
+
+
+def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Publish at once that a container does not run. One that is gone is forgotten, unless it is held."""
+    gone = work.live.missing[record.key] > 0
+    if gone and not (record.managed or record.awaits_start):
+        end_hold(work, record)
+        return record
+    noted = record.key in work.live.absent
+    work.live.absent.setdefault(record.key, work.now.monotonic + work.rules.absent_hold_s)
+    record = work.save(replace(record, actual_known=False))
+    if record.reconcile is not None or work.ledger.open_row(record.key) is not None:
+        return record  # the open action or reconcile will end with the reason
+    reason, word = (Reason.UNKNOWN_WORKLOAD, "gone") if gone else (Reason.NOT_RUNNING, "stopped")
+    message = word + _describe_exit(record) + (_KEPT_UNTIL if record.managed else "")
+    without_time = "".join((record.message or "").partition(_KEPT_UNTIL)[:2])
+    if noted and record.sync_state is SyncState.UNKNOWN and without_time == message:
+        return record
+    message += held_until(work, record) if record.managed else ""
+    return work.save(replace(record, reason=reason, message=message), SyncEvent.STOPPED)
+
+
+def _describe_exit(record: WorkloadRecord) -> str:
+    """The exit code, and whether the memory limit was the cause, as far as that is known."""
+    code = "" if record.exit_code is None else f"exit code {record.exit_code}"
+    if record.exit_code in _SIGNALS:
+        code += f" ({_SIGNALS[record.exit_code]})"
+    cause = ""
+    if record.oom_killed:
+        cause = "killed by the kernel for lack of memory"
+    elif record.oom_killed is False and record.exit_code not in _ORDINARY_EXITS:
+        cause = "the kernel's memory limit was not the cause"
+    return "".join(f", {part}" for part in (code, cause) if part)
+
+
+def check_holds(work: UnitOfWork) -> None:
+    """Free the capacity of workloads that stopped or vanished longer ago than the hold."""
+    for record in list(work.ledger.workloads.values()):
+        if record.running or record.dormant:
+            continue
+        if not work.agent(record.node).reachable:
+            work.live.absent.pop(record.key, None)  # a node that is away is no proof that its containers are gone
+            continue
+        noted = note_absent(work, record)
+        until = work.live.absent.get(record.key)
+        if until is not None and until <= work.now.monotonic:
+            end_hold(work, noted)
+
+
+def end_hold(work: UnitOfWork, record: WorkloadRecord) -> None:
+    """Free the capacity of a workload that does not run, and delete its retained state."""
+    work.live.absent.pop(record.key, None)
+    current = cancel_open_work(work, record, f"{record.name} is gone")
+    still_there = work.live.missing[record.key] == 0
+    if current.managed or still_there:
+        work.save(replace(current, dormant=True, actual_known=False))
+    else:
+        work.forget(record.key)
+    if not record.dormant:
+        work.clear(record.key)
+
+
+def admit_again(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Let a workload that came back have its desired limits again, if they fit by now."""
+    waited = record.withheld
+    if not waited:
+        record = work.save(replace(record, withheld=True))  # else the limits would count as already allocated
+    if not work.node(record.node).reported:
+        return record  # judged when its agent has reported
+    refusal = why_no_capacity(work, record, _unconfirmed_raises(record))
+    if refusal is None:
+        return work.save(replace(record, withheld=False))
+    if record.reason is not refusal.reason or not waited:
+        return work.fail(record, refusal.reason, f"cannot have its limits again: {refusal.message}")
+    return record
+
+
+def _unconfirmed_raises(record: WorkloadRecord) -> Limits:
+    """The limits to check against the maximum too: those that were taken over and exceed the limits in force."""
+    if record.confirmed_generation:
+        return Limits()
+    present = record.in_force.numbers
+    rooms = record.desired_limits.only(ROOMS)
+    return rooms.only({name for name, value in rooms.numbers.items() if value > present.get(name, 0)})
+
+
+def judge_withheld(work: UnitOfWork) -> None:
+    """Check whether withheld limits fit by now, the most important workload first."""
+    waiting = [record for record in work.ledger.workloads.values() if record.withheld]
+    for record in sorted(waiting, key=lambda one: -work.policy(one).priority):
+        if not record.dormant and record.node in work.ledger.nodes and not unmeasured_workloads(work, record.node):
+            admitted = admit_again(work, record)
+            if not admitted.withheld:
+                check_drift(work, admitted, ReconcileCause.CONTAINER_START)

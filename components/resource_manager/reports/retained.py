@@ -1,0 +1,145 @@
+"""Retained states received from the bus: our echoes, a lost ledger's states, leftovers, and foreign messages.
+
+Also deletions by people: deleting a workload's state releases it, and deleting a node's info forgets the node.
+"""
+
+import logging
+from typing import Final
+
+from components.resource_manager.actions.drift import check_drift
+from components.resource_manager.completion import free_reservation, release
+from components.resource_manager.records import (
+    REVISION_CREDIBLE_MAX,
+    Key,
+    Stage,
+    SyncEvent,
+    WorkloadRecord,
+    replace,
+)
+from components.resource_manager.reports import presence
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import Echo
+from schemas.codec import Cleared
+from schemas.enums import ReconcileCause
+from schemas.node import NodeInfo
+from schemas.resources import ResourceState, credible
+
+_log = logging.getLogger(__name__)
+
+REPUBLISH_S: Final = 5.0
+"""A foreign state is overwritten at most once in this time, so that two conflicting writers cannot flood."""
+ECHO_S: Final = 60.0
+"""For this long after we delete a retained state, a received deletion may be our own echo, even a second one."""
+CLAIMS_MAX: Final = 10_000
+"""The bound on states newer than ours that are remembered until a fence proves them."""
+
+
+def on_state(work: UnitOfWork, received: ResourceState) -> None:
+    """Handle a workload's retained state from the bus."""
+    key = (received.node, received.workload_id)
+    before = work.ledger.workloads.get(key)
+    take_over(work, received)
+    record = work.ledger.workloads.get(key)
+    if record is None or (before is not None and before.dormant and record is before):
+        work.clear(key)
+    elif record is before and _is_overwritten(work, record, received):
+        work.live.echoes[key] = replace(work.live.echoes[key], overwritten=True)
+
+
+def _is_overwritten(work: UnitOfWork, record: WorkloadRecord, received: ResourceState) -> bool:
+    """Whether a received state is neither the current one nor the echo of an earlier one."""
+    echo = work.live.echoes.get(record.key) or Echo()
+    work.live.echoes[record.key] = replace(
+        echo, revision=max(echo.revision, min(received.revision, record.revision))
+    )
+    if received.revision == record.revision:
+        return any(getattr(received, name) != value for name, value in record.published_fields.items())
+    beyond = received.generation > record.generation or received.revision > record.revision
+    return beyond or received.revision < echo.revision
+
+
+def republish_overwritten(work: UnitOfWork) -> None:
+    """Republish states that somebody else overwrote. Forget deletions whose echo can no longer arrive."""
+    now = work.now.monotonic
+    for key, echo in list(work.live.echoes.items()):
+        if not echo.overwritten or now < echo.republish_at:
+            continue
+        work.live.echoes[key] = Echo(echo.revision, republish_at=now + REPUBLISH_S)
+        record = work.ledger.workloads.get(key)
+        if record is not None and not record.dormant:
+            work.count(work.live.overwrites, record.node)
+            _log.warning(
+                "resources/state/%s/%s: somebody else overwrote it; published again from the ledger", *key
+            )
+            work.publish(record)
+    for key in [key for key, at in work.live.cleared.items() if now >= at + ECHO_S]:
+        del work.live.cleared[key]
+
+
+def take_over(work: UnitOfWork, received: ResourceState) -> None:
+    """Adopt a newer retained desired state, if the ledger was lost or a fence proves it to be old."""
+    key = (received.node, received.workload_id)
+    record = work.ledger.workloads.get(key)
+    known = record.generation if record else work.ledger.last_generation(key)
+    if (
+        received.generation <= known
+        or received.desired is None
+        or not credible(received.generation, work.now.epoch_ms)
+    ):
+        return
+    if received.revision > REVISION_CREDIBLE_MAX:
+        return
+    new_ledger = work.ledger.takes_over and not (record and record.managed)
+    old_copy = record is not None and record.fence is not None and record.fence.generation > known
+    if not (new_ledger or old_copy):
+        if work.now.monotonic < work.live.started + work.rules.lease_s and len(work.live.claims) < CLAIMS_MAX:
+            work.live.claims.setdefault(key, received)
+        return
+    work.ledger.begin_recovery(key, received.generation)
+    record = record or WorkloadRecord(*key, since=work.now.epoch_ms)
+    taken = replace(
+        record,
+        desired=received.desired,
+        generation=received.generation,
+        synchronized=None,  # it came from an old copy; another workload may have that capacity now
+        confirmed_generation=0,
+        dormant=False,
+        withheld=True,  # until it is known to fit
+        revision=max(record.revision, received.revision),
+    )
+    record = work.save(taken, SyncEvent.RECORDED)
+    record = replace(record, message="taken over from the retained state of a lost ledger; not confirmed yet")
+    record = presence.recognize_unlimited(work, work.save(record))
+    check_drift(work, presence.admit_again(work, record), ReconcileCause.STARTUP)
+
+
+def on_cleared(work: UnitOfWork, item: Cleared) -> None:
+    """A person deleted a retained topic: a state is released, a node without an agent is forgotten."""
+    if item.message is ResourceState:
+        _release(work, (item.values["node"], item.values["workload_id"]))
+    elif item.message is NodeInfo and not work.agent(item.values["node"]).connected:
+        node = item.values["node"]
+        presence.forget_node(work, node, f"node {node} was forgotten, since its retained info was deleted")
+
+
+def _release(work: UnitOfWork, key: Key) -> None:
+    record = work.ledger.workloads.get(key)
+    if record is None or record.dormant:
+        return
+    if record.managed and key not in work.live.cleared and _may_release(work, record):
+        for row in work.ledger.active_rows(key):
+            free_reservation(work, row)
+        text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
+        work.notice(*key, f"released by `piriscale release` or another MQTT client: {text}")
+        record = release(work, record)
+    work.publish(record)
+
+
+def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether nothing is under way. An open correction may still be written, so it keeps its capacity.
+
+    Rows that wait for a refused rollback do not count: they could wait for ever.
+    """
+    rows = work.ledger.active_rows(record.key)
+    refused = record.key in work.live.retry_at and all(row.stage is Stage.HELD for row in rows)
+    return record.reconcile is None and (not rows or refused)

@@ -1,0 +1,371 @@
+"""The durable ledger: all that is known, in memory for reading and in SQLite for keeping.
+
+Bodies are the JSON of the records. A new field, or a new value in one, needs a new entry in `_MIGRATIONS` even if
+no row changes: by the version an older release knows that it cannot read the file.
+"""
+
+import sqlite3
+from collections import UserDict, defaultdict
+from collections.abc import Callable, Collection, ItemsView, Mapping, ValuesView
+from enum import StrEnum
+from pathlib import Path
+from types import MappingProxyType
+from typing import Final, NamedTuple, TypeVar
+
+from pydantic import TypeAdapter
+
+from components.common.database.storage import Database
+from components.common.messaging.repeater import request_id
+from components.resource_manager.capacity import Share, share, together, without_outranked_use
+from components.resource_manager.records import ActionRow, Key, NodeRecord, WorkloadRecord
+from schemas.limits import Amount
+
+_MIGRATIONS: Final = (
+    """
+    CREATE TABLE meta (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
+    CREATE TABLE nodes (node TEXT PRIMARY KEY, body TEXT NOT NULL) WITHOUT ROWID;
+    CREATE TABLE workloads (
+        node TEXT NOT NULL, name TEXT NOT NULL, body TEXT NOT NULL, PRIMARY KEY (node, name)
+    ) WITHOUT ROWID;
+    CREATE TABLE generations (
+        node TEXT NOT NULL, name TEXT NOT NULL, generation INTEGER NOT NULL, PRIMARY KEY (node, name)
+    ) WITHOUT ROWID;
+    CREATE TABLE actions (
+        action_id TEXT PRIMARY KEY, closed_ms INTEGER NOT NULL, body TEXT NOT NULL
+    ) WITHOUT ROWID;
+    CREATE INDEX actions_by_closing ON actions (closed_ms);
+    """,
+    # Records have more keys, among them further kinds of limit. All have defaults, so the bodies stay as they are.
+    "CREATE TABLE notice (at_ms INTEGER NOT NULL, node TEXT, workload TEXT, message TEXT NOT NULL)",
+    # Labels have more keys, such as the stable name. All have defaults. `meta` may have a `generation_floor`.
+    "SELECT 1",
+    # Workloads have a class, a place of their weight, a baseline and the limits of their unit, all optional.
+    "SELECT 1",
+)
+KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
+"""How long a closed row goes on answering."""
+CLOSED_MAX: Final = 50_000
+"""The most closed rows kept. Endless requests would otherwise fill the disk."""
+NOTICES_MAX: Final = 1000
+REMOVED_NAMES_MAX: Final = 10_000
+"""The most names without a workload that keep a generation of their own. Jobs may have random names."""
+
+_NODE, _WORKLOAD, _ACTION = TypeAdapter(NodeRecord), TypeAdapter(WorkloadRecord), TypeAdapter(ActionRow)
+_NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class _Flag(StrEnum):
+    """What a ledger knows about its own past; see the properties of the same names."""
+
+    REPLACES_LOST = "replaces_lost"
+    TAKES_OVER = "takes_over"
+
+
+class Notice(NamedTuple):
+    """Desired limits ended without an action. `piriscale history` shows it."""
+
+    at_ms: int
+    node: str
+    workload: str | None
+    message: str
+
+
+class Table(UserDict[K, V]):
+    """Frozen values by key. `before` holds the old value of each key changed since the commit; None: absent."""
+
+    def __init__(self) -> None:
+        self.before: dict[K, V | None] = {}
+        super().__init__()
+
+    def __setitem__(self, key: K, value: V) -> None:
+        self.before.setdefault(key, self.data.get(key))
+        self.data[key] = value
+
+    def __delitem__(self, key: K) -> None:
+        self.before.setdefault(key, self.data.get(key))
+        self.data.pop(key, None)
+
+    def values(self) -> ValuesView[V]:
+        """All values, without a look-up for each."""
+        return self.data.values()
+
+    def items(self) -> ItemsView[K, V]:
+        """All keys with their values, without a look-up for each."""
+        return self.data.items()
+
+    def undo(self) -> None:
+        """Restore the state before the unit of work."""
+        for key, value in self.before.items():
+            if value is None:
+                self.data.pop(key, None)
+            else:
+                self.data[key] = value
+        self.before.clear()
+
+
+class Tally(Table[K, int]):
+    """Counts by key, from 0."""
+
+    def __missing__(self, _key: K) -> int:
+        return 0
+
+
+def tables_of(owner: object) -> list[Table[object, object]]:
+    """The tables that an object has as attributes."""
+    return [table for table in vars(owner).values() if isinstance(table, Table)]
+
+
+class Ledger:
+    """Nodes, workloads and actions. They change in memory; `commit` stores the changes, `undo` reverts them."""
+
+    def __init__(self, path: Path | None, epoch_s: int) -> None:
+        """Open or begin a ledger. Generations of this process begin above `epoch_s`, the present UTC seconds.
+
+        Raises StorageError when the file can be neither used nor set aside.
+        """
+        self.database = Database(path, _MIGRATIONS)
+        self._opened_s = epoch_s
+        self._flags: Table[_Flag, bool] = Table()
+        self.nodes: Table[str, NodeRecord] = Table()
+        self.workloads: Table[Key, WorkloadRecord] = Table()
+        self.generations: Table[Key, int] = Table()
+        """The highest generation ever used for a name. It outlives the container; see `last_generation`."""
+        self._active_rows: Table[str, ActionRow] = Table()
+        self.tables = tables_of(self)
+        """The tables that change all together or not at all. The owner adds others that are not stored."""
+        meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}
+        self._generation_base = int(meta.get("generation_base", epoch_s))
+        self._generation_floor = int(meta.get("generation_floor", 0))
+        """The highest generation of all names that were pruned from `generations`."""
+        self._flags.update({flag: meta.get(flag) == "yes" for flag in _Flag})
+        self._load()
+        if "generation_base" not in meta:
+            self._flags.update({_Flag.TAKES_OVER: True, _Flag.REPLACES_LOST: self.database.set_aside is not None})
+            self.commit()
+
+    def _load(self) -> None:
+        query = self.database.query
+        for node, name, generation in query("SELECT node, name, generation FROM generations"):
+            self.generations[str(node), str(name)] = int(str(generation))
+        self.nodes.update((one.node, one) for one in self._read(_NODE, "nodes"))
+        self.workloads.update((one.key, one) for one in self._read(_WORKLOAD, "workloads"))
+        self._active_rows.update(
+            (one.action_id, one) for one in self._read(_ACTION, "actions WHERE closed_ms = 0")
+        )
+        self._clear_changes()
+        self._rebuild_indexes()
+
+    def _read(self, kind: TypeAdapter[V], rows: str, *values: object) -> list[V]:
+        found = self.database.query(f"SELECT body FROM {rows}", *values)  # noqa: S608 - `rows` is a constant
+        return [kind.validate_json(str(body)) for (body,) in found]
+
+    def _clear_changes(self) -> None:
+        for table in self.tables:
+            table.before.clear()
+
+    def _rebuild_indexes(self) -> None:
+        """Find workloads by node and actions by workload; count again what each takes."""
+        self.by_node: defaultdict[str, dict[str, Share]] = defaultdict(dict)
+        """The capacity that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
+        self._uncounted = set(self.workloads)
+        self.borrowers = {key for key, one in self.workloads.items() if one.cpu_baseline is not None}
+        self.active: defaultdict[Key, set[str]] = defaultdict(set)
+        """Ids of actions that are open or held, by workload."""
+        for node, name in self.workloads:
+            self.by_node[node][name] = Share()
+        for row in self._active_rows.values():
+            self.active[row.key].add(row.action_id)
+
+    # What is known.
+
+    @property
+    def replaces_lost(self) -> bool:
+        """Whether this ledger replaces a lost or newer one, and may not know every reservation yet."""
+        return self._flags[_Flag.REPLACES_LOST]
+
+    @property
+    def takes_over(self) -> bool:
+        """Whether the file is so new that an earlier one may have been lost. Retained states are then adopted."""
+        return self._flags[_Flag.TAKES_OVER]
+
+    def workloads_of(self, node: str) -> list[WorkloadRecord]:
+        """All workloads of a node."""
+        return [self.workloads[node, name] for name in sorted(self.by_node.get(node, ()))]
+
+    def row(self, action_id: str) -> ActionRow | None:
+        """The row of an action. Closed ones are on disk only: a day of them is more than memory should hold."""
+        if action_id in self._active_rows:
+            return self._active_rows[action_id]
+        return next(iter(self._read(_ACTION, "actions WHERE action_id = ?", action_id)), None)
+
+    def active_rows(self, key: Key) -> list[ActionRow]:
+        """Rows of a workload that are open or held."""
+        return [self._active_rows[action_id] for action_id in sorted(self.active.get(key, ()))]
+
+    def open_row(self, key: Key) -> ActionRow | None:
+        """The one open row of a workload."""
+        return next((row for row in self.active_rows(key) if row.open), None)
+
+    def taken(
+        self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, priority_of: Callable[[str], int] = lambda _: 0
+    ) -> tuple[Amount, tuple[str, ...]]:
+        """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
+        for key in self._uncounted:
+            self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
+        self._uncounted.clear()
+        shares = {**self.by_node.get(node, {}), **trial}
+        taken = together(without_outranked_use(shares, priority_of))
+        return taken, tuple(sorted(name for name, one in shares.items() if one.unlimited))
+
+    def reconcile_id(self, record: WorkloadRecord) -> str:
+        """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""
+        count = f"{self._opened_s}.{record.reconciles + 1}"
+        return request_id("reconcile", record.node, record.name, record.generation, count)
+
+    def last_generation(self, key: Key) -> int:
+        """The highest generation that a name may have had. An unknown name may be one that was pruned."""
+        return self.generations.get(key, self._generation_floor)
+
+    def next_generation(self, record: WorkloadRecord) -> int:
+        """A generation above all that this name ever had: in the ledger, at agents, or in retained state.
+
+        An old copy of the file looks like the latest one. So each process counts from its start time. Unless the
+        clock was set back, that is above every generation in the lost file.
+        """
+        fenced = record.fence.generation if record.fence else 0
+        base = max(self._generation_base, self._opened_s)
+        return max(base, record.generation, self.last_generation(record.key), fenced) + 1
+
+    # Changes: in memory at once, on disk with `commit`.
+
+    def begin_recovery(self, key: Key, generation: int) -> None:
+        """Grant nothing for now: a newer ledger reached this generation, and its grants are unknown here."""
+        self._flags[_Flag.REPLACES_LOST] = True
+        self.generations[key] = max(self.last_generation(key), generation)
+
+    def end_recovery(self) -> None:
+        """Note that the grants of a lost ledger have expired."""
+        self._flags.update({flag: False for flag in _Flag if self._flags[flag]})
+
+    doubt, trust = begin_recovery, end_recovery  # their released names
+
+    def save(self, record: WorkloadRecord) -> None:
+        """Save a workload, and remember its generation."""
+        self.workloads[record.key] = record
+        self.by_node[record.node].setdefault(record.name, Share())
+        self._uncounted.add(record.key)
+        (self.borrowers.discard if record.cpu_baseline is None else self.borrowers.add)(record.key)
+        if record.generation > self.last_generation(record.key):
+            self.generations[record.key] = record.generation
+
+    def remove(self, key: Key) -> None:
+        """Forget a workload; its generation stays remembered."""
+        node, name = key
+        del self.workloads[key], self.by_node[node][name]
+        self._uncounted.discard(key)
+        self.borrowers.discard(key)
+        if not self.by_node[node]:
+            del self.by_node[node]
+
+    def save_row(self, row: ActionRow) -> ActionRow:
+        """Save an action's row."""
+        self._active_rows[row.action_id] = row
+        (self.active[row.key].add if row.counts else self.active[row.key].discard)(row.action_id)
+        if not self.active[row.key]:
+            del self.active[row.key]
+        if row.key in self.workloads:
+            self._uncounted.add(row.key)
+        return row
+
+    @property
+    def touched(self) -> set[str]:
+        """Nodes with changes since the last commit."""
+        rows = (self._active_rows[action_id].node for action_id in self._active_rows.before)
+        return {*self.nodes.before, *(node for node, _ in self.workloads.before), *rows}
+
+    def commit(self, notices: Collection[Notice] = ()) -> None:
+        """Store the changes and the notices about them, all or nothing. Raises StorageError."""
+        changed = [key for key in self.workloads.before if self._must_store(key)]
+        stored = (self._flags, self.nodes, self.generations, self._active_rows)
+        if changed or notices or any(table.before for table in stored):
+            with self.database.transaction() as connection:
+                self._write(connection, changed)
+                connection.executemany("INSERT INTO notice VALUES (?, ?, ?, ?)", notices)
+        for action_id in list(self._active_rows.before):
+            if not self._active_rows[action_id].counts:
+                del self._active_rows[action_id]
+        self._clear_changes()
+
+    def undo(self) -> None:
+        """Restore the state of the last commit."""
+        for table in self.tables:
+            table.undo()
+        self._rebuild_indexes()
+
+    def _must_store(self, key: Key) -> bool:
+        """Whether a change must be stored. Measurements alone are not, or each snapshot would cost a write."""
+        record, before = self.workloads.get(key), self.workloads.before[key]
+        if record is None or before is None:
+            return record is not before
+        same_actual = (record.actual, record.actual_known) == (before.actual, before.actual_known)
+        follows = ("usage", "busy", "stamp") if same_actual else ("usage", "busy")
+        return vars(record) | {name: getattr(before, name) for name in follows} != vars(before)
+
+    def _write(self, connection: sqlite3.Connection, changed: Collection[Key]) -> None:
+        """Write the changes inside the caller's transaction. Only the workloads in `changed` are written."""
+        put, new = connection.executemany, "INSERT OR REPLACE INTO"
+        nodes = [(node, self.nodes.get(node)) for node in self.nodes.before]
+        records = [(key, self.workloads.get(key)) for key in changed]
+        rows = [self._active_rows[action_id] for action_id in self._active_rows.before]
+        put("DELETE FROM nodes WHERE node = ?", [(name,) for name, node in nodes if node is None])
+        put(
+            "DELETE FROM workloads WHERE node = ? AND name = ?", [key for key, record in records if record is None]
+        )
+        put(f"{new} nodes VALUES (?, ?)", [(name, _NODE.dump_json(node).decode()) for name, node in nodes if node])
+        put(
+            f"{new} workloads VALUES (?, ?, ?)",
+            [(*key, _WORKLOAD.dump_json(record).decode()) for key, record in records if record],
+        )
+        put(
+            f"{new} actions VALUES (?, ?, ?)",
+            [(row.action_id, row.closed_ms, _ACTION.dump_json(row).decode()) for row in rows],
+        )
+        if self._flags.before:
+            flags = [(flag.value, "yes" if value else "no") for flag, value in self._flags.items()]
+            put(f"{new} meta VALUES (?, ?)", [*flags, ("generation_base", str(self._generation_base))])
+        put(
+            f"{new} generations VALUES (?, ?, ?)",
+            [(*key, self.generations[key]) for key in self.generations.before],
+        )
+
+    def prune(self, now_ms: int, keep: int = CLOSED_MAX) -> None:
+        """Forget rows that closed more than a day ago, or before the latest `keep`; surplus notices and names."""
+        with self.database.transaction() as connection:
+            connection.execute(
+                "DELETE FROM actions WHERE closed_ms > 0 AND closed_ms < max(?, ifnull("
+                "(SELECT closed_ms FROM actions ORDER BY closed_ms DESC LIMIT 1 OFFSET ?), 0))",
+                (now_ms - KEEP_CLOSED_MS, keep - 1),
+            )
+            connection.execute(
+                "DELETE FROM notice WHERE rowid <= (SELECT max(rowid) FROM notice) - ?",
+                (NOTICES_MAX,),
+            )
+        if not (self.takes_over or self.replaces_lost):  # a floor would hide the states that are yet to be adopted
+            self._prune_generations()
+
+    def _prune_generations(self) -> None:
+        """Replace the lowest generations of removed names by one floor, so that none is used again."""
+        removed = sorted((number, key) for key, number in self.generations.items() if key not in self.workloads)
+        surplus = {key: number for number, key in removed[:-REMOVED_NAMES_MAX]}
+        if not surplus:
+            return
+        floor = max(self._generation_floor, *surplus.values())
+        with self.database.transaction() as connection:
+            connection.executemany("DELETE FROM generations WHERE node = ? AND name = ?", list(surplus))
+            connection.execute("INSERT OR REPLACE INTO meta VALUES ('generation_floor', ?)", (str(floor),))
+        self._generation_floor = floor
+        for key in surplus:
+            del self.generations.data[key]  # already stored, so no commit or undo may see it

@@ -1,0 +1,203 @@
+"""What one handler works with. All its changes are stored and published together, or not at all."""
+
+from collections.abc import Mapping
+from itertools import islice
+from types import MappingProxyType
+from typing import Final
+
+from prometheus_client import Counter
+
+from components.common.component import Instant, Output
+from components.common.labels.merging import policy_for
+from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
+from components.resource_manager.capacity import Share, allocated, overcommitted
+from components.resource_manager.records import (
+    Key,
+    NodeRecord,
+    Stamp,
+    SyncEvent,
+    WorkloadRecord,
+    replace,
+    transition,
+)
+from components.resource_manager.store.ledger import Ledger, Notice
+from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
+from schemas.codec import Cleared
+from schemas.enums import Reason
+from schemas.limits import Amount
+from schemas.message import Message
+from schemas.resources import Fence, NodeCapacity, ResourceState, credible
+
+_NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
+"""These events clear the reason and message of an earlier failure."""
+_NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
+RESERVATIONS_LISTED: Final = 32
+"""The most reservations listed for a node. Each workload has at most one action under way."""
+
+
+class UnitOfWork:
+    """Everything that one handler needs. `finish` adds what follows from its changes."""
+
+    def __init__(self, ledger: Ledger, live: Live, settings: Settings, now: Instant) -> None:
+        self.ledger = ledger
+        self.live = live
+        self.settings = settings
+        self.now = now
+        self.out: list[Output] = []
+        self.ended: dict[Key, None] = {}
+        """Workloads whose action or reconcile has ended: observations made meanwhile can be judged now."""
+        self.counted: list[Counter] = []
+        """Counters that rise by one if the unit of work succeeds."""
+        self.notices: list[Notice] = []
+        """Stored and logged if the unit of work succeeds."""
+        self._published: dict[Key, WorkloadRecord] = {}
+
+    @property
+    def rules(self) -> ResourceManagerSettings:
+        """The section [resource_manager]."""
+        return self.settings.resource_manager
+
+    def node(self, name: str) -> NodeRecord:
+        """What is known of a node; nothing, if it was never heard of."""
+        return self.ledger.nodes.get(name) or NodeRecord(name)
+
+    def agent(self, node: str) -> Agent:
+        """What is known of a node's agent."""
+        return self.live.agents.get(node) or Agent()
+
+    def policy(self, record: WorkloadRecord) -> PolicySettings:
+        """A workload's policy. It is looked up again only when its labels or the mode have changed."""
+        found = self.live.policies.get(record.key)
+        if found is None or (found.mode, found.labels) != (self.settings.mode, record.policy):
+            policy = policy_for(self.settings, record.name, record.policy)
+            self.live.policies[record.key] = found = FoundPolicy(self.settings.mode, record.policy, policy)
+        return found.policy
+
+    # Changing.
+
+    def save(self, record: WorkloadRecord, event: SyncEvent | None = None) -> WorkloadRecord:
+        """Save a changed workload. An event changes its synchronization state."""
+        if event is not None:
+            state = transition(record.sync_state, event)
+            since = record.since if state is record.sync_state else self.now.epoch_ms
+            record = replace(record, sync_state=state, since=since)
+        if event in _NO_CAUSE:
+            record = replace(record, reason=None, message=None)
+        self.ledger.save(record)
+        return record
+
+    def fail(self, record: WorkloadRecord, reason: Reason, message: str) -> WorkloadRecord:
+        """Mark a workload FAILED for a reason."""
+        return self.save(replace(record, reason=reason, message=message), SyncEvent.FAILED)
+
+    def notice(self, node: str, workload: str | None, text: str) -> None:
+        """Tell the log and the history of something that no action stands for."""
+        self.notices.append(Notice(self.now.epoch_ms, node, workload, text))
+
+    def count(self, what: Counter, *labels: str) -> None:
+        """Count something for Prometheus."""
+        self.counted.append(what.labels(*labels))
+
+    # Capacity.
+
+    def allocated(self, record: WorkloadRecord) -> Amount:
+        """Capacity that a workload takes."""
+        return allocated(record, self.ledger.active_rows(record.key))
+
+    def reserved(self, node: NodeRecord) -> Amount:
+        """The share of a node that is kept for the system."""
+        return self.rules.reserved.of(node.total or Amount())
+
+    def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
+        """The node's current capacity. `trial` overrides the shares of some workloads."""
+        total, reserved = node.total or Amount(), self.reserved(node)
+        taken, unlimited = self.ledger.taken(
+            node.node, trial, lambda name: self.policy(self.ledger.workloads[node.node, name]).priority
+        )
+        allocatable = overcommitted(total, self.rules.overcommit).less(reserved)
+        return NodeCapacity(
+            node=node.node,
+            total=total,
+            allocated=taken,
+            reserved=reserved,
+            available=allocatable.less(taken),
+            allocatable=allocatable,
+            unlimited=unlimited,
+        )
+
+    def available(self, name: str) -> Amount | None:
+        """What is free on a node; None: its size is not known."""
+        node = self.node(name)
+        return None if node.total is None else self.capacity(node).available
+
+    # Reports from others.
+
+    def credible(self, fence: Fence | None) -> Fence | None:
+        """The fence, unless no desired state of ours can have raised it so high."""
+        return fence if fence is not None and credible(fence.generation, self.now.epoch_ms) else None
+
+    def is_newer(self, record: WorkloadRecord, stamp: Stamp) -> bool:
+        """Whether an observation replaces what is known."""
+        return stamp > record.stamp
+
+    # Publishing.
+
+    def send(self, message: Message) -> None:
+        """Publish at the end of the unit of work."""
+        self.out.append(message)
+
+    def publish(self, record: WorkloadRecord) -> WorkloadRecord:
+        """Publish a workload's `resources/state` now, with a new revision."""
+        published = replace(record, revision=record.revision + 1)
+        self.ledger.save(published)
+        self._published[record.key] = published
+        self.send(published.view())
+        return published
+
+    def forget(self, key: Key) -> None:
+        """Forget a workload; its generation stays remembered."""
+        live = self.live
+        for about in (
+            live.absent,
+            live.missing,
+            live.retry_at,
+            live.backoff,
+            live.kept,
+            live.late,
+            live.reclaimable,
+            live.preallocated,
+            live.policies,
+        ):
+            about.pop(key, None)
+        self.ledger.remove(key)
+
+    def clear(self, key: Key) -> None:
+        """Delete a workload's retained state."""
+        self.live.cleared[key] = self.now.monotonic
+        self.live.echoes.pop(key, None)
+        self.out.append(Cleared(ResourceState, {"node": key[0], "workload_id": key[1]}))
+
+    def finish(self) -> list[Output]:
+        """Publish every state and capacity that changed in this unit of work."""
+        for key, known in list(self.ledger.workloads.before.items()):
+            record, before = self.ledger.workloads.get(key), self._published.get(key) or known
+            if record is None or record.dormant:
+                continue
+            if before is None or before.dormant or before.published_fields != record.published_fields:
+                self.publish(record)
+        for node in sorted(self.ledger.touched):
+            self.publish_capacity(node)
+        return self.out
+
+    def publish_capacity(self, name: str) -> None:
+        """Publish a node's capacity, unless it is unchanged."""
+        node = self.node(name)
+        if node.total is None:
+            return
+        keys = sorted(key for key in self.ledger.active if key[0] == name)
+        rows = (row for key in keys for row in self.ledger.active_rows(key))
+        listed = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_LISTED))
+        room = self.capacity(node).model_copy(update={"reservations": listed, "term": str(self.live.term)})
+        if self.live.capacities.get(name) != room:
+            self.live.capacities[name] = room
+            self.send(room)

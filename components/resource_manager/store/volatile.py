@@ -1,0 +1,207 @@
+"""What only this process knows. None of it is stored: after a restart leases and holds begin again."""
+
+import math
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from components.common.messaging.presence import away
+from components.common.messaging.repeater import Repeater
+from components.common.metrics import counter
+from components.common.settings import PolicySettings
+from components.resource_manager.records import (
+    NEVER,
+    Key,
+    Stamp,
+)
+from components.resource_manager.store.ledger import Table, Tally
+from schemas.allocation import WorkloadDemand
+from schemas.enums import ReconcileCause
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
+from schemas.message import Reply
+from schemas.operations import ComponentStatus
+from schemas.resources import NodeCapacity, ResourceState
+
+ADOPTED: Final = "ADOPTED"
+"""A drift label besides the reconcile causes: somebody else's change was adopted."""
+DRIFT_CAUSES: Final = (*ReconcileCause, ADOPTED)
+
+
+class Query(StrEnum):
+    """Why an agent is asked what is in force. The id of the request begins with this."""
+
+    ALL = "all"
+    """The agent or ResourceManager has started."""
+    LEASE = "lease"
+    """The lease of a recorded action has ended. The answer is about one container."""
+    SILENT = "silent"
+    """The agent has not reported for some time."""
+
+    def is_answered_by(self, reply: Reply) -> bool:
+        """Whether the reply answers a question of this kind."""
+        return reply.in_reply_to.startswith(f"{self}:")
+
+
+@dataclass(frozen=True)
+class Heartbeat:
+    """When an agent last sent a new report, and the question sent to it since."""
+
+    at: float
+    stamp: Stamp = NEVER
+    queried_at: float | None = None
+    question: str = ""
+    """The id of that question."""
+
+
+@dataclass(frozen=True)
+class Agent:
+    """What this process knows of the agent of a node."""
+
+    presence: ComponentStatus | None = None
+    first_report_by: float = 0.0
+    """The deadline for a newly connected agent to report its node's size and containers."""
+    has_reported: bool = False
+    """Whether the agent has reported its containers since this process started."""
+    counted: Stamp = NEVER
+    """The agent's latest complete snapshot that was counted."""
+    heartbeat: Heartbeat | None = None
+    silent: bool = False
+    """The agent is connected, but neither reports nor answers."""
+    notice: str = ""
+    """What has ended because another machine took the node's name. People see it until `notice_until`."""
+    notice_until: float = -math.inf
+
+    @property
+    def away(self) -> bool:
+        """Whether the agent is known to be away. An agent not heard since our own start counts as present."""
+        return self.presence is not None and away(self.presence)
+
+    @property
+    def connected(self) -> bool:
+        """Whether the agent is known to be connected."""
+        return self.presence is not None and not self.away
+
+    @property
+    def reachable(self) -> bool:
+        """Whether commands have a chance to arrive.
+
+        The ledger knows the containers of an agent that has not reported yet. Refusing the requests that came
+        while ResourceManager was down would make each of its restarts visible to users.
+        """
+        return not (self.silent or self.away)
+
+
+@dataclass(frozen=True)
+class Lease:
+    """How long an action may hold capacity; after that, how long its agent may take to report what is in force."""
+
+    until: float
+    queried: bool = False
+
+
+@dataclass(frozen=True)
+class Contest:
+    """Limits that another party changed and we corrected. The other party may have changed them again."""
+
+    start: tuple[str, int]
+    """The container's start; see `WorkloadRecord.start`."""
+    names: frozenset[str] = frozenset()
+    times: int = 0
+    """How many times in a row the limits were corrected. `at` is the time of the last correction."""
+    at: float = 0.0
+    seen: Limits | None = None
+    """The limits that the other party put in force; None: it has not changed them again."""
+    changed_at: float = 0.0
+    known: str = ""
+    """How the other party's change was detected, in words."""
+
+
+@dataclass(frozen=True)
+class KeptCapacity:
+    """Capacity that goes to one action as soon as it is free."""
+
+    action_id: str
+    lacks: Amount
+    until: float
+
+
+@dataclass(frozen=True)
+class Echo:
+    """What came back to us of a workload's retained state."""
+
+    revision: int = 0
+    """The highest one on this connection."""
+    overwritten: bool = False
+    republish_at: float = 0.0
+    """The earliest time at which an overwritten state may be published again."""
+
+
+@dataclass(frozen=True)
+class FoundPolicy:
+    """A workload's policy, and what it was looked up with."""
+
+    mode: str | None
+    labels: OwnPolicy | None
+    policy: PolicySettings
+
+
+@dataclass
+class Live:
+    """Presence, deadlines on this process's own clock, open requests, and counters."""
+
+    started: float
+    """When this process was first connected to the bus."""
+    term: int = 0
+    """Keeps a late RECORD from starting an action whose refusal could not be stored.
+
+    A RECORD that does not wait for its grant names the term, and holds only in that one. The term begins at the
+    start's epoch µs, and grows with each such refusal.
+    """
+    requests: Repeater = field(default_factory=Repeater)
+    agents: Table[str, Agent] = field(default_factory=Table)
+    capacities: Table[str, NodeCapacity] = field(default_factory=Table)
+    """The last published capacity of each node."""
+    leases: Table[str, Lease] = field(default_factory=Table)
+    kept: Table[Key, KeptCapacity] = field(default_factory=Table)
+    """The workloads that get freed capacity first."""
+    absent: Table[Key, float] = field(default_factory=Table)
+    """Until when an absent or stopped workload is held."""
+    late: Table[Key, Amount] = field(default_factory=Table)
+    """The demand of each workload that is late."""
+    reclaimable: Table[Key, int] = field(default_factory=Table)
+    """The millicores that each service would give up for a person's action."""
+    preallocated: Table[Key, Amount] = field(default_factory=Table)
+    """The capacity that each workload holds only through preallocation. It gives that up for anybody."""
+    borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
+    """The plan of each job that PolicyManager wants to borrow."""
+    missing: Tally[Key] = field(default_factory=Tally)
+    """Complete snapshots in a row without the workload."""
+    retry_at: Table[Key, float] = field(default_factory=Table)
+    backoff: Tally[Key] = field(default_factory=Tally)
+    contests: Table[Key, Contest] = field(default_factory=Table)
+    cleared: Table[Key, float] = field(default_factory=Table)
+    """When we last deleted a retained state."""
+    echoes: Table[Key, Echo] = field(default_factory=Table)
+    policies: Table[Key, FoundPolicy] = field(default_factory=Table)
+    claims: Table[Key, ResourceState] = field(default_factory=Table)
+    """Newer states than ours that came soon after the start: a fence may yet prove them."""
+    unread_models: Table[str, frozenset[str]] = field(default_factory=Table)
+    """Pullpiri's models that run and are not configured, by node."""
+
+    def __post_init__(self) -> None:
+        text = "Times that limits in force were found to differ from those desired"
+        self.drifts = counter("piriscale_drift", text, "node", "cause")
+        self.reconciles = counter("piriscale_reconcile_attempts", "Reconciles that ended, by verdict", "result")
+        text = "Retained states that somebody else wrote, published again from the ledger"
+        self.overwrites = counter("piriscale_states_overwritten", text, "node")
+
+    def forget_node(self, node: str) -> None:
+        """Forget a node, and end its series."""
+        self.agents.pop(node, None)
+        self.capacities.pop(node, None)
+        self.unread_models.pop(node, None)
+        self.requests.answered((Query.ALL, node))
+        for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):
+            counted.labels(*labels)  # only a series that exists can be removed
+            counted.remove(*labels)
