@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import FIFTH, FIRST, FOURTH, SECOND, THIRD, install
+from tests.releases.release import FIFTH, FIRST, FOURTH, SECOND, SIXTH, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -30,12 +30,17 @@ def fifth(tmp_path_factory):
     return install(FIFTH, tmp_path_factory.mktemp(FIFTH))
 
 
-@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth"])
+@pytest.fixture(scope="session")
+def sixth(tmp_path_factory):
+    return install(SIXTH, tmp_path_factory.mktemp(SIXTH))
+
+
+@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth", "sixth"])
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
-@pytest.fixture(scope="session", params=["first", "second", "third", "fourth", "fifth"])
+@pytest.fixture(scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth"])
 def release(request):
     return request.getfixturevalue(request.param)

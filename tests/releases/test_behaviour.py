@@ -111,9 +111,9 @@ OFFERED = [
 
 
 @pytest.fixture(scope="module")
-def releases(third, fourth, fifth):
+def releases(third, fourth, fifth, sixth):
     """Those that have sources."""
-    return {"0.2.0": third, "0.3.0": fourth, "0.4.0": fifth, "ours": OURS}
+    return {"0.2.0": third, "0.3.0": fourth, "0.4.0": fifth, "0.5.0": sixth, "ours": OURS}
 
 
 def test_what_a_release_read_rightly_is_still_read(releases):
@@ -124,7 +124,7 @@ def test_what_a_release_read_rightly_is_still_read(releases):
         for version in releases:
             got = read[version][name]
             is_right = right.items() <= (got or {}).items() if right else got == {}
-            if is_right != (version in (*right_in, "0.4.0", "ours")):
+            if is_right != (version in (*right_in, "0.4.0", "0.5.0", "ours")):
                 faults.append(f"{name}: {version} gives {got}; right is {right}")
     assert not faults, "\n".join(faults)
 
@@ -140,7 +140,7 @@ def test_files_labels_and_models_add_up_to_the_same_rules(releases, tmp_path):
     given = [list(map(str, tmp_path.glob("*.toml"))), [every, *({name: every[name]} for name in every)]]
     *released, ours = (release.probe("rules", given) for release in releases.values())
     assert {one.get("priority") for one in ours if one} == {None, 50, 80}
-    assert [differences(theirs, ours) for theirs in released] == [[], [], []]
+    assert [differences(theirs, ours) for theirs in released] == [[]] * len(released)
 
 
 def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_one_read(releases):
@@ -149,6 +149,8 @@ def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_
         for labels in (SCRAPED, COUNTED)
         for one, other in combinations(OFFERED, 2)
     }
-    old, new, newest, ours = (release.probe("readings", given) for release in releases.values())
+    old, new, newest, ours = (
+        releases[one].probe("readings", given) for one in ("0.2.0", "0.3.0", "0.5.0", "ours")
+    )
     assert sum(bool(old[name]) and not new[name] for name in given) > 20
     assert ours == {name: newest[name] or new[name] or old[name] for name in given}

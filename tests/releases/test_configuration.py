@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, ROOT, SECOND, THIRD
+from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, ROOT, SECOND, SIXTH, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -32,11 +32,13 @@ LABELS_OF_THIRD = {
 }
 LABELS_OF_FOURTH = {"name": "nav", "container": "router", "depends-on": "tiles,db-*", "scale-unit": "true"}
 LABELS_OF_FIFTH = {"class": "background", "probe": "grpc://:50051", "prometheus": "https://:9100/metrics"}
+LABELS_OF_SIXTH = {"preallocate": "memory"}
 KNOWN_LABELS = {
     SECOND: LABELS,
     THIRD: LABELS | LABELS_OF_THIRD,
     FOURTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH,
     FIFTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH,
+    SIXTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH | LABELS_OF_SIXTH,
 }
 ENTRIES_OF_FIFTH = """
 [[monitoring.thresholds]]
@@ -79,7 +81,8 @@ verify = false
 accept = [302]
 interval_s = 2
 """
-"""The example of 0.4.0 has no entries. Its page lists their keys in a table."""
+ENTRIES = {FIFTH: ENTRIES_OF_FIFTH, SIXTH: ENTRIES_OF_FIFTH.replace("lend =", 'preallocate = "cpu"\nlend =')}
+"""Since 0.4.0 the example has no entries, and the page lists their keys in a table."""
 
 
 def differences(before, now, path=""):
@@ -94,7 +97,7 @@ def differences(before, now, path=""):
 def test_the_example_with_every_key_means_the_same(mixable, tmp_path):
     (page,) = mixable.folder.rglob("configuration.md")
     example = page.read_text().split("```toml")[1].split("```")[0]
-    example += ENTRIES_OF_FIFTH if mixable.name == FIFTH else ""
+    example += ENTRIES.get(mixable.name, "")
     optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"
     (file := tmp_path / "piriscale.toml").write_text(re.sub(optional, "", example))
     before = mixable.probe("settings", [str(file)])

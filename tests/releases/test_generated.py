@@ -29,13 +29,18 @@ BROKEN_BY_0_4_0 = [
 
 
 @pytest.fixture(scope="module")
-def releases(fourth, fifth):
-    return {"0.3.0": fourth, "0.4.0": fifth}
+def releases(fifth, sixth):
+    return {"0.4.0": fifth, "0.5.0": sixth}
 
 
 @pytest.fixture(scope="module")
 def released(releases):
     return {version: played(release, SETUPS) for version, release in releases.items()}
+
+
+@pytest.fixture(scope="module")
+def under_0_3_0(fourth):
+    return played(fourth, SETUPS)
 
 
 def assert_only_allowed_differences(setups, released):
@@ -59,8 +64,14 @@ def test_also_with_further_seeds(releases, seeds):
     assert_only_allowed_differences(setups, {version: played(one, setups) for version, one in releases.items()})
 
 
-def test_the_comparison_finds_each_regression_of_0_4_0(released):
-    found = unexplained("0.3.0", SETUPS, released["0.3.0"], released["0.4.0"])
+@pytest.mark.extended
+def test_also_from_0_3_0(under_0_3_0):
+    assert_only_allowed_differences(SETUPS, {"0.3.0": under_0_3_0})
+
+
+@pytest.mark.extended
+def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, released):
+    found = unexplained("0.3.0", SETUPS, under_0_3_0, released["0.4.0"])
     missed = [
         (trait, change)
         for trait, change in BROKEN_BY_0_4_0

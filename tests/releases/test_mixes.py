@@ -8,14 +8,22 @@ from tests.releases.vehicle import COMPONENTS, DATABASES, running_vehicle
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
+AT_EVERY_CHANGE = {
+    ("second", "first"),
+    ("second", "last"),
+    ("fourth", "last"),
+    ("sixth", "first"),
+    ("sixth", "last"),
+}
+"""The oldest and the newest release in both orders, and one between them. The other mixes run before a release."""
+
 
 @pytest.mark.parametrize(
     ("mixable", "ledger"),
     [
-        *((release, ledger) for release in ("second", "third") for ledger in ("first", "last")),
-        ("fourth", "last"),
-        ("fifth", "last"),
-        *(pytest.param(release, "first", marks=pytest.mark.extended) for release in ("fourth", "fifth")),
+        pytest.param(release, ledger, marks=() if (release, ledger) in AT_EVERY_CHANGE else pytest.mark.extended)
+        for release in ("second", "third", "fourth", "fifth", "sixth")
+        for ledger in ("first", "last")
     ],
     indirect=["mixable"],
 )

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, SECOND, THIRD
+from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, SECOND, SIXTH, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -28,9 +28,10 @@ PROMISED = {
         ["schemas.units:format_cpu", "schemas.units:format_memory", "components.cli.main:main"],
     ),
     SECOND: (MODULES, ["components.tools.cli.main:main"]),
-    THIRD: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
-    FOURTH: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
-    FIFTH: ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
+    **dict.fromkeys(
+        (THIRD, FOURTH, FIFTH, SIXTH),
+        ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
+    ),
 }
 """Of each release: whole modules, and single names."""
 NOT_PROMISED = re.compile(rf"components.({'|'.join(PACKAGES)}|metrics_adapter):\w+[.]\w+")
