@@ -3806,6 +3806,14 @@ components:
           description: 'absent: it has none, or systemd cannot be asked'
           allOf:
           - $ref: '#/components/schemas/UnitReport'
+        heap:
+          description: 'kept after a run has ended; absent: no such runtime was seen'
+          allOf:
+          - $ref: '#/components/schemas/Heap'
+        deployment:
+          description: 'absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Deployment'
       required:
       - workload_id
       type: object
@@ -3989,6 +3997,44 @@ components:
       required:
       - topic
       - reason
+    Deployment:
+      description: What created a container, and so where its owner writes its limits and labels.
+      properties:
+        tool:
+          description: pullpiri, compose, quadlet, systemd (another unit), ankaios, podman (none of these), or pause
+            (a pod's infra container); later releases may add others
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+        name:
+          maxLength: 128
+          type: string
+          description: the model, compose project, unit, or Ankaios workload
+        member:
+          maxLength: 128
+          type: string
+          description: its name in the model, or its compose service
+        file:
+          maxLength: 4096
+          type: string
+          description: 'the model''s or project''s file on its node; absent: not known'
+        cpu_period_us:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: set if it has --cpu-period or --cpu-quota, not --cpus
+        memory_reservation:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: its --memory-reservation, MiB
+        memory_swap:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: its --memory-swap, which includes its memory, MiB
+      required:
+      - tool
+      type: object
     DesiredOperation:
       description: What ActionController wants done with the desired state.
       enum:
@@ -4196,6 +4242,25 @@ components:
       required:
       - generation
       - attempt
+      type: object
+    Heap:
+      description: A language runtime that fixes its largest heap at its start. Without an option, the memory limit decides.
+      properties:
+        runtime:
+          description: jvm, node or dotnet; later releases may add others
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+        option:
+          maxLength: 128
+          type: string
+          description: 'the option that sets the heap, such as -Xmx256m; absent: none in its command or environment'
+        size:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the largest heap, MiB; absent: no option gives a fixed size'
+      required:
+      - runtime
       type: object
     Indicator:
       description: A metric's value and its threshold.

@@ -126,6 +126,32 @@ class UnitReport(Frozen):
     )
 
 
+class Heap(Frozen):
+    """A language runtime that fixes its largest heap at its start. Without an option, the memory limit decides."""
+
+    runtime: Name = Field(description="jvm, node or dotnet; later releases may add others")
+    option: Stated | None = Field(
+        None,
+        description="the option that sets the heap, such as -Xmx256m; absent: none in its command or environment",
+    )
+    size: Count | None = Field(None, description="the largest heap, MiB; absent: no option gives a fixed size")
+
+
+class Deployment(Frozen):
+    """What created a container, and so where its owner writes its limits and labels."""
+
+    tool: Name = Field(
+        description="pullpiri, compose, quadlet, systemd (another unit), ankaios, podman (none of these), or pause"
+        " (a pod's infra container); later releases may add others"
+    )
+    name: Stated | None = Field(None, description="the model, compose project, unit, or Ankaios workload")
+    member: Stated | None = Field(None, description="its name in the model, or its compose service")
+    file: Text | None = Field(None, description="the model's or project's file on its node; absent: not known")
+    cpu_period_us: Count | None = Field(None, description="set if it has --cpu-period or --cpu-quota, not --cpus")
+    memory_reservation: Count | None = Field(None, description="its --memory-reservation, MiB")
+    memory_swap: Count | None = Field(None, description="its --memory-swap, which includes its memory, MiB")
+
+
 class ContainerReport(Frozen):
     """One container as its NodeAgent sees it. If `actual` is absent, its limits are not known."""
 
@@ -164,6 +190,8 @@ class ContainerReport(Frozen):
     )
     cpu_place: CpuPlace | None = Field(None, description="where its CPU weight counts; absent: not known")
     unit: UnitReport | None = Field(None, description="absent: it has none, or systemd cannot be asked")
+    heap: Heap | None = Field(None, description="kept after a run has ended; absent: no such runtime was seen")
+    deployment: Deployment | None = Field(None, description="absent: not known")
 
     @property
     def model(self) -> str:

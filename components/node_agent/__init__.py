@@ -2,7 +2,8 @@
 
 `agent` is the component. `updating` changes limits, and `observing` reports limits and usage. Both reach
 containers through the protocol in `runtime`, which `podman` and `simulated` implement. `meters` computes usage
-from the kernel's counters, `identity` finds a container's stable name and settings, and `work` runs what blocks.
+from the kernel's counters, `identity` finds a container's stable name and settings, `heaps` its language
+runtime, and `work` runs what blocks.
 """
 
 import time
@@ -64,6 +65,7 @@ def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Cal
         simulated = populated(mine.simulated_containers, mine.capacity)
         return simulated, simulated.node_use
     from components.node_agent.podman.adapter import PodmanRuntime
+    from components.node_agent.podman.api.deployment import model_files
     from components.node_agent.podman.api.rest import default_url
 
     runtime = PodmanRuntime(
@@ -74,5 +76,6 @@ def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Cal
         scales_unit=partial(scales_unit, settings),
         is_service=partial(is_service, settings),
         state_dir=state_dir,
+        model_files=model_files(settings),
     )
     return runtime, MachineUse()

@@ -27,7 +27,7 @@ def labelled_policy(container: Container) -> OwnPolicy | None:
     if container.infra:  # its labels are the pod's, and count for the members
         return None
     own = combine(own_policy(container.labels), container.further_labels)
-    if (own is None or own.name is None) and (name := _platform_name(container)):
+    if (own is None or own.name is None) and (name := platform_name(container)):
         return (own or OwnPolicy()).model_copy(update={"name": name})
     return own
 
@@ -53,7 +53,7 @@ def group_of(container: Container) -> str | None:
     return f"pod/{container.pod[:12]}" if container.pod else None
 
 
-def _platform_name(container: Container) -> str | None:
+def platform_name(container: Container) -> str | None:
     """Pullpiri's model, or the WORKLOAD of Ankaios' instance name WORKLOAD.HASH.AGENT."""
     labels = container.labels
     names = [labels.get(MODEL_LABEL, "")]

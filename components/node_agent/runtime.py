@@ -15,7 +15,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.metrics import OomCause
-from schemas.node import CpuPlace, Parent, UnitReport
+from schemas.node import CpuPlace, Deployment, Heap, Parent, UnitReport
 from schemas.units import BYTES_PER_MIB
 
 DEFAULT_PERIOD_US: Final = 100_000
@@ -40,6 +40,18 @@ class ContainerState(StrEnum):
     """Between two runs: it ended, and its restart policy starts it again. No limits are in force meanwhile."""
     STOPPED = "stopped"
     """Created, exited, or being removed: it has no processes, and no limits in force."""
+
+
+class Program(NamedTuple):
+    """What a container's command and environment say about its heap."""
+
+    runtime: str = ""
+    """The language runtime that the command names; empty: none."""
+    heaps: tuple[Heap, ...] = ()
+    """The heap option of each runtime that has one."""
+
+
+NO_PROGRAM: Final = Program()
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +88,9 @@ class Container:
     labels: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
     further_labels: OwnPolicy | None = None
     """What the container's annotations, pod and Pullpiri model say; None: nothing, or not inspected yet."""
+    deployment: Deployment | None = None
+    """None: not inspected yet."""
+    program: Program = NO_PROGRAM
 
     @property
     def alive(self) -> bool:
@@ -329,6 +344,10 @@ class ContainerRuntime(Protocol):
     def listening_ports(self, container: Container) -> frozenset[int] | None:
         """The TCP ports on which the container's processes listen; None: they cannot be seen."""
         return None
+
+    def thread_names(self, container: Container) -> frozenset[str]:
+        """The names of the first threads of the container's processes; empty: they cannot be seen."""
+        return frozenset()
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills that `read` and `ended` have found since the last call."""

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from components.node_agent.cgroup.paths import Placement
+from components.node_agent.cgroup.processes import processes
 
 FILES_MAX: Final = 4096
 """The most open files of one container that are looked at. A server opens its listening socket early."""
@@ -27,11 +28,7 @@ def listening_ports(proc: Path, pid: int, placement: Placement) -> frozenset[int
 
 
 def _open_files(proc: Path, pid: int, placement: Placement) -> Iterator[str]:
-    pids = {pid}
-    for cgroup in next((levels.own for levels in placement.levels.values() if levels.own), ()):
-        with suppress(*_VANISHED):
-            pids.update(map(int, Path(cgroup, "cgroup.procs").read_bytes().split()))
-    for process in sorted(pids):
+    for process in processes(pid, placement):
         with suppress(*_VANISHED):
             for link in (proc / str(process) / "fd").iterdir():
                 with suppress(*_VANISHED):

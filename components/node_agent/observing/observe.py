@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
+from components.node_agent.heaps import Heaps
 from components.node_agent.observing.members import Members
 from components.node_agent.runtime import (
     Container,
@@ -17,7 +18,7 @@ from components.node_agent.runtime import (
 )
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount
-from schemas.node import UnitReport
+from schemas.node import Heap, UnitReport
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +49,8 @@ class Observation:
     """Only for a snapshot: what ended or was killed since the runtime was last asked."""
     member_labels: Mapping[str, OwnPolicy] = field(default_factory=dict)
     """The labels that count for the members of pods and models, by container id."""
+    heaps: Mapping[str, Heap] = field(default_factory=dict)
+    """By container id."""
 
     @property
     def containers(self) -> Sequence[Container]:
@@ -66,10 +69,12 @@ class Observer:
 
     def __post_init__(self) -> None:
         self._members = Members(self.runtime.listening_ports)
+        self._heaps = Heaps(self.runtime.thread_names)
 
     def _listed(self, *, fresh: bool) -> Sequence[Container]:
         containers = self.runtime.containers(fresh=fresh)
         self._members.learn(containers, fresh=fresh)
+        self._heaps.learn(containers, self.clock())
         return containers
 
     def all(self, *, fresh: bool, units: bool = False) -> Observation:
@@ -121,6 +126,5 @@ class Observer:
             except ContainerRuntimeError as error:
                 problem, sample = str(error), ContainerSample(container)
             samples.append(sample)
-        return Observation(
-            seq, at, tuple(samples), self.runtime.host().total, problem, member_labels=self._members.policies
-        ), stale
+        total, labels, heaps = self.runtime.host().total, self._members.policies, self._heaps.found
+        return Observation(seq, at, tuple(samples), total, problem, member_labels=labels, heaps=heaps), stale

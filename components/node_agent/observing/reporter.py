@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
+from components.node_agent.heaps import heap_of
 from components.node_agent.identity import group_of, labelled_policy, pullpiris
 from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observing.endings import Endings
@@ -102,6 +103,8 @@ class Reporter:
             policy=seen.member_labels.get(container.id) or labelled_policy(container),
             group=group_of(container),
             unit=sample.unit,
+            heap=seen.heaps.get(container.id) or heap_of(container.program),
+            deployment=container.deployment,
         )
         if reading is None:
             return report

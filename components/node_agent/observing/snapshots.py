@@ -138,10 +138,12 @@ class Snapshots:
 
 
 def _is_outdated(snapshot: NodeSnapshot, seen: Observation) -> bool:
-    """Whether a container has other labels or limits by now, or the cgroups above it have other weights."""
+    """Whether a container has another heap, other labels or limits by now, or its parents have other weights."""
     readings = {sample.container.id: sample.reading for sample in seen.samples}
     for report in snapshot.containers:
         if seen.member_labels.get(report.runtime_id, report.policy) != report.policy:
+            return True
+        if seen.heaps.get(report.runtime_id, report.heap) != report.heap:
             return True
         if report.runtime_id in readings:
             reading = readings[report.runtime_id]

@@ -19,6 +19,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel, put_back
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.cgroup.processes import thread_names
 from components.node_agent.cgroup.reading import no_file
 from components.node_agent.cgroup.sockets import listening_ports
 from components.node_agent.oom.causes import Machine
@@ -77,6 +78,7 @@ class PodmanRuntime(ContainerRuntime):
         scales_unit: Callable[[Container], bool] = lambda _container: False,
         is_service: Callable[[Container], bool] = lambda _container: False,
         state_dir: Path | None = None,
+        model_files: Mapping[str, str] | None = None,
     ) -> None:
         """Raises ValueError for an unusable URL, QueryFailedError when no cgroups are mounted below `root`."""
         self._rest = PodmanRest(url, timeout_s)
@@ -86,7 +88,7 @@ class PodmanRuntime(ContainerRuntime):
         self._units = UnitUpdates(self._kernel, timeout_s, scales_unit)
         self._machine = Machine(self._kernel.cgroups, root)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
-        self._catalog = Catalog(self._rest, model_labels)
+        self._catalog = Catalog(self._rest, model_labels, model_files)
         listed = partial(self._catalog.listed, fresh=False)
         self._pods = PodWeights(self._kernel, listed, is_service, state_dir, timeout_s)
         self._proc = root / "proc"
@@ -315,6 +317,13 @@ class PodmanRuntime(ContainerRuntime):
             return listening_ports(self._proc, container.pid, self._kernel.cgroups.of(container))
         except ContainerRuntimeError as error:
             return frozenset() if isinstance(error, NotRunningError) else None
+
+    def thread_names(self, container: Container) -> frozenset[str]:
+        """The names of the first threads of the container's processes; empty: they cannot be seen."""
+        try:
+            return thread_names(self._proc, container.pid, self._kernel.cgroups.of(container))
+        except ContainerRuntimeError:
+            return frozenset()
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills since the last call."""

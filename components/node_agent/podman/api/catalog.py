@@ -17,6 +17,8 @@ from components.common.labels import own_policy
 from components.common.labels.scope import combine
 from components.common.pullpiri.labels import of_model
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
+from components.node_agent.heaps import program_of
+from components.node_agent.podman.api.deployment import deployment_of
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.runtime import (
     Container,
@@ -79,7 +81,7 @@ def from_list(row: Mapping[str, Any]) -> Container:
 
 def from_inspect(body: Mapping[str, Any]) -> Container:
     """A container from `containers/{id}/json`."""
-    state = body.get("State") or {}
+    state, config = body.get("State") or {}, body.get("Config") or {}
     status = _STATES.get(str(state.get("Status")), ContainerState.STOPPED)
     started_at = epoch_ms(str(state.get("StartedAt") or ""))
     starts_again = started_at > 0 and _restarts(body, failed=bool(state.get("ExitCode")))
@@ -97,13 +99,14 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         infra=bool(body.get("IsInfra")),
         pod=str(body.get("Pod") or ""),
         created_with=stored,
-        options=_options((body.get("Config") or {}).get("CreateCommand") or ()),
+        options=_options(config.get("CreateCommand") or ()),
         starts_with=stored,
         address=_address(body),
         exit_code=int(state.get("ExitCode") or 0) if ended else None,
         oom_killed=(ended and bool(state.get("OOMKilled"))) or None,  # false proves nothing: many versions miss it
-        labels=(body.get("Config") or {}).get("Labels") or {},
-        further_labels=own_policy((body.get("Config") or {}).get("Annotations") or {}),
+        labels=config.get("Labels") or {},
+        further_labels=own_policy(config.get("Annotations") or {}),
+        program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
     )
 
 
@@ -167,8 +170,14 @@ def epoch_ms(text: str) -> int:
 class Catalog:
     """Asks Podman for its containers, and remembers them. Thread-safe."""
 
-    def __init__(self, rest: PodmanRest, model_labels: Mapping[str, OwnPolicy] | None = None) -> None:
-        """`model_labels` has the labels in Pullpiri's models, by container name."""
+    def __init__(
+        self,
+        rest: PodmanRest,
+        model_labels: Mapping[str, OwnPolicy] | None = None,
+        model_files: Mapping[str, str] | None = None,
+    ) -> None:
+        """`model_labels` has the labels in Pullpiri's models, and `model_files` their files, by container name."""
+        self._model_files = model_files or {}
         self._model_labels = model_labels or {}
         self._rest = rest
         self._failure, self._retry_at = "", 0.0
@@ -241,10 +250,20 @@ class Catalog:
                 except ContainerRuntimeError as error:
                     _log.warning("cannot inspect %s: %s", container.name, error)
                     inspections_left = 0
-            earlier = self._starts.get(container.id)  # labels do not change between runs
-            further = earlier.further_labels if earlier else self._of_model(container)
-            exact.append(known or replace(container, further_labels=further))
+            exact.append(known or self._with_lasting_facts(container))
         return exact
+
+    def _with_lasting_facts(self, container: Container) -> Container:
+        """Add what an earlier inspection found, as far as that does not change between runs."""
+        earlier = self._starts.get(container.id)
+        if earlier is None:
+            return replace(container, further_labels=self._of_model(container))
+        return replace(
+            container,
+            further_labels=earlier.further_labels,
+            deployment=earlier.deployment,
+            program=earlier.program,
+        )
 
     def _of_model(self, container: Container) -> OwnPolicy | None:
         return of_model(self._model_labels, container.name, container.labels.get(MODEL_LABEL, ""))
@@ -258,7 +277,8 @@ class Catalog:
             with suppress(UnknownContainerError):
                 container = replace(container, address=_address(self._rest.inspect(owner)))
         further = combine(container.further_labels, self._pod_labels(body), self._of_model(container))
-        container = replace(container, further_labels=further)
+        deployment = deployment_of(container, body, self._model_files.get(container.name))
+        container = replace(container, further_labels=further, deployment=deployment)
         with self._lock:
             if first := self._starts.get(container.id):
                 container = replace(container, created_with=first.created_with)

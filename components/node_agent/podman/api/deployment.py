@@ -1,0 +1,81 @@
+"""What created a container, from the traces that each tool leaves in its labels and its creation command."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import PurePosixPath
+from typing import Any, Final
+
+from components.common.settings import Settings
+from components.node_agent.identity import platform_name
+from components.node_agent.runtime import DEFAULT_PERIOD_US, Container
+from schemas.node import MODEL_LABEL, STATED_MAX, Deployment
+from schemas.units import BYTES_PER_MIB
+
+PATH_MAX: Final = 512
+_COMPOSE: Final = "com.docker.compose."
+_UNIT_LABEL: Final = "PODMAN_SYSTEMD_UNIT"
+
+
+def model_files(settings: Settings) -> dict[str, str]:
+    """The file of each container that the models on this machine describe, by container name."""
+    files: dict[str, str] = {}
+    for path in settings.pullpiri.models:
+        from components.common.pullpiri.models import ModelError, read_models  # noqa: PLC0415 - loads YAML
+
+        with suppress(ModelError):  # it is logged when the labels are read
+            described = read_models([path], lambda _warning: None)
+            files |= {name: one.place.rpartition(":")[0] for name, one in described.items()}
+    return files
+
+
+def deployment_of(container: Container, body: Mapping[str, Any], model_file: str | None) -> Deployment:
+    """The deployment of a container, given its `containers/{id}/json`."""
+    command = (body.get("Config") or {}).get("CreateCommand") or ()
+    tool, name, member, file = _creator(container, command, model_file)
+    return Deployment(
+        tool=tool,
+        name=name[:STATED_MAX] or None,
+        member=member[:STATED_MAX] or None,
+        file=file if 0 < len(file) <= PATH_MAX else None,
+        **_related_options(body.get("HostConfig") or {}, {word.partition("=")[0] for word in command}),
+    )
+
+
+def _creator(container: Container, command: Sequence[str], model_file: str | None) -> tuple[str, str, str, str]:
+    """Tool, name, member and file; empty: none. Compose comes before units, since podman-compose names one too."""
+    labels = container.labels
+    if container.infra:
+        return "pause", "", "", ""
+    if model := labels.get(MODEL_LABEL):
+        return "pullpiri", model, container.name.removeprefix(f"{model}_"), model_file or ""
+    if service := labels.get(f"{_COMPOSE}service"):
+        first = labels.get(f"{_COMPOSE}project.config_files", "").partition(",")[0]
+        file = str(PurePosixPath(labels.get(f"{_COMPOSE}project.working_dir", ""), first)) if first else ""
+        return "compose", labels.get(f"{_COMPOSE}project", ""), service, file
+    if unit := labels.get(_UNIT_LABEL):
+        return "quadlet" if "--cgroups=split" in "=".join(command) else "systemd", unit, "", ""
+    if workload := platform_name(container):
+        return "ankaios", workload, "", ""
+    return "podman", "", "", ""
+
+
+def _related_options(host: Mapping[str, Any], flags: set[str]) -> dict[str, int | None]:
+    """The options that `--cpus` and `--memory` must agree with.
+
+    Podman shows a period also for `--cpus`, and twice the memory as swap if none was given. So these count only
+    if the creation command has them, or if they differ from that default.
+    """
+    period = int(host.get("CpuPeriod") or DEFAULT_PERIOD_US)
+    has_period = period != DEFAULT_PERIOD_US or not flags.isdisjoint(("--cpu-period", "--cpu-quota"))
+    swap = int(host.get("MemorySwap") or 0)
+    has_swap = swap != 2 * int(host.get("Memory") or 0) or "--memory-swap" in flags
+    return {
+        "cpu_period_us": period if has_period else None,
+        "memory_reservation": _mib(int(host.get("MemoryReservation") or 0)),
+        "memory_swap": _mib(swap) if has_swap else None,
+    }
+
+
+def _mib(size: int) -> int | None:
+    """Bytes as MiB, rounded up; None: not set, or -1 for unlimited."""
+    return -(-size // BYTES_PER_MIB) if size > 0 else None

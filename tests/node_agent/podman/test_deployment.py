@@ -1,0 +1,70 @@
+"""What created a container, and which runtime it runs, on a real Podman."""
+
+import shutil
+import time
+
+import pytest
+
+from components.node_agent.observing.observe import Observer
+from components.node_agent.podman.api.deployment import deployment_of
+from components.node_agent.runtime import Container, ContainerState
+from schemas.node import MODEL_LABEL, Deployment, Heap
+from tests.node_agent.updater import wait_for
+from tests.requirements import require
+
+UNIT = {"PODMAN_SYSTEMD_UNIT": "nav.service"}
+COMPOSE = {
+    f"com.docker.compose.{key}": value
+    for key, value in {
+        "project": "car",
+        "service": "web",
+        "project.working_dir": "/srv/car",
+        "project.config_files": "a.yaml,b.yaml",
+    }.items()
+}
+
+
+@pytest.mark.parametrize(
+    ("labels", "command", "expected"),
+    [
+        ({}, "", {"tool": "podman"}),
+        ({MODEL_LABEL: "hud"}, "", {"tool": "pullpiri", "name": "hud", "member": "main", "file": "/m.yaml"}),
+        (COMPOSE | UNIT, "", {"tool": "compose", "name": "car", "member": "web", "file": "/srv/car/a.yaml"}),
+        (UNIT, "run --cgroups split", {"tool": "quadlet", "name": "nav.service"}),
+        (UNIT, "run --cgroups=no-conmon", {"tool": "systemd", "name": "nav.service"}),
+        ({"agent": "a", "name": "cam.0123abc.a"}, "", {"tool": "ankaios", "name": "cam"}),
+    ],
+)
+def test_each_tool_is_known_by_its_traces(labels, command, expected):
+    container = Container("hud_main", "1", ContainerState.RUNNING, labels=labels)
+    body = {"Config": {"CreateCommand": command.split()}}
+    assert deployment_of(container, body, "/m.yaml") == Deployment(**expected)
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ("--cpus=0.5 --memory=64m", {}),
+        ("--cpu-quota 50000 --memory=64m --memory-swap=128m", {"cpu_period_us": 100_000, "memory_swap": 128}),
+        ("--cpu-period=20000 --memory-reservation=48m", {"cpu_period_us": 20_000, "memory_reservation": 48}),
+    ],
+)
+def test_only_the_options_that_its_owner_gave_are_reported(update, box, options, expected):
+    name = box(options=options.split()).name
+    assert update.runtime.resolve(name).deployment == Deployment(tool="podman", **expected)
+
+
+def test_an_infra_container_is_a_pause_container(update, pod):
+    tools = {one.deployment.tool for one in update.runtime.containers(fresh=True) if one.infra and one.deployment}
+    assert tools == {"pause"}
+
+
+@pytest.mark.extended
+def test_node_is_found_behind_a_script_although_it_has_changed_its_name(update, box):
+    require(shutil.which("node", path="/usr/bin") is not None, "Node (apt-get install nodejs)")
+    script = "/usr/bin/node -e 'process.title = \"shop\"; setInterval(() => {}, 1000)'; true"
+    mounts = [f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64")]
+    started = box(None, "sh", "-c", script, options=[*mounts, "--env=NODE_OPTIONS=--max-old-space-size=64"])
+    wait_for(lambda: "shop" in update.runtime.thread_names(update.runtime.resolve(started.name)), "it runs", 60)
+    seen = Observer(update.runtime, lambda: 1, time.monotonic).all(fresh=True)
+    assert seen.heaps[started.id] == Heap(runtime="node", option="--max-old-space-size=64", size=64)
