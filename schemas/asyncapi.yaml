@@ -4204,6 +4204,15 @@ components:
           maxLength: 4096
           type: string
           description: 'with NONE: what its kernel does not count, in words'
+        detail:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'a special case of the bottleneck: starved_job, borrowing_stopped, in_headroom, peaks_do_not_fit,
+            unit, pod_or_slice'
+        overcommit:
+          exclusiveMinimum: 0
+          type: number
+          description: 'with peaks_do_not_fit: the CPU overcommit at which they would fit'
       required:
       - bottleneck
       type: object
@@ -5107,6 +5116,13 @@ components:
           maxItems: 16
           type: array
           description: what held the workload back, the decisive one first
+        shortage:
+          description: 'with COOLDOWN or EXPIRED: what its node lacks'
+          allOf:
+          - $ref: '#/components/schemas/Reason'
+        observed:
+          type: boolean
+          description: 'true, with PAUSED: the workload is only observed'
       type: object
       required:
       - event_id
@@ -5264,6 +5280,21 @@ components:
           description: only just before the deletion, if no event tells the end
           allOf:
           - $ref: '#/components/schemas/Ending'
+        reason:
+          description: of the last outcome, as are the next three fields
+          allOf:
+          - $ref: '#/components/schemas/Reason'
+        outcome_message:
+          maxLength: 4096
+          type: string
+          description: 'absent: there is no outcome yet, or it is not known'
+        shortage:
+          description: 'with COOLDOWN or EXPIRED: what its node lacks'
+          allOf:
+          - $ref: '#/components/schemas/Reason'
+        observed:
+          type: boolean
+          description: 'true, with PAUSED: the workload is only observed'
       type: object
       required:
       - episode_id
@@ -5815,6 +5846,10 @@ components:
           propertyNames:
             $ref: '#/components/schemas/Phase'
           type: object
+        shortage:
+          description: 'with EXPIRED: the capacity that it waited for in vain'
+          allOf:
+          - $ref: '#/components/schemas/Reason'
       type: object
       required:
       - action_id

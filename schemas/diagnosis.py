@@ -11,9 +11,8 @@ NAMED_MAX: Final = 8
 """The most workloads that one diagnosis names."""
 PEAKS_DO_NOT_FIT: Final = "the peaks of the services do not fit together"
 IN_HEADROOM: Final = "Part of that is headroom, which a job may use with piriscale.class=background"
-"""Two kinds of NODE_FULL, as its evidence tells them. Released readers would refuse a new bottleneck."""
 STARVED_JOB: Final = "is a background job that was starved, and may have held a lock"
-"""A kind of NEIGHBOURS, as its evidence tells it. The first named workload is the job; the others starved it."""
+"""The tools of releases up to 0.5.0 search the evidence for these three phrases. Later ones read `detail`."""
 DIAGNOSES_MAX: Final = 16
 
 
@@ -44,6 +43,23 @@ class Bottleneck(StrEnum):
     """Nothing of its own is short. The named containers were throttled at the same time."""
 
 
+class Detail(StrEnum):
+    """Special cases of a bottleneck. On the wire they are plain names, so a reader ignores one that is new."""
+
+    STARVED_JOB = "starved_job"
+    """With NEIGHBOURS: the first named workload is a background job, and the others starved it."""
+    BORROWING_STOPPED = "borrowing_stopped"
+    """With NEIGHBOURS or OUTSIDE_LOAD: it is a background job, and that load has stopped its borrowing."""
+    IN_HEADROOM = "in_headroom"
+    """With NODE_FULL: it could run in the headroom of services, as a background job."""
+    PEAKS_DO_NOT_FIT = "peaks_do_not_fit"
+    """With NODE_FULL: the peak needs of the services do not fit together."""
+    UNIT = "unit"
+    """With PARENT_LIMIT: the limit is that of its own systemd unit."""
+    POD_OR_SLICE = "pod_or_slice"
+    """With PARENT_LIMIT: it shares the limit with other containers."""
+
+
 class Diagnosis(Frozen):
     """One bottleneck with its evidence."""
 
@@ -54,6 +70,10 @@ class Diagnosis(Frozen):
         (), description="the other workloads that it is about"
     )
     unseen: Text | None = Field(None, description="with NONE: what its kernel does not count, in words")
+    detail: Name | None = Field(None, description=f"a special case of the bottleneck: {', '.join(Detail)}")
+    overcommit: Annotated[float, Field(gt=0, allow_inf_nan=False)] | None = Field(
+        None, description="with peaks_do_not_fit: the CPU overcommit at which they would fit"
+    )
 
 
 Diagnoses = Annotated[tuple[Diagnosis, ...], Field(max_length=DIAGNOSES_MAX)]

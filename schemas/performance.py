@@ -5,6 +5,7 @@ from typing import Annotated, ClassVar, Final, Literal
 
 from pydantic import Field
 
+from schemas import _sentences
 from schemas.diagnosis import Diagnoses
 from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.limits import Amount, Limits
@@ -25,6 +26,8 @@ NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
 
 FromKernel = Annotated[bool | None, Field(description="true: the metric is the kernel's word on a service")]
+_Shortage = Annotated[Reason | None, Field(description="with COOLDOWN or EXPIRED: what its node lacks")]
+_Observed = Annotated[bool | None, Field(description="true, with PAUSED: the workload is only observed")]
 
 
 def measured_by_app(metric: str, *, from_kernel: bool | None) -> bool:
@@ -177,6 +180,10 @@ class PerfState(Message):
     indicators: Annotated[tuple[Indicator, ...], Field(max_length=64)] = ()
     message: Text = ""
     ending: Ending | None = Field(None, description="only just before the deletion, if no event tells the end")
+    reason: Reason | None = Field(None, description="of the last outcome, as are the next three fields")
+    outcome_message: Text | None = Field(None, description="absent: there is no outcome yet, or it is not known")
+    shortage: _Shortage = None
+    observed: _Observed = None
 
     @staticmethod
     def message_of(indicators: tuple[Indicator, ...], outcome: "PerfOutcome | None") -> str:
@@ -189,8 +196,8 @@ class PerfState(Message):
 
     @property
     def last_reason(self) -> Reason | None:
-        """The reason of the last outcome. The wire has it only in the text that `message_of` writes."""
-        return Reason.__members__.get(self.message.partition("; ")[2].partition(":")[0])
+        """The reason of the last outcome, also from a sender that has it only in `message`."""
+        return _sentences.outcome_in(self.message)[0] if self.outcome_message is None else self.reason
 
 
 class Watched(Frozen):
@@ -263,7 +270,7 @@ class PerfEffect(Message):
     @property
     def judged(self) -> RaiseVerdict:
         """The verdict, also of a sender that tells only `helped`."""
-        in_vain = RaiseVerdict.NEEDLESS if self.message.endswith(NEEDLESS) else RaiseVerdict.DID_NOT_HELP
+        in_vain = RaiseVerdict.NEEDLESS if _sentences.was_needless(self.message) else RaiseVerdict.DID_NOT_HELP
         return self.verdict or (RaiseVerdict.HELPED if self.helped else in_vain)
 
 
@@ -278,3 +285,5 @@ class PerfOutcome(Message):
     reason: Reason | None = None
     message: Text = ""
     diagnoses: Diagnoses | None = Field(None, description="what held the workload back, the decisive one first")
+    shortage: _Shortage = None
+    observed: _Observed = None

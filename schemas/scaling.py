@@ -139,6 +139,7 @@ class ScalingStatus(Message):
     cause: Cause = Cause()
     asked_by: Text | None = Field(None, description="the sender's identity, if the broker verifies it")
     timings_ms: dict[Phase, float] = Field(default_factory=dict, description="time spent in each phase, ms")
+    shortage: Reason | None = Field(None, description="with EXPIRED: the capacity that it waited for in vain")
 
     @property
     def final(self) -> bool:

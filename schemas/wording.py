@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Iterable
 from typing import Final
 
+from schemas import _sentences
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits
@@ -86,13 +87,8 @@ def for_people(message: str) -> str:
 
 
 def root_reason(reason: Reason | None, message: str) -> Reason | None:
-    """The reason to show. A COOLDOWN or an EXPIRED may come from a full node.
-
-    Only the message says so. It then quotes ResourceManager's refusal: "needs 200m more CPU".
-    """
-    if reason not in (Reason.COOLDOWN, Reason.EXPIRED):
-        return reason
-    return next((kind.shortage for kind in ROOMS.values() if f" {kind.lack}" in message), reason)
+    """The reason to show for a message without `shortage`. A COOLDOWN or an EXPIRED may come from a full node."""
+    return _sentences.shortage_in(reason, message) or reason
 
 
 def override_remedy(unit: UnitReport, desired: Limits | None) -> str:

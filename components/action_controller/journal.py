@@ -29,6 +29,8 @@ _MIGRATIONS: Final = (
     """,
     # Actions and statuses have more keys, among them further kinds of limit. The rows stay as they are.
     "SELECT 1",
+    # A final status can name the shortage behind its reason.
+    "SELECT 1",
 )
 _ENDINGS: Final = (
     "SELECT final_ms, final, action, wire FROM actions WHERE final IS NOT NULL"

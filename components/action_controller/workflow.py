@@ -140,7 +140,8 @@ class Workflow:
             if task.action.on_shortage is not OnShortage.WAIT:
                 return self._reject_action(task, now)
             text = f"no capacity became free within {task.action.wait_s:g} s: {task.message}"
-            return task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
+            final = task.final(ActionOutcome.REJECTED, Reason.EXPIRED, text, now)
+            return final.model_copy(update={"shortage": task.reason if task.reason in SHORTAGES else None})
         task.enter(Phase.WAITING, now.monotonic)
         task.due = min(task.wait_until, now.monotonic + RECHECK_S)
         return [task.status()]

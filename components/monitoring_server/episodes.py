@@ -66,13 +66,18 @@ class OpenEpisodes:
         since_ms = max(0, now.epoch_ms - round((now.monotonic - episode.first_bad_at) * 1000))
         if not episode.since_ms or since_ms - episode.since_ms >= STEP_MIN_MS:
             episode.since_ms = since_ms
+        outcome = episode.outcome
         self._published[workload.node, workload.name] = state = PerfState(
             node=workload.node,
             workload_id=workload.name,
             episode_id=episode.episode_id,
             since=episode.since_ms,
             indicators=indicators,
-            message=PerfState.message_of(indicators, episode.outcome),
+            message=PerfState.message_of(indicators, outcome),
+            reason=outcome.reason if outcome else None,
+            outcome_message=outcome.message if outcome else None,
+            shortage=outcome.shortage if outcome else None,
+            observed=outcome.observed if outcome else None,
         )
         return state
 

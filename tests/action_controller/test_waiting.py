@@ -115,6 +115,7 @@ def test_at_its_deadline_it_has_expired(bench: ActionControllerDriver) -> None:
     status = bench.only(ScalingStatus)
     assert (status.outcome, status.reason) == (ActionOutcome.REJECTED, Reason.EXPIRED)
     assert status.message == "no capacity became free within 12 s: needs 3000m more"
+    assert status.shortage is Reason.INSUFFICIENT_CPU
     bench.advance(60)
     assert bench.last == []
 

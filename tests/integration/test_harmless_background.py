@@ -4,7 +4,6 @@ import pytest
 
 from components.common.component import Refusal
 from schemas.allocation import WorkloadDemand
-from schemas.diagnosis import STARVED_JOB
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.performance import PerfOutcome
@@ -59,7 +58,7 @@ def test_a_job_that_is_starved_again_waits_twice_as_long(starved):
 def test_the_diagnosis_of_a_late_service_names_the_job_and_what_starved_it(starved):
     starved.latency["web"] = 3000
     starved.until(lambda: starved.all(PerfOutcome, "web"), 5)
-    found = [one for one in starved.all(PerfOutcome, "web")[0].diagnoses if STARVED_JOB in one.evidence]
+    found = [one for one in starved.all(PerfOutcome, "web")[0].diagnoses if one.detail == "starved_job"]
     assert [one.workloads for one in found] == [("writer", "xz")]
 
 

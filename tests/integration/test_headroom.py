@@ -40,6 +40,7 @@ def test_a_service_is_ready_after_ten_idle_minutes_beside_a_job_of_its_priority(
     assert (plan.phase, plan.peak_need) == ("READY", pytest.approx(750, abs=130))
     assert plan.headroom == pytest.approx(plan.peak_need - 50, abs=80)
     assert IN_HEADROOM in vehicle.plan("job").diagnoses[0].evidence
+    assert vehicle.plan("job").diagnoses[0].detail == "in_headroom"
     assert (peak(vehicle, app), vehicle.actions("app", since)) == (0, [])
 
 
@@ -122,6 +123,8 @@ def test_peaks_that_do_not_fit_together_take_turns_and_name_overcommit(queues, o
     told = [one.evidence for said in vehicle.all(PerfOutcome) for one in said.diagnoses or ()]
     advice = any(PEAKS_DO_NOT_FIT in text and "overcommit = { cpu = 2.0 }" in text for text in told)
     assert (0 < late_s <= 2 and advice) if overcommit == 1 else (late_s == 0 and not advice)
+    codes = {(one.detail, one.overcommit) for said in vehicle.all(PerfOutcome) for one in said.diagnoses or ()}
+    assert (("peaks_do_not_fit", 2.0) in codes) is advice
     vehicle.wait(3)
     assert min(vehicle.cpu(name) for name in vehicle.runtime.services) > 500, "each gets a part back"
 

@@ -38,3 +38,7 @@ class Plan:
     """Whether the moves are only proposed."""
     overbooked: str = ""
     """Why a service cannot always have its peak need; empty if it can."""
+    overcommit: float | None = None
+    """If it is overbooked: the CPU overcommit at which the peak needs would fit."""
+    fits_in_headroom: bool = False
+    """Whether it lacks CPU that services hold as headroom, and that it could borrow as a background job."""

@@ -36,7 +36,9 @@ def note_lacks(
         text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
         if holders:
             text += f". Held by {', '.join(f'{who} {kind.show(held[who])}' for who in holders)}"
-        plan.lacks[name] = text + _remedy(plan, kind, exceeded=exceeded, headroom=headroom)
+        could_borrow = headroom and not (exceeded or plan.facts.service or plan.facts.policy.background)
+        plan.fits_in_headroom |= could_borrow
+        plan.lacks[name] = text + _remedy(kind, exceeded=exceeded, could_borrow=could_borrow)
         plan.holders[name] = holders
 
 
@@ -48,12 +50,12 @@ def _usage_without_limit(node: Node, name: str, limited: Mapping[str, int]) -> d
     return {one.name: ROOMS[name].room(one.used) for one in unlimited if one.used}
 
 
-def _remedy(plan: Plan, kind: Kind, *, exceeded: bool, headroom: bool) -> str:
-    """`exceeded`: the limits add up to more than the node has. `headroom`: some service holds unused headroom."""
+def _remedy(kind: Kind, *, exceeded: bool, could_borrow: bool) -> str:
+    """`exceeded`: the limits add up to more than the node has."""
     if exceeded:
         setting = f"[resource_manager] overcommit = {{ {kind.part} = 2.0 }}"
         return f". Their limits exceed the node; allow that with {setting}"
-    return f". {IN_HEADROOM}" if headroom and not (plan.facts.service or plan.facts.policy.background) else ""
+    return f". {IN_HEADROOM}" if could_borrow else ""
 
 
 def _present(claim: Claim) -> int:
@@ -86,4 +88,4 @@ def _note_overbooking(node: Node, wanted: Mapping[Plan, int], capacity: int) -> 
         f"If they come at different times, set [resource_manager] overcommit = {{ cpu = {factor} }}"
     )
     for plan in services:
-        plan.overbooked = text
+        plan.overbooked, plan.overcommit = text, factor

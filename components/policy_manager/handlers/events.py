@@ -14,7 +14,7 @@ from components.policy_manager.rules import episodes
 from components.policy_manager.rules.demand import demand
 from components.policy_manager.state import State, Work
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
-from schemas.limits import Limits
+from schemas.limits import SHORTAGES, Limits
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.wording import compared
@@ -108,8 +108,9 @@ def _on_action_ended(
         wait_s = 0.0  # each limit is now tried in its own action, and some of them may be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
+    text, shortage = f"{status.reason}: {status.message}", status.reason if status.reason in SHORTAGES else None
     refused = Refused(
-        times + 1, work.at, work.at + wait_s, action, status.reason, f"{status.reason}: {status.message}"
+        times + 1, work.at, work.at + wait_s, action, status.reason, text, status.shortage or shortage
     )
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)
 
@@ -129,7 +130,12 @@ def _answer(
     decided = state.decided(event_id) if action.action_id.startswith(action_id_of(event_id)) else None
     if decided is None or decided.outcome is not None:
         return
-    identity = {"event_id": event_id, "wire": decided.wire, "diagnoses": workload.diagnoses}
+    identity = {
+        "event_id": event_id,
+        "wire": decided.wire,
+        "diagnoses": workload.diagnoses,
+        "shortage": status.shortage,
+    }
     identity |= action.model_dump(include={"node", "workload_id", "action_id"})
     text = status.message
     if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:

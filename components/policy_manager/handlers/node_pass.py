@@ -223,7 +223,9 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
     The workload's need stays, and is met as soon as that is possible.
     """
     workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
+    codes: dict[str, object] = {}
     if plan.facts.policy.observe:
+        codes["observed"] = True
         why_not = "; ".join([f"{workload.name} is only observed", *plan.lacks.values()])
         reason, text = Reason.PAUSED, describe_dry_run(dry_run) if dry_run else why_not
     elif workload.labels is not None and workload.labels.held & plan.facts.record.accounts.keys():
@@ -233,6 +235,7 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())
     elif workload.refusals:
         refused = max(workload.refusals.values(), key=lambda refusal: refusal.retry_at)
+        codes["shortage"] = refused.shortage
         text = f"its last action is tried again in {max(0, refused.retry_at - work.at):.1f} s: {refused.text}"
     else:
         text = "somebody else's action has not ended yet" if workload.foreign else "it has what it asks for by now"
@@ -242,7 +245,7 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         (event.wire for event in work.change.events if event.event_id == event_id), decided and decided.wire
     )
     identity = {"event_id": event_id, "node": workload.node, "workload_id": workload.name, "wire": wire}
-    work.answer(identity, outcome, reason, text)
+    work.answer(identity | codes, outcome, reason, text)
 
 
 def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]:

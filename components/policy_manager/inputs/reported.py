@@ -24,6 +24,8 @@ class Refused:
     action: ScalingAction
     reason: Reason | None
     text: str
+    shortage: Reason | None = None
+    """What the node lacked, if the action was refused or waited in vain for that."""
 
 
 class Foreign(NamedTuple):

@@ -12,9 +12,10 @@ from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.demand import ceiling
 from schemas.codec import TEXT_LENGTH_MAX
-from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Diagnosis
+from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
+from schemas.node import ContainerReport, Parent
 
 
 class Survey:
@@ -109,20 +110,40 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         return None
     most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
     if refused is not None and refused.reason is Reason.PARENT_LIMIT:
-        return _diagnosis(Bottleneck.PARENT_LIMIT, refused.text.removeprefix(f"{refused.reason}: "), name)
+        evidence = refused.text.removeprefix(f"{refused.reason}: ")
+        return _diagnosis(
+            Bottleneck.PARENT_LIMIT, evidence, name, detail=_lowest_parent(plan.workload.report, name)
+        )
     if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
         return _diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
     search = facts.record.search
     if name == CPU_LIMIT and plan.overbooked and search and search.from_limit < search.peak_need:
         evidence = "; ".join(filter(None, (plan.lacks.get(name), plan.overbooked)))
-        return _diagnosis(Bottleneck.NODE_FULL, evidence, name, *plan.holders.get(name, ()))
+        holders = plan.holders.get(name, ())
+        found = _diagnosis(Bottleneck.NODE_FULL, evidence, name, *holders, detail=Detail.PEAKS_DO_NOT_FIT)
+        return found.model_copy(update={"overcommit": plan.overcommit})
     if name in plan.lacks:
-        return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name])
+        detail = Detail.IN_HEADROOM if name == CPU_LIMIT and plan.fits_in_headroom else None
+        return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
     used = plan.workload.used
     physical = name == CPU_LIMIT and most.bottleneck in (Bottleneck.THREADS, Bottleneck.HARDWARE)
     if physical and used and not facts.signs.near_limit(used.cpu, most.limit):
         return None  # a search has raised the limit to that bound, but the usage is well below it
     return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
+
+
+def _lowest_parent(report: ContainerReport | None, name: str) -> Detail:
+    """The kind of parent that bounds a limit. A unit's `MemoryHigh=` does so without being listed as a parent."""
+    parents = [parent for parent in (report and report.parents) or () if parent.limits.number(name)]
+    if parents:
+        return _kind_of(min(reversed(parents), key=lambda parent: parent.limits.number(name) or 0))
+    return Detail.UNIT if report and report.unit and not report.unit.scaled else Detail.POD_OR_SLICE
+
+
+def _kind_of(parent: Parent) -> Detail:
+    """A cgroup such as `user@1000.service` is a unit too, but holds all containers of that user."""
+    name = parent.id.rpartition("/")[2]
+    return Detail.UNIT if name.endswith(".service") and not name.startswith("user@") else Detail.POD_OR_SLICE
 
 
 def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:
@@ -135,7 +156,7 @@ def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:
         if limit and plan.facts.episode.about_cpu and plan.facts.signs.near_limit(used, limit):
             name = parent.id.rpartition("/")[2]
             evidence = f"the containers of {name} use nearly all of its {CPU.show(limit)} CPU"
-            return _diagnosis(Bottleneck.PARENT_LIMIT, evidence, CPU_LIMIT)
+            return _diagnosis(Bottleneck.PARENT_LIMIT, evidence, CPU_LIMIT, detail=_kind_of(parent))
     return None
 
 
@@ -154,7 +175,9 @@ def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
         starvation = job.record.starvation
         if job is not plan.workload and starvation is not None and plan.facts.now - starvation.at < DRAIN_S:
             evidence = f"{job.name} {STARVED_JOB}: {starvation}"
-            yield _diagnosis(Bottleneck.NEIGHBOURS, evidence, None, job.name, *starvation.by)
+            yield _diagnosis(
+                Bottleneck.NEIGHBOURS, evidence, None, job.name, *starvation.by, detail=Detail.STARVED_JOB
+            )
 
 
 def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
@@ -170,7 +193,13 @@ def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
     return found
 
 
-def _diagnosis(bottleneck: Bottleneck, evidence: str, limit: str | None = None, *workloads: str) -> Diagnosis:
+def _diagnosis(
+    bottleneck: Bottleneck, evidence: str, limit: str | None = None, *workloads: str, detail: Detail | None = None
+) -> Diagnosis:
     return Diagnosis(
-        bottleneck=bottleneck, evidence=evidence[:TEXT_LENGTH_MAX], limit=limit, workloads=workloads[:NAMED_MAX]
+        bottleneck=bottleneck,
+        evidence=evidence[:TEXT_LENGTH_MAX],
+        limit=limit,
+        workloads=workloads[:NAMED_MAX],
+        detail=detail,
     )

@@ -86,6 +86,8 @@ _MIGRATIONS: Final = (
     """,
     # Records can mark preallocated limits and starved jobs. An earlier release would drop those marks.
     "",
+    # Outcomes and diagnoses have codes beside their sentences, and episodes remember OOM kills.
+    "",
 )
 _RECORD: Final = TypeAdapter(Record)
 

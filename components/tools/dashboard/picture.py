@@ -17,7 +17,7 @@ from components.tools.overview.timeline import Timeline, Timelines
 from components.tools.overview.words import describe_indicators, dotted
 from schemas.enums import Reason, SyncState
 from schemas.limits import KINDS, ROOMS
-from schemas.wording import for_people, root_reason
+from schemas.wording import for_people
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
 """If there are more, the healthy ones are left out first."""
@@ -120,7 +120,7 @@ def _shown(overview: Overview) -> Iterable[Key]:
 def timeline_row(line: Timeline) -> dict[str, Any]:
     """One scaling at a glance: what was changed and whether it helped, or why not. The page fetches its steps."""
     done, target = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
-    reason, cause = root_reason(line.reason, line.message), line.asked_for
+    reason, cause = line.root_reason, line.asked_for
     why = reason.short if reason else ""
     done = "" if line.dry_run else done
     text = dotted(

@@ -6,9 +6,10 @@ from typing import Final
 from pydantic import BaseModel, Field
 
 from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills, is_about_cpu, with_kill_first
+from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.allocation import WorkloadDemand
-from schemas.diagnosis import STARVED_JOB, Bottleneck, Diagnosis
+from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import Limits
 from schemas.metrics import OomCause
 from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, WorkloadHealth
@@ -198,7 +199,7 @@ class Episode(BaseModel):
         """A starved job is diagnosed only for a moment. It still explains more than "nothing is short"."""
         found, neighbours = self._present_or_longest(), self.findings.get(Bottleneck.NEIGHBOURS)
         if found and found[0].bottleneck is Bottleneck.NONE and neighbours is not None:
-            return neighbours.diagnoses if STARVED_JOB in neighbours.diagnoses[0].evidence else found
+            return neighbours.diagnoses if detail_of(neighbours.diagnoses[0]) == Detail.STARVED_JOB else found
         return found
 
     def _present_or_longest(self) -> tuple[Diagnosis, ...]:

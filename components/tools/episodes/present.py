@@ -21,6 +21,7 @@ from components.tools.episodes.kernel import (
 from components.tools.episodes.remedies import NO_SAMPLES, Remedy
 from components.tools.episodes.tracker import Tracker
 from components.tools.overview.conditions import condition_of, remarks_on
+from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -68,7 +69,7 @@ def open_episode(overview: Overview, key: Key, last: Episode | None, now_ms: int
         last = Episode(
             episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
         )
-        last.refusal = state.message.partition("; ")[2]
+        last.refusal = refusal_of(state) if state.last_reason else ""
         if demand is not None and not (raised := _raised_limits(demand)).empty:
             last.raised[key[1]] = Change(before=demand.baseline, after=raised)
     tracker = Tracker(lambda _: last, lambda *_: None)

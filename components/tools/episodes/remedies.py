@@ -1,17 +1,15 @@
 """The one thing that a person can do about each bottleneck."""
 
-import re
 from typing import Final, NamedTuple
 
 from components.tools.episodes.episode import Episode, EpisodeState
-from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, STARVED_JOB, Bottleneck, Diagnosis
+from components.tools.overview.codes import detail_of, overcommit_of
+from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import ROOMS
 from schemas.metrics import OomCause
 from schemas.scaling import PRIORITY_MAX
 
-_OVERCOMMIT: Final = re.compile(r"overcommit = \{ cpu = [\d.]+ \}")
 _BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
-_UNIT: Final = re.compile(r"scale-unit| (?!user@)[\w@.-]+\.service\b")
 
 
 class Remedy(NamedTuple):
@@ -47,7 +45,7 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             remedy = Remedy(
                 f"create {short or 'it'} with the limits that it needs", _recommend(node, short or name)
             )
-        case Bottleneck.NEIGHBOURS if others and STARVED_JOB in diagnosis.evidence:
+        case Bottleneck.NEIGHBOURS if others and detail_of(diagnosis) == Detail.STARVED_JOB:
             remedy = _against_starving(episode, *others)
         case Bottleneck.NEIGHBOURS | Bottleneck.NODE_FULL:
             remedy = _against_others(episode, diagnosis)
@@ -103,12 +101,14 @@ def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:
 
 
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
-    if IN_HEADROOM in diagnosis.evidence:
+    if detail_of(diagnosis) == Detail.IN_HEADROOM:
         return Remedy(
             "let it run in the headroom of the services: create it with", "--label piriscale.class=background"
         )
-    if PEAKS_DO_NOT_FIT in diagnosis.evidence and (keys := _OVERCOMMIT.findall(diagnosis.evidence)):
-        return Remedy("if the peaks come at different times, add to [resource_manager]", keys[-1])
+    if factor := overcommit_of(diagnosis):
+        return Remedy(
+            "if the peaks come at different times, add to [resource_manager]", f"overcommit = {{ cpu = {factor} }}"
+        )
     if not diagnosis.workloads:
         return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
     other, rival = diagnosis.workloads[0], episode.rival_priority
@@ -131,7 +131,7 @@ def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
     kind = ROOMS[name]
     twice = 2 * max(episode.limits.number(name) or 0, episode.demand.number(name) or 0)
-    if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT and _UNIT.search(diagnosis.evidence):
+    if detail_of(diagnosis) == Detail.UNIT:
         return Remedy("let piriscale scale its unit: add to the quadlet", "Label=piriscale.scale-unit=true")
     if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT:
         return Remedy(

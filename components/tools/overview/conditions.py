@@ -7,6 +7,7 @@ from typing import Final
 
 from components.common.messaging.presence import away
 from components.tools.overview.actions import OpenAction
+from components.tools.overview.codes import refusal_in
 from components.tools.overview.decisions import proposal_of, would_meet
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
@@ -23,7 +24,7 @@ from schemas.operations import ComponentStatus
 from schemas.performance import PerfState, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.topics import Role
-from schemas.wording import describe, describe_actual, for_people, override_remedy, root_reason
+from schemas.wording import describe, describe_actual, for_people, override_remedy
 
 UNEQUAL_LONG_MS: Final = 1_500
 """During an action, desired and actual may differ for this long."""
@@ -226,7 +227,7 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
 
 def _obstacle(episode: PerfState, relief: Relief) -> Reason | None:
     """Why nothing more is done. A cooldown passes by itself, so then the end of the last action counts."""
-    reason = root_reason(episode.last_reason, episode.message)
+    reason = refusal_in(episode).root_reason
     return relief.reason if reason is Reason.COOLDOWN else reason
 
 

@@ -2,18 +2,16 @@
 
 from typing import Final
 
+from components.tools.overview.codes import refusal_in
 from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
-from schemas.enums import CauseType, Reason
+from schemas.enums import CauseType
 from schemas.limits import KINDS, Limits
 from schemas.performance import PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.wording import describe, for_people
 
 BY_PEOPLE: Final = (CauseType.CLI, CauseType.EXTERNAL)
-_WOULD: Final = "would "
-_OBSERVED: Final = " is only observed"
-"""The outcome of an observed event is PAUSED. Its message begins or ends with one of these."""
 
 
 def changed(before: Limits | None, after: Limits | None, target: Limits | None) -> str:
@@ -47,9 +45,10 @@ def why_of(cause: Cause | None) -> str:
     return for_people(cause.message or "") if cause else ""
 
 
-def refusal_of(end: ScalingStatus | PerfOutcome) -> str:
+def refusal_of(end: ScalingStatus | PerfOutcome | PerfState) -> str:
     """The reason of an action or an event, with its numbers."""
-    return for_people(joined(end.reason, end.message))
+    refusal = refusal_in(end)
+    return for_people(joined(refusal.reason, refusal.message))
 
 
 def is_observed(one: ScalingAction | ScalingStatus) -> bool:
@@ -66,17 +65,13 @@ def would(before: Limits | None, target: Limits, cause: Cause) -> str:
     else:
         verb = "raise" if cause.type is CauseType.PERF and not rises else "set"
     change = for_whom(changed(before, target, target) or describe(target), cause)
-    return f"{_WOULD}{verb} {change}" + (f", because {why_of(cause)}" if cause.message else "")
+    return f"would {verb} {change}" + (f", because {why_of(cause)}" if cause.message else "")
 
 
 def proposal_of(one: PerfOutcome | PerfState) -> str:
     """What an observed workload's event was answered with; empty: the workload is not observed."""
-    if isinstance(one, PerfState):
-        reason, text = one.last_reason, one.message.partition(f"; {Reason.PAUSED}: ")[2]
-    else:
-        reason, text = one.reason, one.message
-    observed = reason is Reason.PAUSED and (text.startswith(_WOULD) or text.endswith(_OBSERVED))
-    return for_people(text) if observed else ""
+    refusal = refusal_in(one)
+    return for_people(refusal.message) if refusal.observed else ""
 
 
 def would_meet(demand: WorkloadDemand | None) -> str:

@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from schemas.diagnosis import STARVED_JOB, Bottleneck, Diagnosis
+from components.tools.overview.codes import detail_of
+from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import KINDS
 
 LISTED_MAX: Final = 3
@@ -30,7 +31,7 @@ _WORDS: Final = {
 
 def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str:
     """What holds a workload back: "the node is full: it waits for camera"."""
-    if diagnosis.workloads and STARVED_JOB in diagnosis.evidence:
+    if diagnosis.workloads and detail_of(diagnosis) == Detail.STARVED_JOB:
         job, *others = diagnosis.workloads
         starved = f"the background job {job} was starved" + (f" by {some_of(others)}" if others else "")
         return starved if with_workloads else "a background job was starved"

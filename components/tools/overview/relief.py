@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass, replace
 
+from components.tools.overview.codes import refusal_in
 from components.tools.overview.decisions import changed, for_whom, result_of
 from schemas.enums import ActionOutcome, CauseType, Reason
 from schemas.limits import Limits
 from schemas.performance import PerfDegraded, PerfEffect
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
-from schemas.wording import root_reason
 
 
 @dataclass(frozen=True)
@@ -60,9 +60,7 @@ def relieved(
             if message.action_id != known.action_id:  # it began before we listened
                 known = Relief(known.episode_id, message.action_id, target=message.desired, cause=message.cause)
             after = message.actual if message.outcome is ActionOutcome.COMPLETED else known.after
-            return replace(
-                known, after=after, outcome=message.outcome, reason=root_reason(message.reason, message.message)
-            )
+            return replace(known, after=after, outcome=message.outcome, reason=refusal_in(message).root_reason)
         case PerfEffect() if message.episode_id == known.episode_id:
             return replace(known, effect=message)
     return known

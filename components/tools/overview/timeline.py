@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from components.tools.overview.codes import refusal_in
 from components.tools.overview.decisions import BY_PEOPLE, proposal_of
 from components.tools.overview.events import Level
 from components.tools.overview.steps import ChainMessage, Step, ids_of, level_of_effect, level_of_outcome, step_of
@@ -59,6 +60,8 @@ class Timeline:
     outcome: str | None = None
     """COMPLETED, REJECTED, FAILED, INCONSISTENT or NOT_REQUIRED; None: not ended."""
     reason: Reason | None = None
+    root_reason: Reason | None = None
+    """The reason to show, which may be the shortage behind `reason`."""
     message: str = ""
     ended_ms: float | None = None
     in_force_ms: float | None = None
@@ -224,6 +227,7 @@ class Timelines:
 
     def _end(self, line: Timeline, outcome: str, final: ScalingStatus | PerfOutcome, now_ms: float) -> None:
         line.outcome, line.reason, line.message, line.ended_ms = outcome, final.reason, final.message, now_ms
+        line.root_reason = refusal_in(final).root_reason
         if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
 

@@ -43,15 +43,18 @@ def test_at_the_highest_weight_the_cause_is_still_whom_it_waits_behind(manager, 
     assert "maximum weight" in found.evidence
 
 
-def test_under_an_exhausted_pod_nobody_outside_is_blamed(manager):
-    pod = Parent(id="/pod", limits=Limits(cpu_limit=1000))
+@pytest.mark.parametrize(
+    ("path", "detail"), [("/pod", "pod_or_slice"), ("/user@0.service", "pod_or_slice"), ("/a/nav.service", "unit")]
+)
+def test_under_an_exhausted_parent_nobody_outside_is_blamed(manager, path, detail):
+    pod = Parent(id=path, limits=Limits(cpu_limit=1000))
     members = [
         ContainerReport(workload_id=name, runtime_id=f"{name}1", running=True, parents=[pod])
         for name in ("nav", "xz")
     ]
     manager.deliver(NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=members))
     sample(manager, "xz", 900)
-    assert [one.bottleneck for one in waits(manager, 30)] == ["PARENT_LIMIT"]
+    assert [(one.bottleneck, one.detail) for one in waits(manager, 30)] == [("PARENT_LIMIT", detail)]
 
 
 def test_a_cpuset_is_no_maximum_that_a_label_could_raise(manager):
