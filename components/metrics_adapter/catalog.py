@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from components.metrics_adapter.durations import is_no_request
 from components.metrics_adapter.source import FPS, LATENCY, THROUGHPUT, unit_in
 
 
@@ -98,10 +99,6 @@ REQUESTS_TOTAL: Final = "http_requests_total"
 _BY_NAME: Final = {name: one for one in CATALOG for name in (one.name, one.counter or f"{one.name}_count")}
 _OF_THE_RUNTIME: Final = re.compile(r"(go|jvm|nodejs|process|promhttp|python|scrape)_")
 _NOT_SERVED: Final = re.compile(r"_(active|client|gc|bytes)(_|$)")
-_NO_REQUEST: Final = re.compile(
-    r"^(envoy|consul)_|^django_http_ajax_|_active_(milli)?seconds|(^|_)(gc|(http|g?rpc)_client)_|http[23]_.*frames"
-)
-"""Known wrong guesses: connections, long polls, running requests, garbage collection, calls to others."""
 _DURATION: Final = re.compile(r"_(seconds|milliseconds|ms|microseconds|us)(_total|_sum)?$")
 _PREFERRED: Final = ("request|http|rpc", "server|^http_request")
 """Each pattern narrows a guess among several metrics, if any name has it."""
@@ -151,11 +148,6 @@ def _suitable(own: Mapping[str, str], purpose: str) -> list[str]:
         THROUGHPUT: counters or [f"{name}_count" for name in distributions],
         FPS: list(filter(_counts_frames, own)),
     }.get(purpose, [])
-
-
-def is_no_request(name: str) -> bool:
-    """Whether a metric outside the table is known to measure something else than the application's work."""
-    return bool(_NO_REQUEST.search(name))
 
 
 def _counts_frames(name: str) -> bool:

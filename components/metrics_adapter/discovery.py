@@ -22,6 +22,7 @@ from components.metrics_adapter.source import (
     Intent,
     Spec,
     Threshold,
+    names_a_latency,
     own_name,
     published_as,
 )
@@ -114,7 +115,9 @@ def _intent_of_label(labels: OwnPolicy, kind: SourceKind, metric: str) -> Intent
         return Intent.STATED
     if not labels.metric:
         return Intent.LIKELY
-    return Intent.POSSIBLE if labels.probe and intent_of(labels.metric) is Intent.POSSIBLE else Intent.STATED
+    intent = intent_of(labels.metric)
+    says_so = intent is Intent.STATED or (intent is Intent.LIKELY and names_a_latency(labels.metric))
+    return Intent.POSSIBLE if labels.probe and not says_so else Intent.STATED
 
 
 def workloads_of(
@@ -145,12 +148,15 @@ def _labelled(
     thresholds: Mapping[str, Threshold],
 ) -> Spec | SourceStatus:
     place: str = getattr(labels, kind)
+    intent = _intent_of_label(labels, kind, metric)
     try:
-        entry = {"workload": container.workload_id, "as": metric, kind: _url(container, place, kind)}
+        entry = {"workload": container.workload_id, kind: _url(container, place, kind)}
+        if intent is not Intent.POSSIBLE:
+            entry["as"] = metric
         if kind is SourceKind.PROMETHEUS:
             entry["metric"] = labels.metric  # type: ignore[assignment]
         trust = {"verify": not place.startswith("https:")}  # no certificate names a container's address
-        settings, intent = SourceSettings.model_validate(entry | trust), _intent_of_label(labels, kind, metric)
+        settings = SourceSettings.model_validate(entry | trust)
         return Spec(settings, thresholds, container.started_at, labelled=True, intent=intent)
     except ValueError as error:
         why = (

@@ -1,4 +1,4 @@
-"""The bytes of one HTTP request and its answer. h11 parses them, and this module bounds them. Pure."""
+"""The bytes of one HTTP request and its answer. h11 parses all but chunks, and this module bounds them. Pure."""
 
 import re
 from typing import Final
@@ -7,8 +7,10 @@ from urllib.parse import SplitResult
 import h11
 
 from components.common.settings.sources import DEFAULT_PORTS
+from components.metrics_adapter.chunks import Chunks
 from components.metrics_adapter.source import (
     ANSWER_MAX,
+    DAMAGED,
     TOO_LARGE,
     Answer,
     HangUpError,
@@ -19,8 +21,6 @@ from components.metrics_adapter.source import (
 
 HEAD_MAX: Final = 128 * 2**10
 """The most bytes of all heads together, including those of interim answers such as 103 Early Hints."""
-CHUNKS_MAX: Final = 65_536
-"""Each chunk costs CPU time, however small it is. A server may still send each line as a chunk."""
 RECEIVED_MAX: Final = 2 * ANSWER_MAX
 """The most bytes that are read from the connection, including the framing of chunks."""
 _HEADERS: Final = (
@@ -32,9 +32,7 @@ _HEADERS: Final = (
 _FIRST_BYTES: Final = b"HTTP/"
 _OTHER_PROTOCOLS: Final = {b"\x00\x00": "/1, but perhaps gRPC (grpc://)", b"\x15\x03": ", but TLS (https://)"}
 """By their first bytes: a short frame of HTTP/2, and an alert of TLS."""
-_LAST_CHUNK: Final = b"\r\n0\r\n"
-"""Some servers hang up after it, without the empty line that should follow."""
-_DAMAGED: Final = "the answer is no whole HTTP: it is cut short or damaged; see the server's log"
+_WITHOUT_BODY: Final = (204, 304)
 _STATUS: Final = re.compile(rb"\s*HTTP/[01]\.\d[ \t]+([2-9]\d\d)\b")
 _USED_HEADER: Final = re.compile(
     rb"^(content-length(?=: *\d+\s*$)|transfer-encoding(?=: *chunked\s*$)|content-encoding|location):([^\0\r\n]*)",
@@ -55,8 +53,8 @@ class Exchange:
         self._status = 0
         self._headers: dict[bytes, bytes] = {}
         self._body = bytearray()
-        self._received = self._chunks = 0
-        self._last_bytes = b""
+        self._received = 0
+        self._chunks: Chunks | None = None
         self._tidied = False
 
     def _begin(self) -> tuple[h11.Connection, bytes]:
@@ -83,15 +81,16 @@ class Exchange:
         if not self._status:
             self._head += data
             self._check_protocol()
-        elif not data and self._is_chunked and self._last_bytes == _LAST_CHUNK:
-            return True
-        self._last_bytes = (self._last_bytes + data)[-len(_LAST_CHUNK) :]
+        elif self._chunks and not data:
+            self._chunks.end()
+        if self._chunks:
+            return self._decode(self._chunks, data)
         self._parser.receive_data(data)
         try:
             return self._parse()
         except h11.RemoteProtocolError as error:
             if self._status or self._tidied:
-                raise SourceError(_DAMAGED) from error
+                raise SourceError(DAMAGED) from error
         self._tidied, (self._parser, _) = True, self._begin()
         tidied, self._head = _tidy(self._head, ended=not data), b""
         return self.receive(tidied) or (not data and self.receive(b""))
@@ -118,18 +117,22 @@ class Exchange:
                     self._status, self._headers, self._head = event.status_code, dict(reversed(event.headers)), b""
                     if int(self._headers.get(b"content-length", 0)) > ANSWER_MAX and not self._is_chunked:
                         raise TooLargeError(TOO_LARGE)
+                    if self._is_chunked and self._status not in _WITHOUT_BODY:
+                        self._chunks = Chunks()
+                        return self._decode(self._chunks, self._parser.trailing_data[0])
                 case h11.Data():
-                    self._add(event)
+                    self._add(event.data)
                 case _:
                     return event is not h11.NEED_DATA
 
-    def _add(self, piece: h11.Data) -> None:
-        self._body += piece.data
-        self._chunks += piece.chunk_start
+    def _decode(self, chunks: Chunks, data: bytes) -> bool:
+        self._add(chunks.decode(data))
+        return chunks.is_whole
+
+    def _add(self, piece: bytes) -> None:
+        self._body += piece
         if len(self._body) > ANSWER_MAX:
             raise TooLargeError(TOO_LARGE)
-        if self._chunks > CHUNKS_MAX:
-            raise TooLargeError(f"the answer has more than {CHUNKS_MAX} chunks; name a smaller one")
 
 
 def _tidy(received: bytes, *, ended: bool) -> bytes:
@@ -139,6 +142,6 @@ def _tidy(received: bytes, *, ended: bool) -> bytes:
     """
     head, *body = re.split(rb"\n\r?\n", received, maxsplit=1)
     if not (status := _STATUS.match(head)) or not (body or ended):
-        raise SourceError(_DAMAGED)
+        raise SourceError(DAMAGED)
     headers = {name.lower(): value.strip() for name, value in reversed(_USED_HEADER.findall(head))}
     return b"\r\n".join([b"HTTP/1.1 " + status[1], *map(b": ".join, headers.items()), b"", b"".join(body)])

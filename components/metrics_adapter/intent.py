@@ -1,13 +1,14 @@
 """How clearly a source is meant as its workload's latency. Pure.
 
-Every source that is read is judged, whatever its intent. The intent only decides whether a `[[source]]` replaces
-a label, and which latency is shown while all of a workload's sources are healthy.
+The intent decides whether a `[[source]]` replaces a label, and which latency is shown while all of a workload's
+sources are healthy. Beside a clearer source, a duration counts as a latency only if its name says that it is one.
 """
 
 import re
 
 from components.common.settings.sources import SourceSettings
-from components.metrics_adapter.catalog import is_no_request, look_up
+from components.metrics_adapter.catalog import look_up
+from components.metrics_adapter.durations import is_no_request
 from components.metrics_adapter.source import LATENCY, Intent, is_in_seconds
 
 

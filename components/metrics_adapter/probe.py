@@ -14,7 +14,7 @@ from typing import Final
 from components.common.component import Instant
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.common.settings.monitoring import MonitoringSettings
-from components.metrics_adapter.redirects import Followed, Target, follow
+from components.metrics_adapter.redirects import Followed, KnownTarget, follow
 from components.metrics_adapter.source import (
     TIMEOUT_S,
     Get,
@@ -86,14 +86,16 @@ class Probe(Source):
         self._has_answered = False
         """Until then a request that takes long may still turn out to have reached another protocol."""
         self._rest_s, self._rests_until = 0.0, -math.inf
-        self._target: Target | None = None
+        self._known = KnownTarget()
+        self._retry_began: float | None = None
+        """The request that asks an unusable target again. It may wait for a stream, so it is never overdue."""
 
     def request(self, get: Get, now: Instant) -> Callable[[], Followed] | None:
         """The request that is due now. Its result goes to `take`."""
         began = now.monotonic
         if began < self._rests_until or (self._rest_s and self._open):
             return None
-        if not self._bad and any(began - earlier > self._bad_s for earlier in self._open):
+        if not self._bad and any(began - one > self._bad_s for one in self._open if one != self._retry_began):
             self._hurry(now)
         pause_s = max(HURRIED_INTERVAL_S, (self._fastest_s or 0) / LOAD_MAX)
         at_once = OPEN_MAX
@@ -104,9 +106,13 @@ class Probe(Source):
         )
         if len(self._open) >= (at_once if hurried else 1) or not (self.schedule.due(began) or hurried):
             return None
+        target = self._known.target
+        if self._known.is_retry_due(began) and not (self._bad or hurried):
+            self._known.postpone_retry(began)
+            target, self._retry_began = None, began
         self._asked_at, self._open[began] = began, False
         self._hurried_left = max(0, self._hurried_left - 1)
-        return partial(follow, get, self.settings.address, self._timeout_s, self.settings.accept, self._target)
+        return partial(follow, get, self.settings.address, self._timeout_s, self.settings.accept, target)
 
     def next_sample(self, now: Instant) -> Reading | None:
         """The oldest unpublished time. A request that is already too slow counts with its time so far.
@@ -115,7 +121,7 @@ class Probe(Source):
         MonitoringServer takes samples that arrive together for a backlog.
         """
         for began, sampled in self._open.items():
-            overdue = now.monotonic - began > self._bad_s + OVERDUE_S
+            overdue = now.monotonic - began > self._bad_s + OVERDUE_S and began != self._retry_began
             if overdue and self._has_answered and not sampled and self._bad_samples < OVERDUE_MAX:
                 self._open[began] = True
                 self._note(now.monotonic - began)
@@ -128,7 +134,7 @@ class Probe(Source):
         """The sample of a request that ended. A time-out is a bad sample; a failed connection is none."""
         sampled = self._open.pop(began)
         if isinstance(outcome, Followed):
-            took_s, counts = outcome.answer.took_s, self._note_answer(outcome)
+            took_s, counts = outcome.answer.took_s, self._note_answer(outcome, now)
         elif not self._has_answered and (other := self._other_protocol(outcome)):
             self._rest_s = min(2 * self._rest_s or REST_FIRST_S, REST_MAX_S)
             self._rests_until = now.monotonic + self._rest_s
@@ -136,6 +142,8 @@ class Probe(Source):
         elif isinstance(outcome, NoAnswerError):
             never = "" if self._has_answered else ". It has never answered: does the port speak this protocol?"
             took_s, counts, self.error = self._timeout_s, True, f"{outcome}; this counts as a bad sample{never}"
+            if began == self._retry_began:  # the target is slow now, whatever it was before
+                self._known.learn(None, now.monotonic)
         else:
             raise outcome
         bad = took_s > self._bad_s
@@ -149,13 +157,12 @@ class Probe(Source):
             self._note(took_s)
         return self.next_sample(now)
 
-    def _note_answer(self, followed: Followed) -> bool:
+    def _note_answer(self, followed: Followed, now: Instant) -> bool:
         """Note what an answer tells about the endpoint. Returns whether its time may be a good sample."""
         answer, self.note, target = followed.answer, followed.note or None, followed.target
         self._has_answered, self._rest_s, self._rests_until = True, 0.0, -math.inf
-        if target and target.unusable and target != self._target:
+        if target and self._known.learn(target, now.monotonic):
             self._open = dict.fromkeys(self._open, True)  # these wait for the same target, so they are not late
-        self._target = target or self._target
         counts = answer.status < 400 or answer.status in self.settings.accept
         self.error = answer.fault or (None if counts else _of_status(answer.status, self.settings.address))
         return counts

@@ -16,6 +16,9 @@ from components.metrics_adapter.source import (
 )
 
 REDIRECTS_MAX: Final = 5
+RETRY_FIRST_S: Final = 10.0
+RETRY_MAX_S: Final = 300.0
+"""The pause before an unusable target is asked again doubles each time. Asking a stream takes a whole time-out."""
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
 _LOGINS: Final = frozenset({401, 403})
 _REMEDY: Final = "only the redirect is timed, so probe a path that does the work"
@@ -26,7 +29,7 @@ class Target(NamedTuple):
 
     path: str
     unusable: str = ""
-    """Why the path is not asked again. Empty: it has answered with a whole page."""
+    """Why the path is asked only from time to time. Empty: it has answered with a whole page."""
 
 
 class Followed(NamedTuple):
@@ -36,6 +39,32 @@ class Followed(NamedTuple):
     note: str = ""
     """Why only a redirect is timed."""
     target: Target | None = None
+
+
+class KnownTarget:
+    """The target of one probe. An unusable one may have been starting up or overloaded, so it is tried again."""
+
+    def __init__(self) -> None:
+        self.target: Target | None = None
+        self._pause_s = self._retry_at = 0.0
+
+    def is_retry_due(self, now: float) -> bool:
+        """Whether the next request should ask the target although it was unusable."""
+        return bool(self.target and self.target.unusable) and now >= self._retry_at
+
+    def postpone_retry(self, now: float) -> None:
+        """Begin the next pause."""
+        self._pause_s = min(2 * self._pause_s or RETRY_FIRST_S, RETRY_MAX_S)
+        self._retry_at = now + self._pause_s
+
+    def learn(self, target: Target | None, now: float) -> bool:
+        """Note what a request found; None: the target is unknown again. Returns whether it has become unusable."""
+        has_become_unusable = bool(target and target.unusable) and target != self.target
+        self.target = target
+        if has_become_unusable:
+            self._pause_s = 0.0
+            self.postpone_retry(now)
+        return has_become_unusable
 
 
 def follow(get: Get, url: str, timeout_s: float, accept: Collection[int], known: Target | None = None) -> Followed:
@@ -48,7 +77,7 @@ def follow(get: Get, url: str, timeout_s: float, accept: Collection[int], known:
             return _only_redirect(answer, "and another address, port or protocol is never asked")
         url, path = target, urlsplit(target).path
         if known and known.path == path and known.unusable:
-            return _only_redirect(answer, known.unusable, known)
+            return _only_redirect(answer, known.unusable)
         try:
             following = _ask_again(get, url, timeout_s, answer.took_s)
         except SourceError as error:

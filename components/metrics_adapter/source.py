@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from components.common.component import Instant
 from components.common.settings.sources import SourceSettings
+from components.metrics_adapter.durations import is_no_request, times_work
 from schemas.message import NAME_LENGTH_MAX
 from schemas.sources import SourceStatus
 
@@ -27,6 +28,7 @@ TEXT_MAX: Final = 600
 ANSWER_MAX: Final = 2 * 2**20
 """The largest answer, bytes, also when it is unpacked."""
 TOO_LARGE: Final = f"the answer is larger than the limit of {ANSWER_MAX // 2**20} MiB; name a smaller one"
+DAMAGED: Final = "the answer is no whole HTTP: it is cut short or damaged; see the server's log"
 MS_PER_UNIT: Final = {"s": 1e3, "ms": 1.0, "us": 1e-3, "ns": 1e-6}
 _SPELLINGS: Final = {
     "s": ("seconds", "secs", "sec"),
@@ -191,17 +193,26 @@ def is_in_seconds(name: str) -> bool:
     return bool(re.search(r"_seconds(_total|_sum|_bucket)?$", name))
 
 
+def names_a_latency(name: str) -> bool:
+    """Whether the name of a duration says that it is a latency."""
+    return times_work(_UNIT.sub("", name)) and not is_no_request(name)
+
+
 def own_name(name: str) -> str:
     """An application's name of a value, as a sample can carry it."""
     return re.sub(r"[^A-Za-z0-9._-]", "_", name)[:NAME_LENGTH_MAX] or "value"
 
 
 def published_as(spec: Spec, name: str, unit: str | None) -> str:
-    """The metric that a value becomes. A duration is the latency, unless a threshold has its own name."""
+    """The metric that a value becomes.
+
+    A duration is the latency, unless a threshold has its own name. Beside a clearer source its name must say so.
+    """
     if spec.names_its_purpose:
         return spec.settings.as_ or LATENCY
     own = own_name(name)
-    return LATENCY if unit in MS_PER_UNIT and own not in spec.thresholds else own
+    is_latency = unit in MS_PER_UNIT and (not spec.is_secondary or names_a_latency(name))
+    return LATENCY if is_latency and own not in spec.thresholds else own
 
 
 def some(names: list[str], most: int = 6) -> str:
@@ -246,8 +257,7 @@ class Source:
     def status(self) -> SourceStatus:
         """What people see of it."""
         notes = [self.note, *(f"it replaces the label {label}" for label in self.spec.replaces)]
-        if self.spec.is_secondary and self.metric == LATENCY:
-            notes.append("it is judged too, but another source's latency is shown while this one is healthy")
+        notes.append(self._beside_clearer_source())
         return SourceStatus(
             workload_id=self.settings.workload,
             kind=self.settings.kind,
@@ -261,6 +271,18 @@ class Source:
             error=self.error and self.error[:TEXT_MAX],
             note="; ".join(filter(None, notes))[:TEXT_MAX] or None,
         )
+
+    def _beside_clearer_source(self) -> str | None:
+        """Whether its duration counts as a latency, and how to choose otherwise."""
+        if not self.spec.is_secondary:
+            return None
+        if self.metric == LATENCY:
+            return "it is judged too, but another source's latency is shown while this one is healthy"
+        if self.unit not in MS_PER_UNIT or self.threshold:
+            return None
+        remedy = "write a [[source]] with" if self.spec.labelled else "set"
+        why = "its name does not say that it is a latency, so it is not judged"
+        return f'{why}; if it is one, {remedy} as = "{LATENCY}"'
 
     def fail(self, failure: SourceError) -> None:
         """Note why it gives no value."""

@@ -5,9 +5,11 @@ import socket
 import subprocess
 import sys
 import time
+from urllib.parse import urlsplit
 
 import pytest
 
+from components.metrics_adapter.exchange import Exchange
 from components.metrics_adapter.http import get
 from components.metrics_adapter.source import ANSWER_MAX, NoAnswerError, SourceError
 from tests.metrics_adapter.endpoint import ok, serving
@@ -32,11 +34,29 @@ def test_an_answer_is_read_whole_and_past_any_proxy(answer, monkeypatch):
         (b"HTTP/1.1 200 OK\r\nContent-Length: many\r\nTransfer-Encoding: identity\r\n\r\nhi", b"hi"),
         (b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nno header\r\n\r\nhi", b"hi"),
         (CHUNKED + b"2\r\nhi\r\n0\r\n", b"hi"),
+        (CHUNKED + b"1\nh\n  1 ;a=b\r\ni\r\n 0\nTrailer: x\n\n", b"hi"),
+        (b"HTTP/1.1 200 OK\nno header\nTransfer-Encoding: chunked\n\n2\nhi\n0\n\n", b"hi"),
     ],
 )
 def test_the_sloppy_answer_of_a_hand_written_server_is_read(answer, body):
     with serving(answer) as (url, _):
         assert get(url, 30)[:2] == (200, body)
+
+
+def test_chunks_are_read_wherever_the_bytes_are_split():
+    answer = CHUNKED + b" 3\n1\r\n\r\nA;x\r\n0\r\n\r\n56789\n0\r\nTrailer: x\r\n\r\n"
+    for size in range(1, len(answer) + 1):
+        exchange = Exchange(urlsplit("http://app/"))
+        *before, last = (exchange.receive(answer[at : at + size]) for at in range(0, len(answer), size))
+        assert last and not any(before) and exchange.answer(0).body == b"1\r\n0\r\n\r\n56789"
+
+
+@pytest.mark.parametrize(
+    "body", [b"1\r\nhi\r\n0\r\n\r\n", b"1 1\r\nh\r\n0\r\n\r\n", b"\r\n0\r\n\r\n", b"5\r\n\r\n0\r\n"]
+)
+def test_a_chunk_that_does_not_fit_its_size_is_an_error(body):
+    with serving(CHUNKED + body) as (url, _), pytest.raises(SourceError, match="damaged"):
+        get(url, 30)
 
 
 def test_interim_answers_are_skipped_and_the_wait_for_the_final_one_counts():

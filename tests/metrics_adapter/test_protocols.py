@@ -137,6 +137,30 @@ def test_requests_that_wait_for_the_same_stream_are_no_bad_samples():
     assert {sample["latency_ms"] for sample in samples} == {2}
 
 
+def test_an_unusable_target_is_asked_again_after_growing_pauses():
+    adapter = Redirected(probe="http://app/")
+    asked_at = []
+    for second in range(1000):
+        adapter.asked.clear()
+        assert adapter.poll(Answer(403, b"", 0.001)) == [{"latency_ms": 2}]
+        asked_at += [second] * len(adapter.asked)
+    assert [later - earlier for earlier, later in itertools.pairwise(asked_at)] == [10, 20, 40, 80, 160, 300, 300]
+
+
+def test_asking_a_stream_again_is_no_bad_sample():
+    adapter = Redirected(container(latency_ms=60, probe=":80"))
+    adapter.poll(UnfinishedError())
+    adapter.advance(9.5, run=True)
+    assert values(adapter.advance(5)) == [] and len(adapter.calls) == 1
+    assert values(adapter.run()) == [{"latency_ms": 2}] and len(adapter.asked) == 2
+
+
+def test_a_target_that_refused_and_now_stalls_gives_bad_samples():
+    adapter = Redirected(probe="http://app/")
+    adapter.poll(Answer(403, b"", 0.001))
+    assert [adapter.poll(NoAnswerError()) for _ in range(13)][-3:] == [[{"latency_ms": 5000}]] * 3
+
+
 @pytest.mark.parametrize("code", [302, 401])
 def test_an_accepted_status_is_the_answer(code):
     with serving(status(code, "/b")) as (url, requests):

@@ -162,11 +162,14 @@ def test_a_value_without_its_label_gets_an_example(key, written):
 
 @pytest.mark.parametrize(
     ("keys", "note"),
-    [({}, "it is judged too, but another"), ({"as_": "latency_ms"}, "it replaces the label piriscale.probe")],
+    [
+        ({}, 'is not judged; if it is one, set as = "latency_ms"'),
+        ({"as_": "latency_ms"}, "it replaces the label piriscale.probe"),
+    ],
 )
 def test_the_status_says_which_of_two_durations_counts(keys, note):
     adapter = AdapterDriver(container(latency_ms=60, probe=":80"), prometheus=URL, metric="gc_pause_ms", **keys)
-    assert adapter.report.sources[0].note.startswith(note)
+    assert adapter.report.sources[0].note.endswith(note)
 
 
 def test_quoted_names_are_read():

@@ -39,7 +39,7 @@ class Watched(AdapterDriver):
                 raise SourceError("connection refused")
             return Answer(200, b"", self.request_ms / 1000)
         frame_ms = next(self.frames_ms)
-        body = f"frame_time_ms {frame_ms}\n# UNIT frame ms\nframe {frame_ms}\n"
+        body = f"frame_time_ms {frame_ms}\n# UNIT frame ms\nframe {frame_ms}\npause_ms {frame_ms}\n"
         if self.request_ms is not None:
             self._count, self._sum = self._count + 1, self._sum + self.request_ms / 1000
             name = "http_request_duration_seconds"
@@ -70,6 +70,13 @@ def test_either_source_degrades_the_workload_until_it_recovers(setup):
     assert app.events(20) == [PerfRecovered]
     app.request_ms = 900
     assert app.events(8) == [PerfDegraded]
+
+
+@pytest.mark.parametrize("labels", [PROBED, SCRAPED])
+def test_a_duration_whose_name_does_not_say_latency_degrades_nothing_beside_a_clearer_source(labels):
+    app = Watched(labels, NAMED | {"metric": "pause_ms"})
+    app.frames_ms = itertools.repeat(900)
+    assert app.events(10) == [] and app.latencies() == {10} and {"pause_ms": 900} in app.samples
 
 
 def test_single_spikes_of_a_fast_source_do_not_add_up():

@@ -9,7 +9,6 @@ import importlib
 import inspect
 import json
 import pkgutil
-import runpy
 import sys
 from functools import cache
 from pathlib import Path
@@ -170,10 +169,10 @@ def rules(files, labelled):
     ]
 
 
-def played(setups):
-    """What generated setups give. The tests' own package is found last, so the release's packages come first."""
+def of_the_tests(module):
+    """The tests' own package is found last, so the release's packages come first."""
     sys.path.append(str(Path(__file__).parents[2]))
-    return importlib.import_module("tests.releases.generated.node").play(setups)
+    return importlib.import_module(f"tests.releases.{module}")
 
 
 def main():
@@ -188,8 +187,8 @@ def main():
         "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),
         "rules": lambda: rules(*argument),
-        "played": lambda: played(argument),
-        "readings": lambda: runpy.run_path(str(Path(__file__).with_name("reading.py")))["readings"](argument),
+        "played": lambda: of_the_tests("generated.node").play(argument),
+        "readings": lambda: of_the_tests("reading").readings(argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)
 
