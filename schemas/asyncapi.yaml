@@ -5043,6 +5043,11 @@ components:
           maxLength: 4096
           type: string
           description: the reason for CANNOT_TELL, in words
+        oom_limit:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the memory limit of an OOM kill in the episode, MiB; HELPED: the usage has passed it'
         from_kernel:
           type: boolean
           description: 'true: the metric is the kernel''s word on a service'

@@ -260,6 +260,9 @@ class PerfEffect(Message):
     message: Text = ""
     verdict: RaiseVerdict | None = Field(None, description="absent: the sender tells only `helped`")
     doubt: Text | None = Field(None, description="the reason for CANNOT_TELL, in words")
+    oom_limit: Count | None = Field(
+        None, description="the memory limit of an OOM kill in the episode, MiB; HELPED: the usage has passed it"
+    )
     from_kernel: FromKernel = None
 
     @property

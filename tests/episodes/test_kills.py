@@ -11,8 +11,10 @@ from schemas.codec import Cleared
 from schemas.limits import Limits
 from schemas.metrics import Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfState, WorkloadHealth
+from schemas.scaling import Cause
 from tests.cli.fleet import NOW_MS, picture, well, workload
 from tests.episodes.drive import NODE, OWN, about, demand, health
+from tests.overview.shared_node import scaling
 
 OUTSIDE = "it waits for a processor 60 % of the time"
 
@@ -36,7 +38,7 @@ def test_a_kill_on_a_busy_node_is_the_cause_and_no_recovery(drive):
         "killed 1 process was killed for lack of memory at its own limit of 64 MiB",
     ]
     assert text[4:6] == ["cause its own memory limit", f"also load outside containers; {OUTSIDE}"]
-    assert "done raised CPU 0.2 → 0.4, which did not prevent the kill" in text
+    assert "done raised CPU 0.2 → 0.4" in text
     assert "result cannot tell; the episode ended after the kill" in text
     assert drive.json("why", "web")["cause"] == "MEMORY_LIMIT"
     assert (
@@ -150,3 +152,32 @@ def test_a_kill_in_a_history_of_version_2_comes_first_too(drive):
     assert drive.text("why", "web") == before
     assert drive.episodes[0].limits == Limits(cpu_limit=200, memory_limit=64)
     assert drive.component._store.database.query("PRAGMA user_version")[0][0] == 4
+
+
+@pytest.mark.parametrize("verdict", ["HELPED", "NEEDLESS", "DID_NOT_HELP"])
+def test_a_verdict_that_knows_nothing_of_the_kill_is_not_repeated(drive, verdict):
+    """Releases up to 0.5.0 judged the raise after a kill by the usage of the next run."""
+    drive.degrade()
+    drive.say(demand("MEMORY_LIMIT", limit="memory_limit"))
+    kill(drive)
+    cause = Cause(type="PERF", event_id="e1")
+    action, *_, final = scaling("act-1", "web", 200, 200, cause)
+    more = {"current": OWN, "target": Limits(memory_limit=128)}
+    drive.say(action.model_copy(update=more), final)
+    result = {"metric": "latency_ms", "before": 450, "after": 20, "helped": verdict == "HELPED"}
+    drive.say(PerfEffect(**drive.ids("web"), action_id="act-1", verdict=verdict, **result))
+    drive.recover()
+    text = drive.text("why", "web")
+    assert "done raised memory 64 MiB → 128 MiB; it was killed at 64 MiB, and the next run has 128 MiB" in text
+    assert {"cause its own memory limit", "result cannot tell; the episode ended after the kill"} <= set(text)
+    assert drive.json("why", "web")["remedy"]["paste"].startswith("piriscale recommend")
+
+
+def test_the_slow_restart_after_a_kill_is_not_blamed_on_the_application(drive):
+    kill(drive)
+    drive.advance(5)
+    drive.degrade()
+    drive.say(demand("NONE"))
+    drive.recover()
+    text = drive.text("why", "web")
+    assert "OOM-killed" in text[0] and "look into the application" not in str(text)

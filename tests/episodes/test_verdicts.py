@@ -41,10 +41,32 @@ def test_500_seeds_are_judged_truly():
     assert main(500) == 0
 
 
-@pytest.mark.parametrize("seeds", [2, pytest.param(100, marks=[pytest.mark.extended, pytest.mark.timeout(900)])])
+@pytest.mark.parametrize(
+    "seeds", [len(KILLS), pytest.param(100, marks=[pytest.mark.extended, pytest.mark.timeout(900)])]
+)
 def test_an_oom_kill_is_always_named_first(seeds):
     judged = {seed: judge(seed, KILLS) for seed in range(seeds)}
     assert {seed: text for seed, (counts, text) in judged.items() if not counts["named"]} == {}
+
+
+def test_a_raise_after_a_kill_is_judged_only_when_the_peak_returns(play):
+    steady(play)
+    play.kill("restarts", then_mib=5)
+    play.wait(15)
+    assert (play.memory("web"), verdicts(play)) == (512, [])
+    play.use_memory(300)
+    play.wait(2)
+    assert [(one.verdict, one.oom_limit) for one in play.all(PerfEffect)] == [("HELPED", 256)]
+
+
+def test_a_service_that_stays_late_after_a_kill_keeps_its_memory(play):
+    steady(play, sample_s=1)
+    play.added_ms = lambda: 2000
+    play.wait(3)
+    play.kill("restarts", then_mib=5)
+    play.wait(45)
+    assert play.changes("web", "memory_limit") == [512]
+    assert "DID_NOT_HELP" not in verdicts(play)
 
 
 def test_a_spinner_with_a_random_latency_is_not_helped_and_keeps_nothing(play):

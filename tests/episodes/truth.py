@@ -14,6 +14,7 @@ from components.node_agent.runtime import OomKills
 from components.tools.cli.commands.why import answer
 from components.tools.episodes.recorder import in_memory
 from components.tools.episodes.store import Filter
+from schemas.limits import Amount
 from schemas.metrics import AppMetrics, OomCause
 from schemas.scaling import ScalingControl
 from tests.fixtures.driver import Driver
@@ -73,9 +74,12 @@ class Play(QueueVehicle):
         for number in range(self.rng.randrange(5, 8)):
             self.serve(f"busy{number}", 1000, load=2, cost_s=0.5, threshold_ms=None)
 
-    def kill(self):
+    def use_memory(self, mib):
+        self.runtime.set_usage("web", Amount(memory=mib))
+
+    def kill(self, fate=None, then_mib=None):
         """An OOM kill at the limit of `web`. It hits a worker, or ends the container, which may restart."""
-        runtime, fate = self.runtime, self.rng.choice(("worker", "ends", "restarts"))
+        runtime, fate = self.runtime, fate or self.rng.choice(("worker", "ends", "restarts"))
         if fate == "worker":
             runtime._oom_kills.append(
                 OomKills(runtime.find("web"), 1, runtime.limits_of("web"), OomCause.CONTAINER)
@@ -86,6 +90,8 @@ class Play(QueueVehicle):
         if fate == "restarts":
             self.wait(self.rng.uniform(0.3, 2))
             runtime.restart("web")
+            if then_mib is not None:
+                self.use_memory(then_mib)
             self.changed()
 
     @property
@@ -185,6 +191,7 @@ def silent_sender(play):
 
 
 KILL_FIRST = ("OOM-killed", "UTC\nkilled: 1 process was killed", "of 256 MiB\n")
+UNTRUE_AFTER_A_KILL = ("did not help", "needless", "did not prevent", "look into the application")
 
 
 def oom_kill(play):
@@ -211,8 +218,32 @@ def oom_kill_beside_another_cause(play):
     return [(*KILL_FIRST, "cause: its own memory limit", second) for second in seconds]
 
 
+def oom_kill_and_restart(play):
+    """Its memory outgrows the limit at once or in steps. It restarts with little, slowly or not.
+
+    Its peak may return.
+    """
+    web = play.service()
+    for share in (0.7, 0.85, 0.97)[: play.rng.choice((0, 3))]:
+        play.use_memory(round(256 * share))
+        play.wait(0.02)
+    play.use_memory(256)
+    play.kill("restarts", then_mib=play.rng.randrange(5, 60))
+    web.load, slow_start_ms = play.rng.choice(((0.04, 0), (0.6, 0), (0.04, 2000)))
+    play.added_ms = lambda: slow_start_ms
+    play.wait(play.rng.choice((2, 5, 40)))
+    web.load, play.added_ms = 0.04, lambda: 0
+    play.wait(play.rng.uniform(8, 20))
+    verdict = "result: cannot tell"
+    if play.rng.random() < 0.5 and play.memory("web") > 256:
+        play.use_memory(play.rng.randrange(270, 380))
+        verdict = "result: helped"
+    play.wait(play.rng.choice((5, 90)))
+    return [(*KILL_FIRST, "cause: its own memory limit\n", "the next run has 512 MiB", verdict, "recommend")]
+
+
 CAUSES = (own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender)
-KILLS = (oom_kill, oom_kill_beside_another_cause)
+KILLS = (oom_kill, oom_kill_beside_another_cause, oom_kill_and_restart)
 """These are counted apart. A kill must always be named, and among the others it would hide their misses."""
 
 
@@ -225,7 +256,9 @@ def judge(seed, causes=CAUSES):
     longest = max(episodes, key=lambda one: (one.killed, one.late_ms), default=None)
     text = "\n".join(answer((NODE, "web"), None, longest).document()["text"])
     choices = ([one] if isinstance(one, str) else one for one in names)
-    counts = Counter(seeds=1, named=int(any(all(words in text for words in choice) for choice in choices)))
+    named = any(all(words in text for words in choice) for choice in choices)
+    untrue = longest is not None and longest.killed and any(words in text for words in UNTRUE_AFTER_A_KILL)
+    counts = Counter(seeds=1, named=int(named and not untrue))
     for episode in (one for one in episodes if one.raised and not one.killed):  # a kill distorts the latencies
         share = play.mean_ms(episode) / without.mean_ms(episode)
         some, true = share <= SOME_HELP, share <= TRUE_HELP

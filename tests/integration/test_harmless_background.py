@@ -3,11 +3,13 @@
 import pytest
 
 from components.common.component import Refusal
+from components.tools.cli.commands.why import answer
 from schemas.allocation import WorkloadDemand
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingControl
+from tests.cli.fleet import picture, well
 from tests.integration.test_background import add_job
 from tests.integration.vehicle import NODE
 
@@ -60,6 +62,20 @@ def test_the_diagnosis_of_a_late_service_names_the_job_and_what_starved_it(starv
     starved.until(lambda: starved.all(PerfOutcome, "web"), 5)
     found = [one for one in starved.all(PerfOutcome, "web")[0].diagnoses if one.detail == "starved_job"]
     assert [one.workloads for one in found] == [("writer", "xz")]
+
+
+def test_a_starved_job_is_not_said_to_be_at_its_maximum(queues):
+    car = queues()
+    car.serve("job", 300, BACKGROUND, load=2, threads=2, threshold_ms=None)
+    car.wait(5)
+    add_unlimited(car)
+    car.until(lambda: car.plan("job").not_borrowing and car.cpu("job") == 300, 10)
+    car.wait(12)
+    found = answer((NODE, "job"), picture([*well(NODE), *car.retained.values()]), None)
+    text = " ".join(found.document()["text"])
+    assert "other load stopped its borrowing: xz" in text
+    assert "create xz with a CPU limit" in text
+    assert "maximum" not in text and "cpu-max" not in text
 
 
 @pytest.mark.parametrize("cpu", [500, None])

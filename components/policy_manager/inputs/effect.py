@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from components.common.measurement.signs import Signs
-from schemas.limits import ROOMS, Amount, Limits
+from schemas.limits import MEMORY, ROOMS, Amount, Limits
 from schemas.performance import PerfEvent, Trend, measured_by_app
 from schemas.wording import compared
 
@@ -70,8 +70,12 @@ def rounded(value: float) -> str:
 
 def used_by(event: PerfEvent) -> Amount:
     """A workload's usage. After an OOM kill its whole memory limit counts, however little is in use afterwards."""
-    used, killed = event.usage or Amount(), event.strain is not None and event.strain.oom_kills
-    return used.larger(Amount(memory=event.limits.memory_limit or 0)) if killed and event.limits else used
+    return (event.usage or Amount()).larger(Amount(memory=limit_at_kill(event)))
+
+
+def limit_at_kill(event: PerfEvent) -> int:
+    """The memory limit in MiB at which an event reports an OOM kill; 0: it reports none."""
+    return (event.limits.memory_limit or 0) if event.strain and event.strain.oom_kills and event.limits else 0
 
 
 def trend_of(event: PerfEvent, metric: str) -> Trend | None:
@@ -136,6 +140,8 @@ class Result:
     """Why a better metric may not be the raises' doing."""
     peak_need: int = 0
     """The workload's peak need before them."""
+    killed_at_mib: int = 0
+    """The memory limit at which a process was OOM-killed in the episode; 0: none was."""
 
     @property
     def came_from(self) -> dict[str, int]:
@@ -146,6 +152,8 @@ class Result:
         before, after = worst_before(self.steps), self.after
         target = {name: limit for step in self.steps for name, limit in step.target.items()}
         changes = compared(Limits.model_validate(self.came_from), "→", Limits.model_validate(target))
+        if self.killed_at_mib:
+            return f"killed at {MEMORY.show(self.killed_at_mib)}; raised {changes}"
         if before.from_kernel:
             return f"{_held_back(before, after)} after {changes}"
         if not before.is_app_metric:

@@ -228,6 +228,8 @@ class Record:
     """The results of raises whose verdict has not been published yet."""
     last_help: Result | None = None
     """The last raises that were judged to help. A relapse soon afterwards can put that verdict in doubt."""
+    killed_at_mib: int = 0
+    """The highest memory limit at which the kernel killed a process, until the episode's raises are judged."""
     growth: Growth | None = None
     needed_baseline_at: Annotated[float, Field(alias="needed_own_at")] = LONG_AGO
     """When the workload last showed that it needs its baseline. A lender lends nothing for a while after that."""
@@ -278,6 +280,7 @@ class Record:
             container=container,
             headroom=self.headroom,
             starvation=self.starvation,
+            killed_at_mib=self.killed_at_mib,
             pending_event_id=self.pending_event_id,
             recovered_at=now,
             generation=self.generation,

@@ -116,6 +116,9 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         )
     if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
         return _diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
+    if name == CPU_LIMIT and facts.starved and not facts.service and (starvation := facts.record.starvation):
+        load = Bottleneck.NEIGHBOURS if starvation.by else Bottleneck.OUTSIDE_LOAD
+        return _diagnosis(load, str(starvation), name, *starvation.by, detail=Detail.BORROWING_STOPPED)
     search = facts.record.search
     if name == CPU_LIMIT and plan.overbooked and search and search.from_limit < search.peak_need:
         evidence = "; ".join(filter(None, (plan.lacks.get(name), plan.overbooked)))

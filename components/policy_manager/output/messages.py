@@ -27,6 +27,7 @@ ATTENTION_AFTER: Final = 2
 
 A first refusal is usually a race, for example when ResourceManager has not heard of a new mode yet.
 """
+AFTER_A_KILL: Final = "an OOM kill changed the metric, and the raise has not been put to the test since"
 
 
 class Stamp(TypedDict):
@@ -105,7 +106,7 @@ def effects_of(
     node: str, workload: str, result: Result, verdict: RaiseVerdict, stamp: Callable[[], Stamp]
 ) -> Iterator[PerfEffect]:
     """The verdict of an episode, once for each of its raises."""
-    before = worst_before(result.steps)
+    before, doubt = worst_before(result.steps), AFTER_A_KILL if result.killed_at_mib else result.doubt
     for step in (
         candidate for candidate in result.steps if candidate.action_id
     ):  # preallocation has no action to judge
@@ -122,7 +123,8 @@ def effects_of(
             threshold=result.after.threshold,
             helped=verdict is RaiseVerdict.HELPED,
             verdict=verdict,
-            doubt=result.doubt if verdict is RaiseVerdict.CANNOT_TELL else None,
+            oom_limit=result.killed_at_mib or None,
+            doubt=doubt if verdict is RaiseVerdict.CANNOT_TELL else None,
             message=str(result) + (NEEDLESS if verdict is RaiseVerdict.NEEDLESS else ""),
             **stamp(),
         )

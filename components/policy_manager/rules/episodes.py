@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.inputs.effect import Step, reading_of, symptom_of
+from components.policy_manager.inputs.effect import Step, limit_at_kill, reading_of, symptom_of
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import (
     CPU_LIMIT,
@@ -152,6 +152,7 @@ def _record_event(facts: Facts, event: PerfEvent) -> Record:
         about_cpu=is_about_cpu(event),
         caller=None if event.workload_id == facts.name else event.workload_id,
     )
+    record = replace(record, killed_at_mib=max(record.killed_at_mib, limit_at_kill(event)))
     return startup.after_event(facts, replace(record, episode=episode, needed_baseline_at=facts.now), event)
 
 
@@ -160,10 +161,8 @@ def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
 
     Such an event must be acted on even while that raise is still open, because no later event would come in time.
     """
-    account, limit_at_kill = facts.record.accounts.get(MEMORY_LIMIT), event.limits and event.limits.memory_limit
-    return bool(
-        account and limit_at_kill and event.strain and event.strain.oom_kills and limit_at_kill >= account.need
-    )
+    account, limit = facts.record.accounts.get(MEMORY_LIMIT), limit_at_kill(event)
+    return bool(account and limit and limit >= account.need)
 
 
 def _measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
@@ -203,7 +202,9 @@ def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
     Without a `recovery` the outcome is unknown, so there is no verdict.
     """
     record = verdict.at_recovery(facts, recovery) if recovery else facts.record
-    return replace(_cap_needs(record, facts.limits), episode=None, recovered_at=facts.now, proposed={})
+    return replace(
+        _cap_needs(record, facts.limits), episode=None, recovered_at=facts.now, proposed={}, killed_at_mib=0
+    )
 
 
 def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:

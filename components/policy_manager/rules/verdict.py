@@ -2,6 +2,9 @@
 
 While a queue grows, the metric gets worse after each single raise, even if the raises will help in the end. So all
 raises of an episode get one verdict together.
+
+An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
+raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
 """
 
 from collections.abc import Sequence
@@ -136,6 +139,7 @@ def _within_noise(steps: Sequence[Step], after: Reading) -> str:
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
     episode, doubt = facts.episode, (_doubt(steps, after) or _barely_used(facts, steps, after)) if better else ""
+    judged = episode.judged
     return Result(
         episode_id=episode.episode_id,
         steps=steps,
@@ -143,6 +147,8 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bo
         better=better,
         doubt=doubt,
         peak_need=episode.peak_need,
+        killed_at_mib=facts.record.killed_at_mib
+        or (judged.killed_at_mib if judged and judged.steps == steps else 0),
     )
 
 
@@ -211,7 +217,8 @@ def _out_of_patience(facts: Facts, reading: Reading) -> bool:
 
 
 def _with_result(facts: Facts, result: Result) -> Record:
-    return replace(facts.record.with_episode(steps=(), judged=None), results=(*facts.record.results, result))
+    record = facts.record.with_episode(steps=(), judged=None)
+    return replace(record, results=(*record.results, result), killed_at_mib=0)
 
 
 def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
@@ -220,7 +227,8 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     if not record.results:
         return None
     result, needed = record.results[0], _was_needed(facts, record.results[0])
-    if needed is None and len(record.results) == 1:
+    returned = _peak_returned(facts, result) if result.killed_at_mib else needed
+    if returned is None and len(record.results) == 1:
         return None
     if result.better and needed is False:
         verdict = RaiseVerdict.NEEDLESS
@@ -232,8 +240,22 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
         # After the episode, the workload keeps the useless raise as spare. Using that spare is no peak either.
         keeps_raise = record.episode is None and not result.peak_need
         record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
+    if result.killed_at_mib:
+        verdict = RaiseVerdict.HELPED if returned and result.better else RaiseVerdict.CANNOT_TELL
+        return replace(record, results=record.results[1:]), verdict
     last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
+
+
+def _peak_returned(facts: Facts, result: Result) -> bool | None:
+    """Whether the usage has passed the limit of the OOM kill; None: not yet, and the raise still allows it to."""
+    raised_to = max(step.target.get(MEMORY_LIMIT, 0) for step in result.steps)
+    if raised_to <= result.killed_at_mib:
+        return False
+    if (facts.usage.memory.since(result.steps[0].at) or 0) > result.killed_at_mib:
+        return True
+    memory = facts.record.accounts.get(MEMORY_LIMIT)
+    return None if memory is not None and memory.given >= raised_to else False
 
 
 def _was_needed(facts: Facts, result: Result) -> bool | None:
@@ -258,7 +280,7 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
 def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     """The record in which the result's limits are no longer raised.
 
-    With `undo`, they return to their old values.
+    With `undo`, they return to their old values. An OOM kill has proved that the memory is needed, so that stays.
     """
     record, count = facts.record, sum(bool(step.action_id) for step in result.steps)
     why = {0: "preallocated CPU", 1: "one scaling"}.get(count, f"{count} scalings") + " did not help"
@@ -266,6 +288,8 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     on_trial = facts.episode.preallocation
     came_from = {**result.came_from, **(on_trial.came_from if on_trial else {})}
     names = came_from.keys() & facts.limits.keys()
+    if result.killed_at_mib and not (names := names - {MEMORY_LIMIT}):
+        return record
     for name in names:
         need = facts.limits[name]
         if undo:

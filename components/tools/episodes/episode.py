@@ -12,7 +12,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import Limits
 from schemas.metrics import OomCause
-from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, WorkloadHealth
+from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, RaiseVerdict, WorkloadHealth
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
@@ -216,15 +216,29 @@ class Episode(BaseModel):
 
     @property
     def trusted_effect(self) -> PerfEffect | None:
-        """The verdict on its raises. A kill changes the metric by itself, so it voids a verdict on CPU raises."""
-        memory_was_raised = any(one.after.memory_limit for one in self.raised.values())
-        return self.effect if memory_was_raised or not self.killed else None
+        """The verdict on its raises. A kill changes the metric by itself, so it voids one that ignores it."""
+        return None if self.killed and not (self.effect and self.effect.oom_limit) else self.effect
+
+    @property
+    def memory_raised_to(self) -> int | None:
+        """The highest memory limit that its raises gave it, MiB; None: its memory was not raised."""
+        return self.raised.get(self.workload_id, Change()).after.memory_limit
 
     @property
     def raised_in_vain(self) -> bool:
         """Whether the cause is a limit of its own, and more of that did not help."""
         own_limit = any(one.bottleneck in RELIEVED_BY_A_RAISE for one in self.diagnoses[:1])
         return own_limit and self.trusted_effect is not None and self.trusted_effect.judged.in_vain
+
+    @property
+    def raised_needlessly(self) -> bool:
+        """Whether it recovered without using the raise of the limit that had looked like the cause."""
+        return self.raised_in_vain and self.effect is not None and self.effect.judged is RaiseVerdict.NEEDLESS
+
+    @property
+    def cause_is_measured(self) -> bool:
+        """Whether a shortage or a kill was seen, and no verdict contradicts it."""
+        return any(one.bottleneck is not Bottleneck.NONE for one in self.diagnoses[:1]) and not self.raised_in_vain
 
     def covers(self, at_ms: int) -> bool:
         """Whether an OOM kill that was reported at this time belongs to the episode."""

@@ -10,6 +10,7 @@ from components.tools.episodes.remedies import Remedy, remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
 from components.tools.overview.words import lasting, listed, measure
+from schemas.limits import MEMORY
 from schemas.metrics import OomCause
 from schemas.performance import Ending, RaiseVerdict
 from schemas.wording import describe_actual, for_people
@@ -58,7 +59,9 @@ def cause_of(episode: Episode) -> str:
         return "the node ran out of memory"
     diagnoses = episode.diagnoses
     words = name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
-    return f"{words}, but more did not help" if episode.raised_in_vain else words
+    if episode.raised_in_vain:
+        return f"{words}, but {'it recovered by itself' if episode.raised_needlessly else 'more did not help'}"
+    return words
 
 
 def raises_of(episode: Episode) -> str:
@@ -153,12 +156,20 @@ def _actions(episode: Episode) -> Iterator[Line]:
     none = (
         "it was raised before, but killed before that was in force" if episode.killed_before_raise else "no raise"
     )
-    too_late = ", which did not prevent the kill" if episode.killed else ""
-    yield "done", f"raised {raises_of(episode)}{too_late}" if episode.raised else listed(none, kept)
+    raised = listed(f"raised {raises_of(episode)}", next_run(episode, episode.memory_raised_to))
+    yield "done", raised if episode.raised else listed(none, kept)
     if (episode.raised or episode.lowered) and not episode.partial:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
     if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):
         yield "by hand", text
+
+
+def next_run(episode: Episode, memory_limit: int | None) -> str:
+    """The limit of an OOM kill beside a later limit; empty: there was no such kill, or the limit is no higher."""
+    killed_at = None if episode.killed_by_other_limit else episode.killed_under_mib
+    if not killed_at or not memory_limit or memory_limit <= killed_at:
+        return ""
+    return f"it was killed at {MEMORY.words(killed_at)}, and the next run has {MEMORY.words(memory_limit)}"
 
 
 def advise(remedy: Remedy, label: str = "you can") -> list[Line]:

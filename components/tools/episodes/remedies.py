@@ -23,9 +23,12 @@ NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its met
 
 
 def remedy_for(episode: Episode) -> Remedy:
-    """The remedy for the decisive diagnosis. Names come from topics, so they need no quoting."""
+    """The remedy for the decisive diagnosis. Without a measured cause, it only says where to look.
+
+    Names come from topics, so they need no quoting.
+    """
     node, name = episode.node, episode.workload_id
-    if not episode.diagnoses:
+    if not episode.diagnoses or episode.raised_needlessly:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
     if episode.killed_before_raise:
         return Remedy("create it with more memory, at least", f"--memory={episode.limits.memory_limit}m")
@@ -45,8 +48,8 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             remedy = Remedy(
                 f"create {short or 'it'} with the limits that it needs", _recommend(node, short or name)
             )
-        case Bottleneck.NEIGHBOURS if others and detail_of(diagnosis) == Detail.STARVED_JOB:
-            remedy = _against_starving(episode, *others)
+        case _ if job_and_rivals := _starved(name, diagnosis):
+            remedy = _against_starving(episode, *job_and_rivals)
         case Bottleneck.NEIGHBOURS | Bottleneck.NODE_FULL:
             remedy = _against_others(episode, diagnosis)
         case Bottleneck.OUTSIDE_LOAD:
@@ -91,6 +94,13 @@ def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
         return Remedy(f"let {other} lend what it does not use: create it with", "--label piriscale.lend=true")
     text = f"{holders[0]} lends already; see who has more than they need"
     return Remedy(text, f"piriscale recommend --node {episode.node}")
+
+
+def _starved(workload: str, diagnosis: Diagnosis) -> tuple[str, ...]:
+    """The background job that was starved, and then those that starved it; empty: the cause is another."""
+    if detail_of(diagnosis) == Detail.BORROWING_STOPPED:
+        return (workload, *diagnosis.workloads)
+    return diagnosis.workloads if detail_of(diagnosis) == Detail.STARVED_JOB else ()
 
 
 def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:

@@ -6,7 +6,7 @@ from components.tools.overview.codes import refusal_in
 from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
-from schemas.limits import KINDS, Limits
+from schemas.limits import KINDS, MEMORY, Limits
 from schemas.performance import PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.wording import describe, for_people
@@ -85,7 +85,7 @@ def would_meet(demand: WorkloadDemand | None) -> str:
 
 def verdict_of(effect: PerfEffect) -> str:
     """Whether a scaling helped. Only the application's own metric can tell: more use is not yet help."""
-    if not effect.is_app_metric:
+    if not (effect.is_app_metric or effect.oom_limit):
         return "use afterwards"
     return effect.judged.words
 
@@ -94,6 +94,10 @@ def result_of(effect: PerfEffect | None) -> str:
     """What a scaling did: "helped: 900 → 95 ms (threshold 300)", or what is now used; empty: not known (yet)."""
     if effect is None:
         return ""
+    if effect.oom_limit and effect.helped:
+        return f"helped: it has since used more than the {MEMORY.words(effect.oom_limit)} at which it was killed"
+    if effect.oom_limit:
+        return f"cannot tell after the kill at {MEMORY.words(effect.oom_limit)}"
     if not effect.is_app_metric:
         return for_people(effect.message) or f"now {measure(effect.metric, effect.after)}"
     threshold = None if effect.threshold is None else f"(threshold {number(effect.threshold)})"

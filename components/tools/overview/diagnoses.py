@@ -35,6 +35,9 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
         job, *others = diagnosis.workloads
         starved = f"the background job {job} was starved" + (f" by {some_of(others)}" if others else "")
         return starved if with_workloads else "a background job was starved"
+    if detail_of(diagnosis) == Detail.BORROWING_STOPPED:
+        by = f": {some_of(diagnosis.workloads)}" if with_workloads and diagnosis.workloads else ""
+        return f"other load stopped its borrowing{by}"
     words, lead = _WORDS[diagnosis.bottleneck]
     noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"
     noun = "CPU weight" if diagnosis.limit == "cpu_shares" else noun

@@ -30,6 +30,7 @@ from components.tools.episodes.explanation import (
     document_of,
     headline,
     lines_of,
+    next_run,
     utc,
 )
 from components.tools.episodes.present import (
@@ -57,6 +58,8 @@ INDENT: Final = 12
 RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
 RECENT_KILL_MS: Final = 600_000
 """An OOM kill up to this long before an episode is mentioned with it."""
+RESTART_MS: Final = 30_000
+"""An episode that begins this soon after an OOM kill, and shows no cause of its own, is the restart."""
 
 
 def why(
@@ -177,6 +180,12 @@ def _past_answer(
     if kill is not None and not last.oom_kills and last.covers(killed_at):
         last.add_kills(kill, 1)
     elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
+        if (
+            last.since - killed_at <= RESTART_MS
+            and last.state is not EpisodeState.OPEN
+            and not last.cause_is_measured
+        ):
+            return _kill_answer(key, overview, kill, settings)
         earlier = [("killed", f"before that, by {utc(killed_at)} UTC, {Episode.of_kill(kill).kills_in_words}")]
     lines = [*earlier, *lines_of(last)]
     return Answer(key, headline(last), lines, document_of(last)["cause"], remedy_for(last), last)
@@ -187,7 +196,9 @@ def _kill_answer(key: Key, overview: Overview | None, kill: WorkloadHealth, sett
     episode = Episode.of_kill(kill)
     _note_remedies_taken(episode, overview, settings)
     text = for_people(kill.attention) if kill.attention and not kill.oom_cause else episode.kills_in_words
-    lines = [("killed", text), ("cause", cause_of(episode)), *advice_on(episode)]
+    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
+    done = [("done", raised)] if (raised := next_run(episode, desired and desired.memory_limit)) else []
+    lines = [("killed", text), ("cause", cause_of(episode)), *done, *advice_on(episode)]
     return Answer(key, headline(episode), lines, document_of(episode)["cause"], remedy_for(episode))
 
 
