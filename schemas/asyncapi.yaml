@@ -4429,6 +4429,14 @@ components:
           description: 'total × overcommit − reserved; absent: total − reserved'
           allOf:
           - $ref: '#/components/schemas/Amount'
+        ceiling:
+          description: 'what the limits may add up to: `allocatable` less a steady allowance for `unlimited_usage`'
+          allOf:
+          - $ref: '#/components/schemas/Amount'
+        unlimited_usage:
+          description: the part of `allocated` that is the usage of containers without a limit
+          allOf:
+          - $ref: '#/components/schemas/Amount'
         unlimited:
           default: []
           description: containers without a limit; their measured use counts, but not CPU below a higher priority

@@ -200,6 +200,13 @@ class NodeCapacity(Message):
     reserved: Amount
     available: Amount
     allocatable: Amount | None = Field(None, description="total × overcommit − reserved; absent: total − reserved")
+    ceiling: Amount | None = Field(
+        None,
+        description="what the limits may add up to: `allocatable` less a steady allowance for `unlimited_usage`",
+    )
+    unlimited_usage: Amount | None = Field(
+        None, description="the part of `allocated` that is the usage of containers without a limit"
+    )
     unlimited: tuple[str, ...] = Field(
         (),
         description="containers without a limit; their measured use counts, but not CPU below a higher priority",

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from schemas import _sentences
+from schemas._capacity import overcommit_for
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits
@@ -71,7 +72,7 @@ def describe_amount(amount: Amount) -> str:
 
 def overcommit_remedy(kind: Kind, node: NodeCapacity, more: int = 0) -> str:
     """What to do about a node whose limits exceed what it may grant, so that `more` fits in as well."""
-    factor = (kind.room(node.allocated + node.reserved) + more) / (kind.room(node.total) or 1)
+    factor = overcommit_for(kind, node, kind.room(node.allocated) + more)
     steps = 1 if kind.falls_freely else 10  # overcommitted memory can kill, so no more than is needed
     return (
         "lower other limits, or, if they are not all used at once, set "

@@ -174,7 +174,7 @@ class Health:
         )
 
     def _watched_by(self, workload: Workload) -> WatchedBy | None:
-        if workload.rules.service:
+        if workload.rules.kernel_judges:
             return WatchedBy.KERNEL
         if not workload.app_windows and workload.name in self._called.get(workload.node, ()):
             return WatchedBy.CALLER

@@ -58,7 +58,7 @@ class HeldBack:
         A sample below the limit subtracts its duration. A fast sample that was throttled does not, because its
         usage can read low by chance.
         """
-        self._judging = self._rules.service
+        self._judging = self._rules.kernel_judges
         """Whether samples are judged. For a workload that is no service, that begins once its start is slow."""
         self.window.reset()
 
@@ -82,7 +82,7 @@ class HeldBack:
         signs = self._rules.signs.cpu_in(use)
         if signs.throttled:
             return use.cpu_throttled_percent or 0.0
-        if not (signs.waits and self._rules.service):
+        if not (signs.waits and self._rules.kernel_judges):
             return 0.0
         # The kernel's pressure includes the time that the container's threads wait for each other. It cannot have
         # waited for competitors longer than those ran: if they use 300m, that is at most 30 % of the time.

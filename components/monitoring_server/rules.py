@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
+from components.common._service import is_service
 from components.common.labels.merging import (
     named_uses,
     policy_for,
@@ -14,7 +15,6 @@ from components.common.measurement.signs import Signs
 from components.common.settings import Settings
 from components.common.settings.lookup import names_workload
 from components.common.settings.monitoring import MonitoringSettings, ThresholdSettings
-from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.performance import HELD_BACK, USE_METRICS, measured_by_app
 
@@ -51,7 +51,7 @@ class Rules:
     """Whether one bad application sample is enough when the container is near its CPU limit."""
     startup: bool
     """Whether the workload gets a start-up boost."""
-    service: bool = False
+    kernel_judges: bool = False
     """Whether the kernel's counters decide if the workload is late, while it has no metric of its own."""
     polled: bool = False
     """Whether a probe or a Prometheus source polls the workload. Its start then lasts until the first sample."""
@@ -64,23 +64,23 @@ def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, len
     found = (thresholds_of_lender if lends else thresholds_for)(settings, workload, labels)
     named = USE_METRICS if lends else named_uses(settings, workload, labels)
     thresholds, has_metric = thresholds_of(found) if found else [], bool(found and found.app_thresholds)
-    service = policy.workload_class is WorkloadClass.SERVICE
+    kernel_judges = is_service(policy.workload_class, has_metric=False)  # it is a service even without a metric
     polled = has_metric and _is_polled(settings, workload, labels)
     metrics = {one.metric for one in thresholds}
-    kernel_watches = service or (polled and policy.startup is None and CPU in metrics)
+    kernel_watches = kernel_judges or (polled and policy.startup is None and CPU in metrics)
     if kernel_watches and HELD_BACK not in metrics:  # two metrics must not share a name
         percent = min(policy.throttled_percent, policy.pressure_percent)
         thresholds.append(Threshold(HELD_BACK, percent, from_kernel=True))
-    if service and CPU not in named:  # a service that is only busy is not late
+    if kernel_judges and CPU not in named:  # a service that is only busy is not late
         thresholds = [one for one in thresholds if one.metric != CPU]
     return Rules(
         settings.monitoring.model_copy(update={"needed": 1}) if lends else settings.monitoring,
         tuple(thresholds),
         named,
         Signs.of(policy),
-        (has_metric or service) and not settings.monitoring.model_fields_set & {"window", "needed"},
+        (has_metric or kernel_judges) and not settings.monitoring.model_fields_set & {"window", "needed"},
         policy.startup is not None,
-        service,
+        kernel_judges,
         polled,
         policy.depends_on,
     )

@@ -93,7 +93,7 @@ class Workload:
         self._saturated = False
         self._create_windows(rules)
         self.starving = Stretch(STARVING_S) if all(one is self.memory_window for one in self.windows) else None
-        self.greedy = Stretch(GREEDY_S) if rules.service else None
+        self.greedy = Stretch(GREEDY_S) if rules.kernel_judges else None
         self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
         self.recent: Recent | None = None
         """Container samples are kept only from the first bad sample on. Most workloads never have one."""
@@ -292,7 +292,9 @@ class Workload:
         return self.rules.polled and young and all(pace.at < self.began_at for pace in self._paces.values())
 
     def _kernel_decides(self, now: float) -> bool:
-        return self.starting(now) or (self.rules.service and not any(one.arrives(now) for one in self.app_windows))
+        return self.starting(now) or (
+            self.rules.kernel_judges and not any(one.arrives(now) for one in self.app_windows)
+        )
 
     def deciding_windows(self, now: float) -> tuple[Window, ...]:
         """The metrics that count now.

@@ -15,7 +15,7 @@ from components.common.component import Component
 from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
 from components.node_agent.agent import NodeAgent
-from components.node_agent.identity import is_service, scales_unit
+from components.node_agent.identity import runs_in_foreground, scales_unit
 from components.node_agent.moved import MOVED_MODULES
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.runtime import ContainerRuntime
@@ -74,7 +74,7 @@ def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Cal
         model_labels=settings.model_labels,
         capacity=mine.capacity,
         scales_unit=partial(scales_unit, settings),
-        is_service=partial(is_service, settings),
+        is_foreground=partial(runs_in_foreground, settings),
         state_dir=state_dir,
         model_files=model_files(settings),
     )

@@ -4,8 +4,9 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from components.common._service import is_foreground
 from components.common.labels import LABELS_MAX, LENGTH_MAX, own_policy
-from components.common.labels.merging import policy_for, thresholds_for
+from components.common.labels.merging import policy_for
 from components.common.labels.scope import combine
 from components.common.settings import Settings
 from components.node_agent.runtime import Container
@@ -37,11 +38,9 @@ def scales_unit(settings: Settings, container: Container) -> bool:
     return policy_for(settings, container.name, labelled_policy(container)).scale_unit
 
 
-def is_service(settings: Settings, container: Container) -> bool:
-    """Whether piriscale watches the container's performance, and it is not a background job."""
-    own = labelled_policy(container)
-    watched = not container.infra and thresholds_for(settings, container.name, own) is not None
-    return watched and not policy_for(settings, container.name, own).background
+def runs_in_foreground(settings: Settings, container: Container) -> bool:
+    """Whether the container is a service or a watched job."""
+    return not container.infra and is_foreground(settings, container.name, labelled_policy(container))
 
 
 def group_of(container: Container) -> str | None:

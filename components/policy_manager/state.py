@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
+from components.common._service import is_declared_service
 from components.common.component import Instant, Output
 from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
@@ -174,7 +175,7 @@ class State:
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
         workload.watched = thresholds is not None
-        workload.has_threshold = bool(thresholds and thresholds.app_thresholds)
+        workload.declared_service = is_declared_service(self.settings, workload.name, labels)
         workload.latency_ms = thresholds.latency_ms if thresholds else None
 
     def _latency_ms(self, node: str, name: str) -> float | None:

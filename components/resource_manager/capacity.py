@@ -1,38 +1,35 @@
-"""The arithmetic of capacity: what is allocated, what is available, and whether a change may be granted.
+"""What the ledger's records take of their node, and whether a change may be granted. Pure.
 
-available = total × overcommit − allocated − reserved, per node, for CPU and for memory. Pure functions of records.
+The arithmetic itself is in `schemas/_capacity.py`.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from components.common.component import Refusal
-from components.common.settings import OvercommitSettings
-from components.resource_manager.records import ActionRow, WorkloadRecord
+from components.resource_manager.records import ActionRow, WorkloadRecord, replace
+from schemas import _capacity
+from schemas._capacity import NOTHING, Numbers
 from schemas.enums import Reason
 from schemas.kinds import Kind
-from schemas.limits import CPU, ROOMS, Amount, Limits, amount_of
-from schemas.message import LARGEST_INTEGER
+from schemas.limits import CPU, ROOMS, Amount, Limits
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
 from schemas.scaling import LOAN
-
-_NOTHING: Final = (0,) * len(ROOMS)
-Numbers = Sequence[int]
-"""One number for each kind in `ROOMS`. Plain numbers are quick to add, and a request adds many."""
 
 
 class Share(NamedTuple):
     """What one workload takes of its node."""
 
-    taken: Numbers = _NOTHING
+    taken: Numbers = NOTHING
     unlimited: bool = False
     """Whether the workload runs without a limit of its own, and is therefore counted by its usage."""
     parents: tuple[Parent, ...] = ()
     """The pods or slices whose limits the workload shares with others, the outermost first."""
     cpu_by_use: bool = False
     """Whether all of its CPU is measured use, and no limit."""
+    limits: Numbers | None = None
+    """What it would take if its usage were zero; None: the same as `taken`."""
 
 
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
@@ -41,7 +38,7 @@ def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     That is desired, actual (last known; measured use where unlimited), and target and rollback of every action
     open or held. What a background job borrows does not count.
     """
-    return _amount(share(record, rows).taken)
+    return _capacity.amount(share(record, rows).taken)
 
 
 def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
@@ -50,16 +47,23 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
         return Share()
     active = [row for row in rows if row.counts]
     unset = [name for name in ROOMS if record.in_force.number(name) is None]
-    taken = tuple(map(max, zip(*_possible_amounts(record, active, unset), strict=True)))
+    taken = _taken(record, active, unset)
     unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
     asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
     cpu_by_use = unlimited and all(limits.cpu_limit is None for limits in asked)
-    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use)
+    limits = _taken(replace(record, usage=Amount()), active, unset) if unlimited else None
+    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use, limits)
+
+
+def _taken(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> Numbers:
+    granted = [row.target.cpu_limit or 0 for row in active if not row.action_id.startswith(LOAN)]
+    possible = zip(ROOMS.values(), zip(*_possible_amounts(record, active, unset), strict=True), strict=True)
+    return tuple(_capacity.allocation(kind, limits, record.borrows_above, granted) for kind, limits in possible)
 
 
 def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> list[Numbers]:
     """The amounts that a workload has, may get, or may return to. `unset` names the limits that it lacks."""
-    sources: list[Numbers] = [_NOTHING]
+    sources: list[Numbers] = [NOTHING]
     # A container that does not run keeps its capacity only if somebody asks for limits.
     if record.managed or record.running or (active and record.awaits_start):
         # While an action replaces "unlimited", the node's total that was written for it is still in force.
@@ -70,10 +74,6 @@ def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset
     for row in active:
         sources.append(_counted_amounts(row.target, record, frozenset()))
         sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))
-    if (baseline := record.borrows_above) is not None:
-        granted = (row.target.cpu_limit or 0 for row in active if not row.action_id.startswith(LOAN))
-        most = max((baseline, *granted))
-        return [_with_cpu_at_most(one, most) for one in sources]
     return sources
 
 
@@ -87,15 +87,13 @@ def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[st
     limited = (name for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
     highest = max(map(priority_of, limited), default=0)
     return (
-        one._replace(taken=_with_cpu_at_most(one.taken, 0))
-        if one.cpu_by_use and priority_of(name) < highest
-        else one
+        one._replace(taken=_without_cpu(one.taken)) if one.cpu_by_use and priority_of(name) < highest else one
         for name, one in shares.items()
     )
 
 
-def _with_cpu_at_most(numbers: Numbers, most: int) -> Numbers:
-    return [min(part, most) if kind is CPU else part for kind, part in zip(ROOMS.values(), numbers, strict=True)]
+def _without_cpu(numbers: Numbers) -> Numbers:
+    return [0 if kind is CPU else part for kind, part in zip(ROOMS.values(), numbers, strict=True)]
 
 
 def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:
@@ -106,39 +104,12 @@ def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[s
 
 def together(shares: Iterable[Share]) -> Amount:
     """The capacity that workloads take together. Members of a pod or slice take at most its limits."""
-    return _amount(_sum(shares))
+    return _capacity.together((one.taken, one.parents) for one in shares)
 
 
-def _sum(shares: Iterable[Share]) -> list[int]:
-    parts: list[Numbers] = [_NOTHING]
-    members: defaultdict[str, list[Share]] = defaultdict(list)
-    for one in shares:
-        if one.parents:
-            members[one.parents[0].id].append(one)
-        else:
-            parts.append(one.taken)
-    for those in members.values():
-        within = zip(ROOMS, _sum(one._replace(parents=one.parents[1:]) for one in those), strict=True)
-        parts.append(
-            [_at_most(taken, [one.parents[0].limits.number(name) for one in those]) for name, taken in within]
-        )
-    return list(map(sum, zip(*parts, strict=True)))
-
-
-def _at_most(taken: int, reported: list[int | None]) -> int:
-    """Cap `taken` at the parent limit that members report. Some reports may be old, so the largest counts."""
-    known = [limit for limit in reported if limit is not None]
-    return min(taken, max(known)) if len(known) == len(reported) else taken
-
-
-def _amount(numbers: Numbers) -> Amount:
-    return amount_of(dict(zip(ROOMS, numbers, strict=True)))
-
-
-def overcommitted(total: Amount, factors: OvercommitSettings) -> Amount:
-    """A node's total times the factors of `overcommit`."""
-    scaled = {"cpu": total.cpu * factors.cpu, "memory": total.memory * factors.memory}
-    return Amount(**{part: min(round(number), LARGEST_INTEGER) for part, number in scaled.items()})
+def limits_together(shares: Iterable[Share]) -> Amount:
+    """Like `together`, but without the usage of the containers that have no limit."""
+    return _capacity.together((one.limits or one.taken, one.parents) for one in shares)
 
 
 def why_refused(
@@ -164,7 +135,7 @@ def why_refused(
 
 def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, asked: int | None) -> str:
     """Why the node, or the policy, can never give so much; empty: they can."""
-    write, most = kind.show, kind.room(room.total.less(room.reserved))
+    write, most = kind.show, kind.room(_capacity.usable(room))
     total, held = write(kind.room(room.total)), write(kind.room(room.reserved))
     if asked is not None and rises and asked > most:
         return (
@@ -185,7 +156,11 @@ def _why_short(kind: Kind, room: NodeCapacity, more: int) -> str:
     most, write = kind.room(room.grantable), kind.show
     if more <= max(0, most - taken):
         return ""
-    factor = f" × overcommit {(most + held) / total:.3g}" if total and most > max(0, total - held) else ""
+    factor = (
+        f" × overcommit {_capacity.overcommit_for(kind, room, most):.3g}"
+        if most > kind.room(_capacity.usable(room))
+        else ""
+    )
     return (
         f"needs {write(more)} {kind.lack}, node {room.node} has {write(max(0, most - taken))} available: "
         f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(held)}"

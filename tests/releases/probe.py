@@ -24,7 +24,8 @@ def defined(patterns):
     for pattern in patterns:
         if pattern.endswith(".*"):
             package = importlib.import_module(pattern[:-2])
-            modules += [found.name for found in pkgutil.walk_packages(package.__path__, pattern[:-1])]
+            walked = pkgutil.walk_packages(package.__path__, pattern[:-1])
+            modules += [found.name for found in walked if "._" not in found.name]
         elif not pattern.startswith("!"):
             modules.append(pattern)
     return [f"{module}:{name}" for module in modules if f"!{module}" not in patterns for name in _names_in(module)]

@@ -310,5 +310,5 @@ def test_what_a_workload_takes_follows_its_record_and_its_rows() -> None:
     assert share(record(actual=limits(100, 100)), []) == Share((100, 100))
     assert share(record(actual=limits(100, 100)), [rising]) == Share((300, 100))
     assert share(record(actual=limits(None, 100), usage=amount(30, 10)), []) == Share(
-        (30, 100), unlimited=True, cpu_by_use=True
+        (30, 100), unlimited=True, cpu_by_use=True, limits=(0, 100)
     )

@@ -76,7 +76,7 @@ class PodmanRuntime(ContainerRuntime):
         *,
         capacity: Limits = NO_LIMITS,
         scales_unit: Callable[[Container], bool] = lambda _container: False,
-        is_service: Callable[[Container], bool] = lambda _container: False,
+        is_foreground: Callable[[Container], bool] = lambda _container: False,
         state_dir: Path | None = None,
         model_files: Mapping[str, str] | None = None,
     ) -> None:
@@ -90,7 +90,7 @@ class PodmanRuntime(ContainerRuntime):
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
         self._catalog = Catalog(self._rest, model_labels, model_files)
         listed = partial(self._catalog.listed, fresh=False)
-        self._pods = PodWeights(self._kernel, listed, is_service, state_dir, timeout_s)
+        self._pods = PodWeights(self._kernel, listed, is_foreground, state_dir, timeout_s)
         self._proc = root / "proc"
         self._watcher: EventWatcher | None = None
 

@@ -51,6 +51,11 @@ class Claim:
     turn: int = 0
     """Its place in the order of preallocation. Each workload gets its whole limit before the next one gets any."""
 
+    def urgent(self, *, can_wait: bool) -> int:
+        """The limit below which somebody is harmed now. A job `can_wait` for CPU, but not for memory."""
+        need = self.need if self.service or not can_wait else 0
+        return max(self.floor, self.baseline, self.kept, self.use, self.search, need)
+
     @property
     def without_preallocation(self) -> int:
         """The highest limit that the workload claims in any other tier."""

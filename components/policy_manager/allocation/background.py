@@ -17,6 +17,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import MovingMean, Usage
 from components.policy_manager.rules.demand import BORROWS, Demand, ceiling, demand
+from schemas._capacity import usable
 from schemas.enums import CauseType, Reason
 from schemas.limits import is_lowest_weight
 
@@ -74,7 +75,7 @@ def loans(node: Node, plans: Iterable[Plan]) -> dict[Plan, Demand]:
     claims = {plan: _claim(plan) for plan in plans if plan.facts.borrows}
     if node.capacity is None or node.use_of_others is None:
         return {plan: Demand(plan.facts.limits[CPU_LIMIT], CauseType.LEND, BORROWS) for plan in claims}
-    capacity = node.capacity.total.cpu - node.capacity.reserved.cpu  # overcommit makes no processor idle
+    capacity = usable(node.capacity).cpu
     shares = allocate(capacity - round(node.use_of_others.value), claims.values())
     step = tuning.LOAN_DEADBAND * capacity / max(1, len(claims))
     return {

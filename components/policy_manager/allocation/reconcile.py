@@ -1,6 +1,6 @@
 """The difference between what a node's workloads have and what they should have: the only source of actions."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -154,6 +154,8 @@ def _share(
     claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
     for turn, (plan, level) in enumerate(levels.items()):
         claims[plan] = replace(claims[plan], preallocation=level, turn=turn)
+    unused_margin = _unused_margin(node, name, capacity, claims.values(), sum(amount for _, amount in waiting))
+    capacity, free = capacity - unused_margin, free - unused_margin
     coming = preallocation.raises_to_come(node, name, list(wanted), now) if levels else {}
     shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting], sum(coming.values()))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
@@ -170,6 +172,16 @@ def _share(
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
     note_lacks(node, name, wanted, needed, capacity, now)
+
+
+def _unused_margin(node: Node, name: str, capacity: int, claims: Iterable[Claim], waiting: int) -> int:
+    """The capacity above the node's ceiling that stays free.
+
+    The node is filled only to its ceiling, which does not follow each change in the usage of containers without a
+    limit. Claims that cannot wait may take more, up to all that ResourceManager would grant.
+    """
+    urgent = waiting + sum(one.urgent(can_wait=KINDS[name].falls_freely) for one in claims)
+    return max(0, min(node.margin(name), capacity - urgent))
 
 
 def _held(plan: Plan, name: str, now: float) -> int:

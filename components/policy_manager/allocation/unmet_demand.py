@@ -8,6 +8,7 @@ from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
+from schemas._capacity import overcommit_for
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS
@@ -44,7 +45,7 @@ def note_lacks(
 
 def _usage_without_limit(node: Node, name: str, limited: Mapping[str, int]) -> dict[str, int]:
     """The usage of the containers that have no limit, if ResourceManager counts it as allocated."""
-    if node.unexplained.get(name, 0) <= 0:
+    if node.unexplained.get(name, 0) <= 0 and not ROOMS[name].room(node.unlimited_usage):
         return {}
     unlimited = (one for one in node.workloads.values() if not (limited[one.name] or one.stopped))
     return {one.name: ROOMS[name].room(one.used) for one in unlimited if one.used}
@@ -80,8 +81,7 @@ def _note_overbooking(node: Node, wanted: Mapping[Plan, int], capacity: int) -> 
     services = sorted(filter(peaks.get, peaks), key=lambda plan: (-peaks[plan], plan.facts.name))
     if len(services) < 2 or asked <= capacity or node.capacity is None:
         return
-    total, reserved = node.capacity.total.cpu, node.capacity.reserved.cpu
-    factor = math.ceil(2 * (node.capacity.grantable.cpu + reserved + asked - capacity) / max(total, 1)) / 2
+    factor = math.ceil(2 * overcommit_for(CPU, node.capacity, node.capacity.grantable.cpu + asked - capacity)) / 2
     named = ", ".join(f"{plan.facts.name} {CPU.show(peaks[plan])}" for plan in services[:HOLDERS_NAMED])
     text = (
         f"{PEAKS_DO_NOT_FIT} on {node.name}: {named}. "

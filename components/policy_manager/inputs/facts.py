@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from components.common._service import is_service
 from components.common.measurement.signs import Signs
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.headroom import Headroom
@@ -137,10 +138,8 @@ class Facts:
         That includes a workload which an event reported as late by a threshold that only the event's sender knows.
         """
         account = self.record.accounts.get(CPU_LIMIT)
-        reported_late = (
-            account is not None and account.urgent and account.caller is None and not self.policy.background
-        )
-        return self.serves or reported_late
+        reported_late = account is not None and account.urgent and account.caller is None
+        return self.serves or (reported_late and is_service(self.policy.workload_class, has_metric=True))
 
     @property
     def late(self) -> bool:

@@ -1,6 +1,5 @@
 """A node as PolicyManager knows it: its workloads, and the capacity that they leave free."""
 
-import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
@@ -11,12 +10,14 @@ from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
+from schemas._capacity import margin, together, usable
 from schemas.allocation import WorkloadDemand
 from schemas.limits import (
     CPU,
     KERNEL_CPU_SHARES,
     KINDS,
     ROOMS,
+    Amount,
     parse_cpuset,
     rooms,
 )
@@ -36,9 +37,10 @@ class Node:
     workloads: dict[str, Workload] = field(default_factory=dict)
     capacity: NodeCapacity | None = None
     unexplained: dict[str, int] = field(default_factory=dict)
-    """Allocated capacity that no workload's state accounts for, such as the usage of containers without limits.
+    """The allocated limits that no workload's state accounts for, such as those of a failed action.
 
-    It is negative if a pod's own limit counts instead of the higher sum of its members' limits.
+    It is negative if a pod's own limit counts instead of the higher sum of its members' limits. A ResourceManager
+    before 0.6.0 does not name the usage of containers without limits, so that is included then.
     """
     state_at: float = LONG_AGO
     """When a state arrived that `capacity` may not reflect yet."""
@@ -62,8 +64,13 @@ class Node:
         )
         if self.capacity is not None and not busy:
             held = [workload.reported.held for workload in self.workloads.values() if workload.reported]
-            allocated = rooms(self.capacity.allocated)
+            allocated = rooms(self.capacity.allocated.less(self.unlimited_usage))
             self.unexplained = {name: allocated[name] - sum(amounts[name] for amounts in held) for name in ROOMS}
+
+    @property
+    def unlimited_usage(self) -> Amount:
+        """What ResourceManager counts for the containers without a limit."""
+        return (self.capacity and self.capacity.unlimited_usage) or Amount()
 
     def is_calm(self, name: str, now: float) -> bool:
         """Whether nobody has taken more of a resource for some seconds, so that it can be preallocated."""
@@ -74,19 +81,24 @@ class Node:
         if self.capacity is None or name not in ROOMS:
             return None
         held = sum(workload.holds(name, now) for workload in self.workloads.values())
-        return ROOMS[name].room(self.capacity.grantable) - self.unexplained.get(name, 0) - held
+        most, usage = map(ROOMS[name].room, (self.capacity.grantable, self.unlimited_usage))
+        return most - usage - self.unexplained.get(name, 0) - held
+
+    def margin(self, name: str) -> int:
+        """The part of the capacity that lies above the node's ceiling."""
+        return ROOMS[name].room(margin(self.capacity)) if self.capacity else 0
 
     @property
     def overcommitted(self) -> bool:
         """Whether the node's CPU limits add up to more than it has for containers."""
         capacity = self.capacity
-        return capacity is not None and capacity.allocated.cpu > capacity.total.cpu - capacity.reserved.cpu
+        return capacity is not None and capacity.allocated.cpu > usable(capacity).cpu
 
     def possible(self, workload: Workload) -> dict[str, tuple[int, str]]:
         """The most that a workload could use of each resource on this node, and the reason in words."""
         found = {}
         if self.capacity is not None:
-            for name, most in rooms(self.capacity.total.less(self.capacity.reserved)).items():
+            for name, most in rooms(usable(self.capacity)).items():
                 found[name] = (most, f"{self.name} has only {KINDS[name].show(most)} for containers")
         actual = workload.reported.state.actual if workload.reported else None
         if actual is not None and actual.cpuset_cpus:
@@ -96,21 +108,16 @@ class Node:
         return found
 
     def in_full_pod(self, workload: Workload, name: str) -> bool:
-        """Whether the limits of the members of the workload's pod or slice add up to that parent's own limit.
-
-        ResourceManager then allocates the parent's limit, so raising a member takes no further capacity.
-        """
-        for parent in (workload.report and workload.report.parents) or ():
-            members = (
-                other
-                for other in self.workloads.values()
-                if other.report and parent in (other.report.parents or ())
-            )
-            if sum(member.reported.held[name] for member in members if member.reported) >= (
-                parent.limits.number(name) or math.inf
-            ):
-                return True
-        return False
+        """Whether a raise takes no further capacity, because the limit of a pod or slice is allocated instead."""
+        if not (workload.report and workload.report.parents):
+            return False
+        members = [
+            (tuple(other.reported.held.values()), other.report.parents)
+            for other in self.workloads.values()
+            if other.reported and other.report and other.report.parents
+        ]
+        raised = ((1,) * len(ROOMS), workload.report.parents)
+        return ROOMS[name].room(together([*members, raised])) == ROOMS[name].room(together(members))
 
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
         """The workloads whose manual action or withheld limit waits for capacity, and how much each lacks."""

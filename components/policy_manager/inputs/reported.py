@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from components.policy_manager.inputs.record import CPU_LIMIT
+from schemas._capacity import allocation
 from schemas.enums import Reason
 from schemas.limits import ROOMS, SCALED, SHORTAGES, Limits
 from schemas.resources import ResourceState
@@ -65,12 +65,10 @@ class Reported:
         kept = self.limits if self.state.desired is not None else {}
         actual = self.state.actual.numbers if self.state.actual is not None else kept
         desired = {} if self.withheld else self.desired
-        return {name: self.allocated(name, max(actual.get(name, 0), desired.get(name, 0))) for name in ROOMS}
-
-    def allocated(self, name: str, limit: int) -> int:
-        """The part of a limit that takes capacity. The idle CPU that a background job borrows takes none."""
-        baseline = self.state.cpu_baseline
-        return min(limit, baseline) if name == CPU_LIMIT and baseline is not None else limit
+        return {
+            name: allocation(kind, (actual.get(name, 0), desired.get(name, 0)), self.state.cpu_baseline)
+            for name, kind in ROOMS.items()
+        }
 
     @property
     def withheld(self) -> bool:

@@ -11,11 +11,13 @@ from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import Usage
+from schemas._capacity import allocation
 from schemas.diagnosis import Diagnosis
-from schemas.enums import CauseType, Reason, SyncState, WorkloadClass
+from schemas.enums import CauseType, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import (
     KINDS,
+    ROOMS,
     Amount,
 )
 from schemas.metrics import ContainerUse
@@ -39,8 +41,8 @@ class Workload:
     high_memory_is_short: bool = False
     watched: bool = False
     """Whether MonitoringServer watches the workload, by a metric or by its usage."""
-    has_threshold: bool = False
-    """Whether the workload has a threshold on a metric of its application."""
+    declared_service: bool = False
+    """Whether the workload's own labels or policy make it a service."""
     latency_ms: float | None = None
     """The workload's latency threshold."""
     record: Record = field(default_factory=Record)
@@ -87,12 +89,6 @@ class Workload:
     def used(self) -> Amount | None:
         """The usage in the newest sample."""
         return self.sample.usage if self.sample else None
-
-    @property
-    def declared_service(self) -> bool:
-        """Whether the workload's own labels or policy make it a service."""
-        named = self.policy.workload_class
-        return self.has_threshold if named is None else named is WorkloadClass.SERVICE
 
     @property
     def is_service(self) -> bool:
@@ -278,6 +274,8 @@ class Workload:
             if not action.dry_run
         ]
         limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else held
-        limit = max((limit, *(target for target, _ in asked)))
+        limits = (limit, *(target for target, _ in asked))
         granted = (target for target, cause in asked if cause is not CauseType.LEND)
-        return max((self.reported.allocated(name, limit) if self.reported else limit, *granted))
+        return allocation(
+            ROOMS[name], limits, self.reported.state.cpu_baseline if self.reported else None, granted
+        )

@@ -22,6 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
+from schemas._capacity import is_overcommitted, reclaimable
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
@@ -80,7 +81,7 @@ def _reclaimable(work: UnitOfWork, asking: WorkloadRecord) -> tuple[Amount, Amou
         if one.key != asking.key and not one.dormant:
             held = work.live.preallocated.get(one.key, Amount())
             preallocated += held
-            unused += held.larger(Amount(cpu=work.live.reclaimable.get(one.key, 0)))
+            unused += reclaimable(held, work.live.reclaimable.get(one.key))
     return preallocated, unused
 
 
@@ -280,7 +281,7 @@ def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, 
         return refusal
     more = kind.room(amount_of(wanted.numbers).less(work.allocated(asking)))
     capacity, remedy = work.capacity(work.node(asking.node)), ""
-    if kind.room(capacity.allocated) > kind.room(capacity.grantable) > 0:
+    if is_overcommitted(kind, capacity) and kind.room(capacity.grantable):
         remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
     holders = _describe_holders(work, asking, kind)
     if preallocated := kind.room(_reclaimable(work, asking)[0]):

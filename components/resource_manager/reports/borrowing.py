@@ -6,7 +6,7 @@ PolicyManager's plan names the baseline. What agents report decides whether it c
 from itertools import takewhile
 from typing import Final
 
-from components.common.labels.merging import thresholds_for
+from components.common._service import is_foreground
 from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.allocation import WorkloadDemand
@@ -99,6 +99,6 @@ def _why_not_first(other: WorkloadRecord, place: CpuPlace) -> str | None:
 
 def _is_promised(work: UnitOfWork, record: WorkloadRecord) -> bool:
     """Whether a container counts on CPU time: it has a limit or is watched, and does not yield itself."""
-    if work.policy(record).background and is_lowest_weight(record.in_force.cpu_shares):
-        return False
-    return bool(record.in_force.cpu_limit or thresholds_for(work.settings, record.name, record.policy))
+    if work.policy(record).background:
+        return not is_lowest_weight(record.in_force.cpu_shares)
+    return bool(record.in_force.cpu_limit) or is_foreground(work.settings, record.name, record.policy)

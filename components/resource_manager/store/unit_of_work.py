@@ -10,7 +10,8 @@ from prometheus_client import Counter
 from components.common.component import Instant, Output
 from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
-from components.resource_manager.capacity import Share, allocated, overcommitted
+from components.resource_manager.capacity import Share, allocated, limits_together
+from components.resource_manager.ceiling import Allowance
 from components.resource_manager.records import (
     Key,
     NodeRecord,
@@ -22,6 +23,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.ledger import Ledger, Notice
 from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
+from schemas._capacity import allocatable
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Amount
@@ -114,16 +116,27 @@ class UnitOfWork:
         taken, unlimited = self.ledger.taken(
             node.node, trial, lambda name: self.policy(self.ledger.workloads[node.node, name]).priority
         )
-        allocatable = overcommitted(total, self.rules.overcommit).less(reserved)
+        most = allocatable(total, reserved, vars(self.rules.overcommit))
         return NodeCapacity(
             node=node.node,
             total=total,
             allocated=taken,
             reserved=reserved,
-            available=allocatable.less(taken),
-            allocatable=allocatable,
+            available=most.less(taken),
+            allocatable=most,
             unlimited=unlimited,
         )
+
+    def capacity_with_ceiling(self, node: NodeRecord) -> NodeCapacity:
+        """The node's current capacity, with its ceiling brought up to date."""
+        room, usage = self.capacity(node), Amount()
+        if room.unlimited:
+            usage = room.allocated.less(limits_together(self.ledger.by_node[node.node].values()))
+        before = self.live.allowances.get(node.node) or Allowance()
+        allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic)
+        self.live.allowances[node.node] = allowance
+        ceiling = room.grantable.less(allowance.amount)
+        return room.model_copy(update={"ceiling": ceiling, "unlimited_usage": usage if room.unlimited else None})
 
     def available(self, name: str) -> Amount | None:
         """What is free on a node; None: its size is not known."""
@@ -197,7 +210,9 @@ class UnitOfWork:
         keys = sorted(key for key in self.ledger.active if key[0] == name)
         rows = (row for key in keys for row in self.ledger.active_rows(key))
         listed = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_LISTED))
-        room = self.capacity(node).model_copy(update={"reservations": listed, "term": str(self.live.term)})
+        room = self.capacity_with_ceiling(node).model_copy(
+            update={"reservations": listed, "term": str(self.live.term)}
+        )
         if self.live.capacities.get(name) != room:
             self.live.capacities[name] = room
             self.send(room)

@@ -9,6 +9,7 @@ from components.common.messaging.presence import away
 from components.common.messaging.repeater import Repeater
 from components.common.metrics import counter
 from components.common.settings import PolicySettings
+from components.resource_manager.ceiling import Allowance
 from components.resource_manager.records import (
     NEVER,
     Key,
@@ -162,6 +163,8 @@ class Live:
     agents: Table[str, Agent] = field(default_factory=Table)
     capacities: Table[str, NodeCapacity] = field(default_factory=Table)
     """The last published capacity of each node."""
+    allowances: Table[str, Allowance] = field(default_factory=Table)
+    """What is set aside on each node for the containers without a limit."""
     leases: Table[str, Lease] = field(default_factory=Table)
     kept: Table[Key, KeptCapacity] = field(default_factory=Table)
     """The workloads that get freed capacity first."""
@@ -200,6 +203,7 @@ class Live:
         """Forget a node, and end its series."""
         self.agents.pop(node, None)
         self.capacities.pop(node, None)
+        self.allowances.pop(node, None)
         self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))
         for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):

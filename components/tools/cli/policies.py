@@ -7,6 +7,7 @@ from typing import Any, Final
 from pydantic import BaseModel
 from rich.console import Console
 
+from components.common._service import is_service
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.pullpiri.models import ModelError, read_models
 from components.common.pullpiri.policies import with_models
@@ -15,7 +16,6 @@ from components.common.settings.lookup import first_match
 from components.policy_manager.measurement.tuning import HEADROOM_S
 from components.tools.cli.screen import printable, show_table
 from components.tools.overview.newest import Key
-from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
 from schemas.resources import ResourceState
@@ -58,7 +58,7 @@ def show_policies(
             continue
         watched = first_match(settings.monitoring.thresholds, settings.mode, name, stable_name(own))
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
-        policy = _scaled_by(settings, name, own, is_service=(node, name) in services)
+        policy = _scaled_by(settings, name, own, has_metric=(node, name) in services)
         if (node, name) in observed and "observe true" not in policy:
             policy = f"only observed; {policy or 'default'}"
         if watched or thresholds or policy:
@@ -74,12 +74,14 @@ def show_policies(
         screen.print(f"  by default: {default}", soft_wrap=not screen.is_terminal)
 
 
-def _scaled_by(settings: Settings, name: str, own: OwnPolicy | None, *, is_service: bool) -> str:
+def _scaled_by(settings: Settings, name: str, own: OwnPolicy | None, *, has_metric: bool) -> str:
     """The keys of a workload's policy that differ from the general defaults, each with its source."""
     policy = policy_for(settings, name, own)
     text = _with_sources(policy, settings.policy_of(name, stable_name(own)), own)
-    is_service = not policy.background and (is_service or policy.workload_class is WorkloadClass.SERVICE)
-    if is_service and "restore_after_s" not in policy.model_fields_set:
+    if (
+        is_service(policy.workload_class, has_metric=has_metric)
+        and "restore_after_s" not in policy.model_fields_set
+    ):
         return ", ".join(filter(None, (text, f"restore_after_s {HEADROOM_S:g} for its CPU (service)")))
     return text
 

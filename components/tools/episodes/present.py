@@ -89,10 +89,8 @@ def _raised_limits(demand: WorkloadDemand) -> Limits:
 
 def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     """What no raise can cure in a running container, whether or not it is late."""
-    state, health = overview.workloads.get(key), overview.health.get(key)
-    is_service = health is not None and bool(health.watched or health.watched_by == WatchedBy.KERNEL)
-    use = overview.measures.uses.get(key)
-    notes = [missing_limits(state.actual) if state and is_service else "", shared_memory(use)]
+    state, use = overview.workloads.get(key), overview.measures.uses.get(key)
+    notes = [missing_limits(state.actual) if state and overview.is_service(key) else "", shared_memory(use)]
     return [("note", text) for text in notes if text]
 
 

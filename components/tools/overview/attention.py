@@ -11,10 +11,10 @@ from components.tools.overview.conditions import KILLS, condition_of, presence_o
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.notes import THROTTLED, notes_on
 from components.tools.overview.overview import Overview
-from components.tools.overview.preallocation import preallocation_by_node
 from components.tools.overview.words import dotted, in_order, joined, natural
+from schemas._capacity import is_overcommitted, reclaimable
 from schemas.enums import ConnectionState
-from schemas.limits import ROOMS
+from schemas.limits import ROOMS, Amount
 from schemas.topics import Role
 from schemas.wording import overcommit_remedy
 
@@ -194,13 +194,15 @@ def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
 
 
 def _nodes(overview: Overview) -> Iterable[Need]:
-    """Overcommitted nodes. Preallocated capacity does not count, because it is taken back when it is needed."""
-    preallocation = preallocation_by_node(overview)
+    """Overcommitted nodes. Preallocation and unused extra do not count, because they can be taken back."""
+    unused: defaultdict[str, Amount] = defaultdict(Amount)
+    for (node, _), demand in overview.demands.items():
+        unused[node] += reclaimable(demand.preallocated, demand.reclaimable)
     for node, stated in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
-        capacity = stated.model_copy(update={"allocated": stated.allocated.less(preallocation[node].reclaimable)})
+        capacity = stated.model_copy(update={"allocated": stated.allocated.less(unused[node])})
         for kind in ROOMS.values():
             used, kept, grantable = map(kind.room, (capacity.allocated, capacity.reserved, capacity.grantable))
-            if used > grantable:
+            if is_overcommitted(kind, capacity):
                 text = (
                     f"{node} is overcommitted: {kind.plain(used)} {kind.noun} allocated and "
                     f"{kind.plain(kept)} reserved of {kind.plain(grantable + kept)}; nothing can be raised there. "

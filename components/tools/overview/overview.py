@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import Any, Final, TypeVar
 
+from components.common._service import is_service
 from components.common.measurement.stated_latency import StatedLatency
 from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
 from components.common.messaging.presence import supersedes
@@ -19,7 +20,7 @@ from components.tools.overview.relief import Relief, relieved
 from components.tools.overview.steps import event_of
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
-from schemas.enums import ActionOutcome, CauseType
+from schemas.enums import ActionOutcome, CauseType, WorkloadClass
 from schemas.message import Message
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
@@ -228,9 +229,13 @@ class Overview:
         return names.pop() if len(names) == 1 and not is_own_name else given
 
     def is_service(self, key: Key) -> bool:
-        """Whether somebody waits for a workload: it has that class, or a threshold on a metric of its own."""
-        health = self.health.get(key)
-        return health is not None and (bool(health.watched) or health.watched_by == WatchedBy.KERNEL)
+        """Whether a workload is a service, as MonitoringServer watches it."""
+        health, state = self.health.get(key), self.workloads.get(key)
+        if health is None:
+            return False
+        labelled = state.policy.workload_class if state and state.policy else None
+        in_force = WorkloadClass.SERVICE if health.watched_by == WatchedBy.KERNEL else labelled
+        return is_service(in_force, has_metric=bool(health.watched))
 
     def ended_by_oom_kill(self, key: Key) -> bool:
         """Whether a container does not run because the kernel killed it for lack of memory."""

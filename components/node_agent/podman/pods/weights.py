@@ -33,12 +33,12 @@ class PodWeights:
         self,
         kernel: Kernel,
         containers: Callable[[], Sequence[Container]],
-        is_service: Callable[[Container], bool],
+        is_foreground: Callable[[Container], bool],
         state_dir: Path | None,
         timeout_s: float,
     ) -> None:
         """`containers` lists all containers of the node, and may raise ContainerRuntimeError."""
-        self._kernel, self._containers, self._is_service = kernel, containers, is_service
+        self._kernel, self._containers, self._is_foreground = kernel, containers, is_foreground
         self._timeout_s = timeout_s
         self._overrides = Overrides(state_dir)
         self._reviewed: Sequence[Container] = ()
@@ -121,7 +121,7 @@ class PodWeights:
             self._overrides.put(pod, restored)
             return
         own = override.own or present
-        outside = any(one.alive and one.pod != pod and self._is_service(one) for one in containers)
+        outside = any(one.alive and one.pod != pod and self._is_foreground(one) for one in containers)
         wanted = pod_shares(own, members.values(), services_outside=outside)
         result = restored if wanted == own else restored.model_copy(update={"own": own, "given": wanted})
         self._writing = pod

@@ -226,7 +226,7 @@ def _balance(counted: Sequence[Recommendation], capacity: NodeCapacity | None) -
                 f"{'gain' if gain > 0 else 'give'} {kind.words(abs(gain))}{'' if gain > 0 else ' more'}"
             )
         if capacity is not None:
-            most = kind.room(capacity.allocatable or capacity.total.less(capacity.reserved))
+            most = kind.room(capacity.grantable)
             if (lack := (total.number(name) or 0) - most) > 0:
                 lacks.append(f"it lacks {kind.words(lack)} for that")
     unlimited = sum(any(one.current.number(name) is None for name in ROOMS) for one in counted)

@@ -1,0 +1,28 @@
+"""The one answer to "is it a service?". Pure. The module is private, so its names are no promise."""
+
+from components.common.labels.merging import policy_for, thresholds_for
+from components.common.settings import Settings
+from schemas.enums import WorkloadClass
+from schemas.labels import OwnPolicy
+
+
+def is_service(workload_class: WorkloadClass | None, *, has_metric: bool) -> bool:
+    """Whether somebody waits for a workload. Its class decides, or else a threshold on a metric of its own.
+
+    PolicyManager also treats the workloads that a service depends on as services.
+    """
+    return has_metric if workload_class is None else workload_class is WorkloadClass.SERVICE
+
+
+def is_declared_service(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:
+    """Whether the configuration and the labels `own` make a workload a service."""
+    thresholds = thresholds_for(settings, workload, own)
+    has_metric = bool(thresholds and thresholds.app_thresholds)
+    return is_service(policy_for(settings, workload, own).workload_class, has_metric=has_metric)
+
+
+def is_foreground(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:
+    """Whether a workload is a service or a watched job. No background job may take CPU time from it."""
+    return (
+        thresholds_for(settings, workload, own) is not None and not policy_for(settings, workload, own).background
+    )

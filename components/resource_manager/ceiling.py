@@ -1,0 +1,56 @@
+"""The steady part of a node that is set aside for its containers without a limit. Pure.
+
+Their usage differs in each report. A plan that followed it would scale all the time, and each scaling causes
+another report. So the allowance rises at once and with a margin, but falls only after a while.
+"""
+
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from schemas._capacity import amount
+from schemas.limits import ROOMS, Amount
+
+MARGIN: Final = 0.05
+"""The margin is this share of the node, but no more than the usage. So an idle container costs nothing."""
+UNUSED_S: Final = 120.0
+"""An allowance falls when it has been too high for this long. That is four periodic reports, by default."""
+
+
+class _Level(NamedTuple):
+    size: int = 0
+    needed_at: float = 0.0
+
+
+@dataclass(frozen=True)
+class Allowance:
+    """What is set aside on one node. It is never less than the usage."""
+
+    levels: tuple[_Level, ...] = (_Level(),) * len(ROOMS)
+    containers: frozenset[str] = frozenset()
+
+    @property
+    def amount(self) -> Amount:
+        """The size of the allowance."""
+        return amount([level.size for level in self.levels])
+
+    def following(self, usage: Amount, containers: frozenset[str], total: Amount, now: float) -> "Allowance":
+        """The allowance after a report of the `usage` of these `containers`.
+
+        On a node of 2000m, a usage of 200m sets it to 300m. It stays while the usage is 100m to 300m.
+        If a container has ended or got its limits, there is no reason to wait before a fall.
+        """
+        wait_s = UNUSED_S if self.containers <= containers else 0.0
+        levels = (
+            _follow(level, kind.room(usage), kind.room(total), now, wait_s)
+            for level, kind in zip(self.levels, ROOMS.values(), strict=True)
+        )
+        return Allowance(tuple(levels), containers)
+
+
+def _follow(level: _Level, usage: int, total: int, now: float, wait_s: float) -> _Level:
+    margin = min(usage, round(MARGIN * total))
+    if usage <= level.size <= usage + 2 * margin:
+        return _Level(level.size, now)
+    if usage <= level.size and now - level.needed_at < wait_s:
+        return level
+    return _Level(usage + margin, now)

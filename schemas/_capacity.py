@@ -1,0 +1,103 @@
+"""The arithmetic of capacity. Pure. The module is private, so its names are no promise.
+
+    available = total × overcommit − reserved − allocated
+
+ResourceManager applies it to its ledger, and publishes the result. PolicyManager applies it to the changes that it
+plans, and the tools to what is published.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from schemas.kinds import Kind
+from schemas.limits import CPU, ROOMS, Amount, amount_of
+from schemas.message import LARGEST_INTEGER
+from schemas.node import Parent
+from schemas.resources import NodeCapacity
+
+Numbers = Sequence[int]
+"""One number for each kind in `ROOMS`. Plain numbers are quick to add, and a request adds many."""
+NOTHING: Final = (0,) * len(ROOMS)
+
+
+def allocatable(total: Amount, reserved: Amount, factors: Mapping[str, float]) -> Amount:
+    """The most that may be allocated on a node. `factors` has the overcommit for each part of an amount."""
+    scaled = {part: min(round(number * factors[part]), LARGEST_INTEGER) for part, number in total}
+    return Amount(**scaled).less(reserved)
+
+
+def usable(node: NodeCapacity) -> Amount:
+    """What the containers of a node can really use. Overcommit does not add to that."""
+    return node.total.less(node.reserved)
+
+
+def overcommit_for(kind: Kind, node: NodeCapacity, allocated: int) -> float:
+    """The factor of `overcommit` at which `allocated` just fits on a node."""
+    return (allocated + kind.room(node.reserved)) / (kind.room(node.total) or 1)
+
+
+def is_overcommitted(kind: Kind, node: NodeCapacity) -> bool:
+    """Whether more is allocated on a node than ResourceManager may grant."""
+    return kind.room(node.allocated) > kind.room(node.grantable)
+
+
+def margin(node: NodeCapacity) -> Amount:
+    """What the node's ceiling leaves for a rise in the usage of containers without a limit."""
+    if node.ceiling is None:
+        return Amount()
+    return node.grantable.less(node.unlimited_usage or Amount()).less(node.ceiling)
+
+
+def reclaimable(preallocated: Amount | None, unused_cpu: int | None) -> Amount:
+    """What a workload gives up on request. Its unused CPU may be its preallocation, so the larger one counts."""
+    return (preallocated or Amount()).larger(Amount(cpu=unused_cpu or 0))
+
+
+def allocation(kind: Kind, limits: Iterable[int], cpu_baseline: int | None, granted: Iterable[int] = ()) -> int:
+    """What one workload takes: the largest of the `limits` that it has, may get, or may return to.
+
+    A background job that borrows takes only its `cpu_baseline`, or a limit that it was `granted` as no loan.
+    """
+    largest = max(limits, default=0)
+    return largest if kind is not CPU or cpu_baseline is None else min(largest, max((cpu_baseline, *granted)))
+
+
+def together(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> Amount:
+    """What workloads take together. Each comes with the pods or slices above it, the outermost first.
+
+    The members of a pod or slice take at most its limits.
+    """
+    return amount(_sum(members))
+
+
+def amount(numbers: Numbers) -> Amount:
+    """The numbers as an amount."""
+    return amount_of(dict(zip(ROOMS, numbers, strict=True)))
+
+
+class _Member(NamedTuple):
+    taken: Numbers
+    parents: Sequence[Parent]
+
+
+def _sum(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> list[int]:
+    parts: list[Numbers] = [NOTHING]
+    groups: defaultdict[str, list[_Member]] = defaultdict(list)
+    for taken, parents in members:
+        if parents:
+            groups[parents[0].id].append(_Member(taken, parents))
+        else:
+            parts.append(taken)
+    for group in groups.values():
+        within = zip(ROOMS, _sum((one.taken, one.parents[1:]) for one in group), strict=True)
+        parts.append(
+            [_at_most(taken, [one.parents[0].limits.number(name) for one in group]) for name, taken in within]
+        )
+    return list(map(sum, zip(*parts, strict=True)))
+
+
+def _at_most(taken: int, reported: list[int | None]) -> int:
+    """Cap `taken` at the parent limit that members report. Some reports may be old, so the largest counts."""
+    known = [limit for limit in reported if limit is not None]
+    return min(taken, max(known)) if len(known) == len(reported) else taken
