@@ -1,5 +1,6 @@
 """The usage, recent peaks and strain of containers, computed from the kernel's counters."""
 
+import math
 import mmap
 from dataclasses import dataclass
 from typing import Final
@@ -20,6 +21,8 @@ REMEMBERED_S: Final = 60.0
 """How long an observation counts for the recent peak."""
 YOUNG_MS: Final = 5000
 """For a container this young, everything in its counters counts as recent."""
+HUGE_PAGE_BYTES: Final = mmap.PAGESIZE**2 // 8
+"""What one page of 8-byte page table entries maps: 2 MiB with pages of 4 KiB."""
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
 _OF_CPU: Final = ("cpu_throttled_percent", "cpu_pressure_percent")
 _OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits", "memory_refaults")
@@ -78,7 +81,7 @@ class MemoryUse:
     reclaimable: int = 0
     """Page cache, and the names and inodes of files that the kernel remembers."""
     unwritten: int = 0
-    """The reclaimable part that must go to disk first; 0 on cgroup v1, which refuses a limit and does not kill."""
+    """The reclaimable part that must go to disk first."""
     highest: int = 0
     """The most ever in use, with all that is reclaimable; 0: the kernel does not report it."""
     cache: int = 0
@@ -89,6 +92,10 @@ class MemoryUse:
     """Pages that were read from disk again since the cgroup was made; None: not reported."""
     shared: int = 0
     """The part of `used` that is shared memory, which includes the files in /dev/shm."""
+    faults: int | None = None
+    """Page faults since the cgroup was made; None: not reported."""
+    huge_faults: int = 0
+    """The most of these faults that can have brought a huge page."""
 
 
 class WorkingSet:
@@ -101,11 +108,15 @@ class WorkingSet:
     def __init__(self) -> None:
         self._negated_refaults = Peaks(keep_s=REMEMBERED_S)
 
-    def measure(self, use: MemoryUse, now: float) -> int:
-        """The working set at `now` (seconds), bytes."""
+    def measure(self, use: MemoryUse, now: float, *, reached_limit: bool = False) -> int:
+        """The working set at `now` (seconds), bytes.
+
+        At the limit the kernel also makes those pages active that it cannot drop because they are not written yet.
+        """
+        reused = max(0, use.reused - use.unwritten) if reached_limit else use.reused
         refaults = use.refaults or 0
         a_minute_ago = -self._negated_refaults.add(-refaults, now)
-        return use.used + min(use.cache, use.reused + (refaults - a_minute_ago) * mmap.PAGESIZE)
+        return use.used + min(use.cache, reused + (refaults - a_minute_ago) * mmap.PAGESIZE)
 
 
 class RecentPeaks:
@@ -114,19 +125,42 @@ class RecentPeaks:
     On cgroup v2 the kernel kills processes that exceed a lowered limit, even a moment later, and systemd then ends
     the whole container. So a minute of observations is kept. Peaks between observations, or before the first, show
     in the kernel's high-water mark, if it has one.
+
+    That mark includes page cache, and the cache may be gone by the next observation: a recorder deletes its oldest
+    file. A process gets memory by page faults, and cache needs none. So while a run's cache changes, a peak counts
+    only as far as faults explain it. After 256 faults, a mark that is 40 MiB above the usage counts as 1 MiB.
     """
 
     def __init__(self) -> None:
-        self._highest = 0
+        self._last = MemoryUse(0, faults=0)
         self._largest = Peaks(keep_s=REMEMBERED_S)
+        self._cache_changed_at = -math.inf
+        self.possible: float = math.inf
+        """The most bytes, without cache, that the run can have used between the last two observations."""
 
     def seen(self, use: MemoryUse, now: float) -> int:
         """Note the usage at `now`, seconds. Returns the recent peak, bytes."""
-        needed = use.used
-        if use.highest > self._highest:  # a new peak; how much of it was reclaimable is unknown
-            needed = max(needed, use.highest - use.reclaimable)
-            self._highest = use.highest
-        return max(self._largest.add(needed, now), use.used + use.unwritten)
+        last, needed = self._last, use.used
+        if abs(use.cache - last.cache) >= BYTES_PER_MIB:
+            self._cache_changed_at = now
+        self.possible = _possible(last, use) if now - self._cache_changed_at <= REMEMBERED_S else math.inf
+        if use.highest > last.highest:
+            needed = max(needed, int(min(use.highest - use.reclaimable, self.possible)))
+        self._last = use
+        return self._largest.add(needed, now)
+
+
+def _possible(before: MemoryUse, after: MemoryUse) -> float:
+    """The most bytes that a run's page faults can have brought it to between two observations."""
+    if after.faults is None or before.faults is None:
+        return math.inf
+    if not before.faults and after.unwritten >= BYTES_PER_MIB:
+        return (
+            after.used
+        )  # this is the first observation of a writer, and the faults of its whole run bound nothing
+    faults = max(0, after.faults - before.faults)
+    huge = min(faults, max(0, after.huge_faults - before.huge_faults))
+    return max(after.used, before.used + faults * mmap.PAGESIZE + huge * HUGE_PAGE_BYTES)
 
 
 @dataclass(slots=True)

@@ -174,11 +174,18 @@ class Enforced:
     """Where its CPU weight counts; None: not known."""
     default_shares: int = KERNEL_CPU_SHARES
     """What `limits.cpu_shares` would be if nobody had set a weight."""
+    unwritten_bytes: int = 0
+    """Page cache that is not on disk yet, if a lower limit could kill for it. It is not a need."""
+
+    @property
+    def memory_peak(self) -> int:
+        """Memory in use now or a moment ago, MiB, rounded up."""
+        return -(-max(self.memory_bytes, self.peak_bytes) // BYTES_PER_MIB)
 
     @property
     def memory_needed(self) -> int:
-        """Memory in use now or a moment ago, MiB, rounded up."""
-        return -(-max(self.memory_bytes, self.peak_bytes) // BYTES_PER_MIB)
+        """The MiB that a lower limit must leave room for at this moment."""
+        return max(self.memory_peak, -(-(self.memory_bytes + self.unwritten_bytes) // BYTES_PER_MIB))
 
 
 class OomKills(NamedTuple):

@@ -72,7 +72,8 @@ class V1:
         slab = min(machine_slab(), int(_text(f"{directory}/memory.kmem.usage_in_bytes") or 0))
         reclaimable = slab + sum(stat.get(f"total_{kind}", 0) for kind in _FILE_CACHE)
         highest = int(_text(f"{directory}/memory.max_usage_in_bytes") or 0)
-        use = MemoryUse(max(0, used - reclaimable), reclaimable, highest=highest)
+        unwritten = sum(stat.get(kind, 0) for kind in ("total_dirty", "total_writeback"))
+        use = MemoryUse(max(0, used - reclaimable), reclaimable, unwritten, highest)
         return _with_cache(use, stat, "total_", "mapped_file")
 
     def cpu_time_us(self, text: str) -> int:
@@ -153,7 +154,9 @@ class V2:
         reclaimable = sum(stat.get(kind, 0) for kind in (*_FILE_CACHE, "slab_reclaimable"))
         unwritten = sum(stat.get(kind, 0) for kind in ("file_dirty", "file_writeback"))
         highest = int(_text(f"{directory}/memory.peak") or 0)  # since Linux 5.19
-        use = MemoryUse(max(0, used - reclaimable), reclaimable, unwritten, highest)
+        use = MemoryUse(
+            max(0, used - reclaimable), reclaimable, unwritten, highest, huge_faults=stat.get("thp_fault_alloc", 0)
+        )
         return _with_cache(use, stat, "", "file_mapped")
 
     def cpu_time_us(self, text: str) -> int:
@@ -204,7 +207,14 @@ def _with_cache(use: MemoryUse, stat: Mapping[str, int], prefix: str, mapped_key
     active, inactive, mapped, shared = (stat.get(prefix + key, 0) for key in (*_FILE_CACHE, mapped_key, "shmem"))
     refaults = stat.get(f"{prefix}workingset_refault_file", stat.get("workingset_refault"))  # before Linux 5.9
     reused = active + max(0, mapped - shared)
-    return replace(use, cache=active + inactive, reused=reused, refaults=refaults, shared=shared)
+    return replace(
+        use,
+        cache=active + inactive,
+        reused=reused,
+        refaults=refaults,
+        shared=shared,
+        faults=stat.get(f"{prefix}pgfault"),
+    )
 
 
 def _text(path: str) -> str | None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.node_agent.cgroup.formats import Format, number, throttling
+from components.node_agent.cgroup.huge_pages import HugeFaults
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
 from components.node_agent.cgroup.paths import Levels, Placement, read_text
 from components.node_agent.cgroup.runqueue import RunQueue
@@ -71,6 +72,7 @@ class RunReader:
         self._queue = RunQueue(proc, f"{self._cpu[0]}/{form.tasks_file}") if self._measured else None
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
         self._working_set = WorkingSet()
+        self._huge_faults = HugeFaults(proc) if form.version == 1 else None
         self._unit: UnitCounters | None = None
         self._last: Enforced | None = None
         self._last_counter: str | None = None
@@ -124,24 +126,35 @@ class RunReader:
         except FileNotFoundError:
             return None
 
+    def _memory_use(self) -> MemoryUse:
+        """Usage is the difference of two files, so cache that is deleted between two reads looks like growth."""
+        use = self._form.memory_use(self._memory[-1], self._machine_slab)
+        if use.used > self._use.used + BYTES_PER_MIB:
+            use = min(self._form.memory_use(self._memory[-1], self._machine_slab), use, key=lambda one: one.used)
+        return replace(use, huge_faults=self._huge_faults.count()) if self._huge_faults else use
+
     def _with_use(self, seen: Enforced) -> Enforced:
         form, now, most = self._form, time.monotonic(), seen.limits.memory_limit
-        use = self._use = form.memory_use(self._memory[-1], self._machine_slab)
+        use = self._use = self._memory_use()
         counters = form.counters(self._cpu, self._memory[-1])
         if self._unit is not None:
             counters = self._unit.add_to(counters)
         waited_us = counters.cpu_pressure_us
         if waited_us is None and self._queue is not None:
             waited_us = self._queue.waited_us(now, may_starve=is_lowest_weight(seen.limits.cpu_shares))
-        left = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
+        peak, nearly_full = self._peaks.seen(use, now), (1 - CACHE_LEFT) * (most or 0) * BYTES_PER_MIB
+        has_cache = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
+        left = has_cache or self._peaks.possible < nearly_full  # else only cache, now deleted, can have filled it
+        reached_limit = 0 < nearly_full <= max(use.highest, use.used + use.reclaimable)
         fill = round(100 * (use.used + use.reclaimable) / (most * BYTES_PER_MIB)) if most else None
         return replace(
             seen,
             memory_bytes=use.used,
             shared_bytes=use.shared,
             cpu_time_us=form.cpu_time_us(self._last_counter) if self._last_counter else 0,
-            working_set_bytes=self._working_set.measure(use, now),
-            peak_bytes=self._peaks.seen(use, now),
+            working_set_bytes=self._working_set.measure(use, now, reached_limit=reached_limit),
+            peak_bytes=peak,
+            unwritten_bytes=use.unwritten if form.version == 2 else 0,  # v1 refuses a limit, and does not kill
             counters=replace(
                 counters,
                 cache_left=left,

@@ -148,7 +148,7 @@ class Reporter:
         self, container: Container, reading: Enforced, at: float, epoch_ms: int, cpu_peak: int | None
     ) -> ContainerUse:
         strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits)
-        usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_needed
+        usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_peak
         working_set = reading.working_set_bytes // BYTES_PER_MIB
         return ContainerUse(
             workload_id=container.name,

@@ -4,6 +4,8 @@ import sys
 import time
 from pathlib import Path
 
+import pytest
+
 from components.node_agent.meters import StrainMeter
 from schemas.enums import Reason
 from tests.fixtures.podman import Box, MakeBox
@@ -17,6 +19,13 @@ SMALL_MIB = 12
 
 READER = f"dd if=/dev/urandom of=/f bs=1M count={HELD_MIB}; while true; do /bin/busybox cat /f > /dev/null; done"
 SHARED = f"dd if=/dev/zero of=/dev/shm/f bs=1M count={HELD_MIB}; /bin/busybox sleep 1000"
+RECORDER = """\
+until [ -e /begin ]; do /bin/busybox sleep 0.1; done
+for i in 1 2 3 4 5; do
+    /bin/busybox dd if=/dev/zero of=/$i bs=64k count={blocks}; /bin/busybox rm -f /$((i - {kept}))
+    /bin/busybox sleep 0.3
+done
+: > /end; /bin/busybox sleep 1000"""
 NAMES = """\
 mkdir /d; i=0
 while [ $i -lt 25000 ]; do : > /d/$i; i=$((i+1)); done
@@ -63,6 +72,29 @@ def test_who_reads_more_than_fits_is_at_its_limit_all_the_time_and_not_short_of_
     before = hits()
     wait_for(lambda: hits() > before + 10, "it comes to it again and again")
     assert not any(told)
+
+
+@pytest.mark.parametrize(("limit_mib", "segment_mib", "kept"), [(64, 48, 1), (64, 80, 0), (256, 48, 2)])
+def test_a_recorder_that_deletes_its_old_files_has_no_peak_and_no_shortage(
+    box, update, limit_mib, segment_mib, kept
+):
+    script = RECORDER.format(blocks=16 * segment_mib, kept=kept)
+    started = box(None, "sh", "-c", script, memory_mib=limit_mib)
+    container, meter, seen = update.runtime.resolve(started.name), StrainMeter(), []
+    root = Path(f"/proc/{container.pid}/root")
+    meter.strain(container, update.runtime.read(container).counters, time.monotonic(), 0)
+    (root / "begin").touch()
+
+    def has_ended() -> bool:
+        time.sleep(0.1)
+        ended, reading = (root / "end").exists(), update.runtime.read(container)
+        strain = meter.strain(container, reading.counters, time.monotonic(), 0)
+        seen.append((reading.memory_peak, reading.working_set_bytes // MIB, strain.memory_limit_hits or 0))
+        return ended
+
+    wait_for(has_ended, "it has written its files", 120)
+    peak, working_set, hits = map(max, zip(*seen, strict=True))
+    assert (peak < SMALL_MIB, working_set < SMALL_MIB, hits) == (True, True, 0), seen
 
 
 def test_a_file_in_memory_is_use(box: MakeBox, update: Updater) -> None:

@@ -1,6 +1,15 @@
 """A limit must leave room for what a container used a moment ago, not only for what it uses now."""
 
-from components.node_agent.meters import REMEMBERED_S, MemoryUse, RecentPeaks
+import mmap
+
+import pytest
+
+from components.node_agent.meters import HUGE_PAGE_BYTES, REMEMBERED_S, MemoryUse, RecentPeaks, WorkingSet
+from components.node_agent.runtime import Enforced
+from schemas.limits import Limits
+
+MIB = 2**20
+FAULTS_PER_MIB = MIB // mmap.PAGESIZE
 
 
 def test_a_container_that_uses_little_now_is_remembered_for_what_it_used_a_moment_ago() -> None:
@@ -41,7 +50,38 @@ def test_what_can_be_taken_back_needs_no_room() -> None:
     assert RecentPeaks().seen(MemoryUse(4, reclaimable=100, highest=110), 0.0) == 10
 
 
-def test_what_waits_to_be_written_needs_room_until_it_is_written() -> None:
+def test_what_waits_to_be_written_needs_room_under_a_lower_limit_but_is_no_peak() -> None:
+    reading = Enforced(Limits(), memory_bytes=4 * MIB, unwritten_bytes=60 * MIB)
+    assert (reading.memory_needed, reading.memory_peak) == (64, 4)
+
+
+def use(cache_mib, highest_mib, faults, **more):
+    return MemoryUse(
+        3 * MIB, cache_mib * MIB, highest=highest_mib * MIB, cache=cache_mib * MIB, faults=faults, **more
+    )
+
+
+@pytest.mark.parametrize(
+    ("caches", "faults", "huge_faults", "peak_mib"),
+    [
+        ((60, 20), FAULTS_PER_MIB, 0, 4),
+        ((60, 20), 80 * FAULTS_PER_MIB, 0, 80),
+        ((60, 20), 50, 80 * MIB // HUGE_PAGE_BYTES, 80),
+        ((0, 0), 1, 0, 100),
+    ],
+    ids=["a deleted file", "a spike that pushed out cache", "a spike of huge pages", "a file in /dev/shm"],
+)
+def test_a_high_water_mark_counts_unless_deleted_cache_explains_it(caches, faults, huge_faults, peak_mib):
     peaks = RecentPeaks()
-    assert peaks.seen(MemoryUse(4, reclaimable=100, unwritten=60), 0.0) == 64
-    assert peaks.seen(MemoryUse(4, reclaimable=100), 1.0) == 4
+    peaks.seen(use(caches[0], caches[0] + 3, 1000), 0.0)
+    assert peaks.seen(use(caches[1], 100, 1000 + faults, huge_faults=huge_faults), 1.0) == peak_mib * MIB
+
+
+def test_the_mark_of_a_recorder_that_ran_before_the_agent_is_no_peak():
+    assert RecentPeaks().seen(use(50, 228, 10**7, unwritten=20 * MIB), 0.0) == 3 * MIB
+
+
+@pytest.mark.parametrize(("reached_limit", "mib"), [(True, 3), (False, 47)])
+def test_unwritten_pages_that_the_limit_made_active_are_no_working_set(reached_limit, mib):
+    writing = use(60, 64, 1000, reused=44 * MIB, unwritten=48 * MIB)
+    assert WorkingSet().measure(writing, 0.0, reached_limit=reached_limit) == mib * MIB
