@@ -3908,6 +3908,9 @@ components:
           minimum: 0
           type: integer
           description: the parent's limit that caused them, MiB
+        oom_likely:
+          type: boolean
+          description: 'true: oom_kills is only inferred from how its run failed'
         age_ms:
           maximum: 9007199254740992
           minimum: 0
@@ -6899,6 +6902,9 @@ components:
           minimum: 0
           type: integer
           description: the memory limit at the last kill, MiB; the parent's, if that was the cause
+        oom_likely:
+          type: boolean
+          description: 'true: the kills are likely, but none of them is proven'
         attention:
           maxLength: 4096
           type: string

@@ -82,6 +82,7 @@ class ContainerUse(Strain):
     )
     oom_cause: OomCause | None = Field(None, description="whose limit caused oom_kills; absent: not known")
     oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")
+    oom_likely: bool | None = Field(None, description="true: oom_kills is only inferred from how its run failed")
     age_ms: Count | None = Field(None, description="time since its start, ms")
     cpu_time_ms: Count | None = Field(None, description="CPU time since its start, ms")
     cpu_shares_default: Shares | None = Field(

@@ -47,6 +47,8 @@ class _Kills:
     limit: int | None = None
     cause: OomCause | None = None
     """Of the last kill. `limit` is the parent's if that is the cause."""
+    likely: bool = False
+    """Whether all of them are only likely."""
 
 
 class _Facts(NamedTuple):
@@ -93,7 +95,8 @@ class Health:
         if earlier is not None or len(self._kills) < WORKLOADS_MAX:
             number = min((earlier.number if earlier else 0) + (use.oom_kills or 0), 2**32)
             limit = use.oom_parent_limit if use.oom_cause is OomCause.PARENT else use.limits.memory_limit
-            self._kills[key] = _Kills(number, now.monotonic, now.epoch_ms, limit, use.oom_cause)
+            likely = bool(use.oom_likely) and (earlier is None or earlier.likely)
+            self._kills[key] = _Kills(number, now.monotonic, now.epoch_ms, limit, use.oom_cause, likely)
 
     def on_retained(self, health: WorkloadHealth, now: Instant) -> list[Output]:
         """Take over what an earlier process run left: its kills still count, the rest is replaced or cleared."""
@@ -103,7 +106,8 @@ class Health:
             age_s = max(0, now.epoch_ms - (health.killed_at or 0)) / 1000
             if health.oom_kills and health.killed_at:
                 at = now.monotonic - age_s
-                kills = _Kills(health.oom_kills, at, health.killed_at, health.oom_limit, health.oom_cause)
+                likely = bool(health.oom_likely)
+                kills = _Kills(health.oom_kills, at, health.killed_at, health.oom_limit, health.oom_cause, likely)
                 self._kills.setdefault(key, kills)
         return []
 
@@ -220,6 +224,7 @@ def _message(
         killed_at=kills.epoch_ms if kills else None,
         oom_cause=kills.cause if kills else None,
         oom_limit=kills.limit if kills else None,
+        oom_likely=(kills.likely or None) if kills else None,
         attention="; ".join(needs)[:2048] or None,
         watched_by=facts.watched_by,
         starving=facts.starving or None,
@@ -241,6 +246,7 @@ def _watched(window: Window, now: float) -> Watched:
 
 def _of_kills(kills: _Kills, workload: Workload | None) -> str:
     count = "1 process was" if kills.number == 1 else f"{kills.number} processes were"
+    count += " probably" if kills.likely else ""
     killed, size = f"{count} killed for lack of memory (OOM)", f" of {kills.limit} MiB" if kills.limit else ""
     if kills.cause is OomCause.NODE:
         return f"{killed} because the node ran out: limit the memory of all that runs on it"

@@ -199,6 +199,8 @@ class OomKills(NamedTuple):
     """None: not known."""
     parent_limit: int | None = None
     """MiB, if a parent's limit is the cause."""
+    likely: bool = False
+    """Whether it is only likely that the kill hit this container."""
 
 
 @dataclass(frozen=True, slots=True)

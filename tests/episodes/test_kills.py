@@ -5,6 +5,7 @@ from contextlib import closing
 
 import pytest
 
+from components.node_agent.runtime import OomKills
 from components.tools.cli.commands.why import answer
 from components.tools.dashboard.episodes import EpisodeRows
 from schemas.codec import Cleared
@@ -14,6 +15,7 @@ from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfState, 
 from schemas.scaling import Cause
 from tests.cli.fleet import NOW_MS, picture, well, workload
 from tests.episodes.drive import NODE, OWN, about, demand, health
+from tests.episodes.truth import Play
 from tests.overview.shared_node import scaling
 
 OUTSIDE = "it waits for a processor 60 % of the time"
@@ -181,3 +183,16 @@ def test_the_slow_restart_after_a_kill_is_not_blamed_on_the_application(drive):
     drive.recover()
     text = drive.text("why", "web")
     assert "OOM-killed" in text[0] and "look into the application" not in str(text)
+
+
+def test_a_likely_kill_is_called_so_from_the_agents_sample_to_why():
+    with closing(Play()) as play:
+        play.add("job", 200)
+        play.wait(2)
+        runtime = play.runtime
+        runtime._oom_kills.append(OomKills(runtime.find("job"), 1, runtime.limits_of("job"), likely=True))
+        play.wait(3)
+        overview = picture([*well(NODE), *play.retained.values()])
+    assert "1 process was probably killed" in overview.health[NODE, "job"].attention
+    found = answer((NODE, "job"), overview, None)
+    assert "was probably OOM-killed" in found.headline and "probably killed" in found.lines[0][1]

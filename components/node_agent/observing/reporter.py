@@ -130,7 +130,7 @@ class Reporter:
     def kills(self, node: str, kills: Sequence[OomKills]) -> list[ContainerMetrics]:
         """A message for each report of OOM kills: with the limits at which they happened, and the last usage."""
         messages = []
-        for container, number, limits, cause, parent_limit in kills:
+        for container, number, limits, cause, parent_limit, likely in kills:
             usage = last.usage if (last := self._last.get(container.id)) else Amount()
             use = ContainerUse(
                 workload_id=container.name,
@@ -140,6 +140,7 @@ class Reporter:
                 oom_kills=number,
                 oom_cause=cause,
                 oom_parent_limit=parent_limit,
+                oom_likely=likely or None,
             )
             messages.append(ContainerMetrics(node=node, containers=(use,)))
         return messages

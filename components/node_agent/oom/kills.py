@@ -4,6 +4,9 @@ A living container shows its kills in its cgroup. The cgroup of a dead one is go
 event why it died. But the machine counts all OOM kills. A kill that no living container shows is attributed to a
 container that died of SIGKILL. Three things clear a container: it was seen alive long after the kill, Podman had
 sent it a signal, or no limit over it ran out.
+
+A script whose child is killed ends with an ordinary error instead. If the machine counted such a kill during its
+run, and nothing clears it, the kill is reported as likely.
 """
 
 import threading
@@ -21,6 +24,8 @@ from schemas.node import Parent
 
 KILLED: Final = 137
 """The exit code of a first process that was ended by SIGKILL."""
+ERRORS: Final = range(1, 128)
+"""The exit codes of a first process that failed by its own decision, and not by a signal."""
 SIGNAL_S: Final = 1.0
 """A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
 CLEANUP_S: Final = 60.0
@@ -74,6 +79,11 @@ class _Death:
     by_signal: bool
 
 
+def _by_sigkill(death: _Death) -> bool:
+    """Whether a run died of a SIGKILL that Podman had not sent."""
+    return death.container.exit_code == KILLED and not death.by_signal
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Evidence:
     """What speaks for an OOM kill as the cause of a death. "Lately" means since the run's last sign of life."""
@@ -90,13 +100,22 @@ class _Evidence:
     run_had_kills: bool
     run_killed_lately: bool
     any_run_killed_lately: bool
+    killed_meanwhile: bool
+    """Whether one of the unclaimed kills came after the run's start, and after the container's last known kill."""
+    limited: bool
+
+    @property
+    def likely_killed_child(self) -> bool:
+        """Whether the run probably failed because one of its other processes was OOM-killed."""
+        failed = self.death.container.exit_code in ERRORS and not self.death.by_signal
+        suspected = self.limited if self.suspects is None else bool(self.suspects)
+        return failed and self.unexplained and self.killed_meanwhile and suspected
 
     @property
     def uncounted_kill(self) -> bool:
         """Whether the run was ended by an OOM kill that no reading of its cgroup has shown."""
         event = self.death.container
-        killed = event.exit_code == KILLED and not self.death.by_signal
-        inferred = killed and self.unexplained and self.suspects != []
+        inferred = _by_sigkill(self.death) and self.unexplained and self.suspects != []
         return inferred or bool(event.oom_killed and not self.run_had_kills)
 
     @property
@@ -253,6 +272,10 @@ class OomDeaths:
                 self._unclaimed.remove(evidence.unclaimed[0])
             history.killed_at = death.at
             self._kills.append(_attributed(container, 1, last.limits, evidence.suspects))
+        elif evidence.likely_killed_child and not any(_by_sigkill(other) for other in self._deaths):
+            # The kill stays unclaimed, because Podman may yet report a death by SIGKILL that explains it better.
+            history.killed_at = evidence.unclaimed[-1]
+            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects)._replace(likely=True))
         return container
 
     def _evidence(self, death: _Death, last: _Run, history: _History) -> _Evidence:
@@ -274,6 +297,10 @@ class OomDeaths:
             run_had_kills=bool(last.kills),
             run_killed_lately=last.killed_at >= since,
             any_run_killed_lately=history.killed_at >= since,
+            killed_meanwhile=any(
+                at > max(last.container.started_at / 1000, history.killed_at) for at in unclaimed
+            ),
+            limited=last.limits.memory_limit is not None,
         )
 
 

@@ -128,6 +128,8 @@ class Episode(BaseModel):
     oom_kills: int | None = None
     """How many processes were killed, as far as the workload's health has counted them."""
     oom_cause: OomCause | None = None
+    oom_likely: bool | None = None
+    """True if its kills are likely, but not proven."""
     raised: dict[str, Change] = Field(default_factory=dict)
     """The raises of this workload and of its dependencies, by workload."""
     lowered: dict[str, Change] = Field(default_factory=dict)
@@ -159,7 +161,9 @@ class Episode(BaseModel):
     @property
     def kills_in_words(self) -> str:
         """How many processes were killed, and at which limit."""
-        return describe_kills(self.oom_kills or 1, self.oom_cause, self.killed_under_mib)
+        return describe_kills(
+            self.oom_kills or 1, self.oom_cause, self.killed_under_mib, likely=bool(self.oom_likely)
+        )
 
     @property
     def somebody_waited(self) -> bool:
@@ -249,7 +253,7 @@ class Episode(BaseModel):
     def add_kills(self, health: WorkloadHealth, number: int) -> None:
         """Add so many of the OOM kills that the workload's health reports."""
         self.oom_kills = (self.oom_kills or 0) + number
-        self.oom_cause = health.oom_cause
+        self.oom_cause, self.oom_likely = health.oom_cause, health.oom_likely
         self.killed_under_mib = health.oom_limit or self.killed_under_mib
 
     def add_demand(self, demand: WorkloadDemand) -> None:

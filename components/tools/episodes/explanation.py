@@ -49,7 +49,8 @@ def how_long(episode: Episode) -> str:
     partly = episode.resumed or episode.end_not_recorded or episode.state is EpisodeState.INTERRUPTED
     text = f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
     if episode.killed:
-        return f"OOM-killed, and {text}" if episode.somebody_waited else "OOM-killed"
+        killed = "probably OOM-killed" if episode.oom_likely else "OOM-killed"
+        return f"{killed}, and {text}" if episode.somebody_waited else killed
     return text
 
 

@@ -16,9 +16,10 @@ _BOTTLENECKS: Final[dict[OomCause | None, Bottleneck]] = {
 _PREVENT_ANY_RAISE: Final = (Bottleneck.PAUSED, Bottleneck.OBSERVING)
 
 
-def describe_kills(number: int, cause: OomCause | None, limit_mib: int | None) -> str:
+def describe_kills(number: int, cause: OomCause | None, limit_mib: int | None, *, likely: bool = False) -> str:
     """Such as "1 process was killed for lack of memory at its own limit of 64 MiB"."""
-    killed = f"{'1 process was' if number == 1 else f'{number} processes were'} killed for lack of memory"
+    count = "1 process was" if number == 1 else f"{number} processes were"
+    killed = f"{count}{' probably' * likely} killed for lack of memory"
     size = f" of {MEMORY.words(limit_mib)}" if limit_mib else ""
     match cause:
         case OomCause.CONTAINER:

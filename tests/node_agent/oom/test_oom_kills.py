@@ -157,6 +157,31 @@ def test_another_exit_code_is_no_oom_kill_but_a_kill_at_that_time_leaves_doubt(m
     assert (machine.dies("a", code), machine.told()) == (verdict, [])
 
 
+def test_a_script_that_fails_just_after_an_unexplained_kill_has_likely_lost_a_child(machine):
+    machine.now, machine.kills = 101, 8
+    assert machine.dies("a", 1) is None
+    assert [(one.container.name, one.likely) for one in machine.deaths.kills()] == [("a", True)]
+    assert (machine.dies("a", 1), machine.told()) == (None, []), "the same kill explains no second run"
+    assert machine.dies("victim") is True, "and a death by SIGKILL can still claim it"
+
+
+@pytest.mark.parametrize("why", ["it began later", "it has no limit", "no limit ran out", "another was killed"])
+def test_a_failed_script_is_not_blamed_for_a_kill_elsewhere(machine, why):
+    if why == "no limit ran out":
+        witness = Mock(**{"suspects.return_value": []})
+        machine.deaths = OomDeaths(lambda: machine.kills, lambda: machine.now, lambda _: witness)
+        machine.read("a", kills=0)
+    machine.now, machine.kills = 101, 8
+    machine.told()
+    fields = {"it began later": {"started_at": 101_500}, "it has no limit": {"starts_with": None}}.get(why, {})
+    machine.now = 102
+    machine.deaths.died(machine.container("a", exit_code=1, **fields), machine.now)
+    if why == "another was killed":
+        machine.deaths.died(machine.container("victim", exit_code=KILLED), machine.now)
+    machine.deaths.ended()
+    assert "a" not in [name for name, *_ in machine.told()]
+
+
 def test_nothing_is_claimed_of_a_death_that_nobody_watched():
     assert Machine(kills=None).dies("a") is None
     assert Machine().dies("a", ago=1) is None
@@ -215,6 +240,14 @@ def test_each_run_of_a_real_job_that_dies_at_once_and_is_removed_is_told(live, b
 def test_each_kill_of_a_real_quick_crash_loop_is_told(live, box):
     loop = box(None, "sh", "-c", f"exec {GROW}", memory_mib=16, options=["--restart", "on-failure:5"])
     assert settled(live, loop.name, 6) == [16] * 6
+
+
+@pytest.mark.alone
+@pytest.mark.parametrize("waits_s", [0, 3])
+def test_the_real_kill_of_a_scripts_child_is_reported_though_the_script_ends_at_once(live, box, waits_s):
+    fill = "/bin/busybox dd if=/dev/zero of=/dev/shm/f bs=1M count=60"
+    script = box(None, "sh", "-c", f"/bin/busybox sleep {waits_s}; {fill} || exit 1", memory_mib=32)
+    assert settled(live, script.name, 1)[0] == 32
 
 
 @pytest.mark.alone
