@@ -28,4 +28,4 @@ def test_status_names_an_override_unless_its_limit_is_desired(desired, told):
         ResourceState(node="n", workload_id="nav", desired=desired, sync_state=SyncState.UNKNOWN),
     ):
         overview.update(message, 0)
-    assert [one.text for one in remarks_on(overview, ("n", "nav"))] == told
+    assert [one.text for one in remarks_on(overview, ("n", "nav"), 0)] == told

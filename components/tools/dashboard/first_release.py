@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from components.common.settings.http import FormUse
 from components.tools.overview.actions import OpenAction
-from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, Level
+from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.steps import Step
+from components.tools.overview.steps import Step, level_of_outcome
 from components.tools.overview.timeline import Timeline
 from schemas.enums import Reason
 from schemas.operations import ComponentStatus
@@ -70,7 +70,7 @@ def of_action(action: OpenAction) -> Keys:
         **{name: getattr(status, name) for name in ("action_id", "node", "state", "phase", "outcome", "reason")},
         "workload": status.workload_id,
         "waiting": action.waiting,
-        "level": LEVEL_OF_OUTCOME[status.outcome] if status.outcome else Level.BUSY,
+        "level": level_of_outcome(status.outcome, status.reason) if status.outcome else Level.BUSY,
         "message": status.message,
         "target_text": describe(action.target),
         "actual_text": status.actual and describe_actual(status.actual, action.target),

@@ -13,6 +13,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.sharing import cpu_stacks_of, stacks_of
+from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.timeline import Timeline, Timelines
 from components.tools.overview.words import describe_indicators, dotted
 from schemas.enums import Reason, SyncState
@@ -139,6 +140,7 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "in_force": line.in_force_ms and round(line.in_force_ms, 2),
         "took_ms": None if line.took_ms is None else round(line.took_ms, 2),
         "outcome": line.outcome,
+        "ended": line.outcome and name_of_outcome(line.outcome, line.reason),
         "level": line.level,
         "reason": reason,
         "why": why,

@@ -6,8 +6,10 @@ from typing import Final
 from components.common.component import Instant
 from components.common.messaging.manual_action import OpenActions
 from components.tools.dashboard.items import QueryError
-from components.tools.overview.events import LEVEL_OF_OUTCOME, Level
+from components.tools.overview.events import Level
+from components.tools.overview.steps import level_of_outcome
 from components.tools.overview.words import joined, lasting
+from schemas.enums import Reason
 from schemas.message import Message
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.wording import describe_actual, for_people
@@ -91,4 +93,5 @@ def _row(status: ScalingStatus) -> Row:
         in_force = f"In force: {describe_actual(status.actual, status.desired)}, after {took}."
     reason = f" ({status.reason})" if status.reason else ""
     text = joined(meaning[:1].upper() + meaning[1:], for_people(status.message), in_force)
-    return {"level": LEVEL_OF_OUTCOME[status.outcome], "title": f"{kind}{status.outcome}{reason}", "text": text}
+    title = "superseded" if status.reason is Reason.SUPERSEDED else f"{status.outcome}{reason}"
+    return {"level": level_of_outcome(status.outcome, status.reason), "title": kind + title, "text": text}

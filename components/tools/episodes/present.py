@@ -18,11 +18,12 @@ from components.tools.episodes.kernel import (
     remedies_for_unwatched,
     shared_memory,
 )
-from components.tools.episodes.remedies import NO_SAMPLES, Remedy
+from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE, Remedy
 from components.tools.episodes.tracker import Tracker
-from components.tools.overview.conditions import condition_of, remarks_on
+from components.tools.overview.conditions import condition_of, describe_silent_sources, remarks_on
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
+from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import describe_threshold, listed
@@ -46,7 +47,7 @@ class Answer:
     headline: str
     lines: list[Line] = field(default_factory=list)
     cause: str | None = None
-    """A `Bottleneck`, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
+    """A `Bottleneck`, HEAP, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
     remedy: Remedy | None = None
     episode: Episode | None = None
 
@@ -94,6 +95,17 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     return [("note", text) for text in notes if text]
 
 
+def crash_answer(overview: Overview, key: Key) -> Answer | None:
+    """Explain a crash at the bound of a heap; None: there was none. Like an OOM kill, it outranks lateness."""
+    if (crash := heap_crash_of(overview, key)) is None:
+        return None
+    remedy, headline = (
+        Remedy(crash.advice, crash.paste),
+        f"{key[1]} on {key[0]} crashed with exit code {crash.exit_code}",
+    )
+    return Answer(key, headline, [("cause", crash.cause), *advise(remedy)], "HEAP", remedy)
+
+
 def is_seen(overview: Overview, key: Key, now_ms: int) -> bool:
     """Whether an open episode is still measured. Its retained state stays when the measurements stop."""
     watched = overview.health[key].watched if key in overview.health else ()
@@ -116,7 +128,7 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     """How a workload is watched now. It is called "in time" only if something measures it."""
     who = f"{key[1]} on {key[0]}"
     watched = overview.health[key].watched if key in overview.health else ()
-    remarks = listed(*(one.text for one in remarks_on(overview, key)))
+    remarks = listed(*(one.text for one in remarks_on(overview, key, now_ms)))
     notes = [("note", remarks)] if remarks else []
     if absent := absent_role(overview):
         remedy = Remedy("see what is missing", "piriscale status")
@@ -130,9 +142,11 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
         return _without_metric(overview, key, sample, notes)
     thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
     if silent := [one.metric for one in watched if not one.fresh]:
-        cause = ("cause", "no samples, so piriscale cannot see whether it is late")
-        lines = [thresholds, cause, *notes, *advise(NO_SAMPLES)]
-        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", NO_SAMPLES)
+        silence = describe_silent_sources(overview, key, now_ms)
+        cause = ("cause", f"{silence or 'no samples'}, so piriscale cannot see whether it is late")
+        remedy = SILENT_SOURCE if silence else NO_SAMPLES
+        lines = [thresholds, cause, *notes, *advise(remedy)]
+        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
     return Answer(key, f"{who} is in time", [thresholds, *notes])
 
 
@@ -141,9 +155,11 @@ def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, n
     if watched_by == WatchedBy.KERNEL:
         metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
+    if overview.is_background(key):
+        reason = for_people(overview.demands[key].not_borrowing or "it borrows the CPU that others leave idle")
+        lines = [("cause", listed(hindrance_of(sample) if sample else "", reason)), *notes]
+        return Answer(key, f"{who} is a background job", lines, "NO_THRESHOLD")
     cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
-    if key in overview.demands and (reason := overview.demands[key].not_borrowing):
-        cause = for_people(reason)
     remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy)
     lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
     lines += (line for other in others for line in advise(other, "or"))

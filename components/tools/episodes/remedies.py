@@ -20,6 +20,7 @@ class Remedy(NamedTuple):
 
 
 NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
+SILENT_SOURCE: Final = Remedy("unless it is idle, see what that source reads", "piriscale sources")
 
 
 def remedy_for(episode: Episode) -> Remedy:

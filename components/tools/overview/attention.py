@@ -188,7 +188,7 @@ def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
         if (node, name) in overview.workloads and (one := condition_of(overview, (node, name), now_ms)).trouble:
             key = f"{one.word.lower()} {node}/{name}"
             yield Need(dotted(name, node, one.trouble), one.level, key, node, name, one.why)
-        for remark in remarks_on(overview, (node, name)):
+        for remark in remarks_on(overview, (node, name), now_ms):
             key = f"{remark.kind} {node}/{name}"
             yield Need(dotted(name, node, remark.text), Level.WARN, key, node, name, remark.why)
 

@@ -9,8 +9,9 @@ from components.common.messaging.presence import away
 from components.tools.overview.actions import OpenAction
 from components.tools.overview.codes import refusal_in
 from components.tools.overview.decisions import proposal_of, would_meet
-from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck
+from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck, some_of
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
+from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import LARGER_SHM, notes_on
 from components.tools.overview.overview import Overview
@@ -120,17 +121,18 @@ def _care_of(overview: Overview, key: Key) -> str:
     return "not scaled" if server and server.version.startswith(_SILENT_ON_USE) else "unwatched"
 
 
-def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
+def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     """What the components ask a person to do about a workload. Its container may be gone."""
     demand, state = overview.demands.get(key), overview.workloads.get(key)
     sources = overview.sources[key[0]].sources if key[0] in overview.sources else ()
     broken = [source for source in sources if source.error and source.workload_id == key[1]]
     if key in overview.health:
-        yield from _on_health(overview.health[key], has_broken_source=bool(broken))
+        silence = describe_silent_sources(overview, key, now_ms)
+        yield from _on_health(overview.health[key], silence, has_broken_source=bool(broken))
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         code = overview.measures.exit_code_of(key)
         text = f"it crashed with exit code {code}, and was started again: see its log"
-        yield Remark("crash", text + _on_sigbus(code), "crashed")
+        yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its demand needs attention")
     for source in broken:
@@ -144,7 +146,20 @@ def remarks_on(overview: Overview, key: Key) -> Iterator[Remark]:
         yield from _on_labels(state.policy)
 
 
-def _on_health(health: WorkloadHealth, *, has_broken_source: bool) -> Iterator[Remark]:
+def describe_silent_sources(overview: Overview, key: Key, now_ms: int) -> str:
+    """The sources of a workload's silent metrics that report no error, each with the age of its last value."""
+    silent = (
+        {one.metric for one in overview.health[key].watched if not one.fresh} if key in overview.health else ()
+    )
+    texts = []
+    for source in overview.sources[key[0]].sources if silent and key[0] in overview.sources else ():
+        if source.workload_id == key[1] and source.metric in silent and not source.error:
+            since = "yet" if source.at is None else f"for {lasting(now_ms - source.at)}"
+            texts.append(f"its {source.kind} source {source.address} has given no new {source.metric} {since}")
+    return some_of(texts, "; ")
+
+
+def _on_health(health: WorkloadHealth, silence: str, *, has_broken_source: bool) -> Iterator[Remark]:
     if health.oom_kills:
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
         yield Remark(KILLS, for_people(health.attention or kills), "OOM kills")
@@ -152,10 +167,15 @@ def _on_health(health: WorkloadHealth, *, has_broken_source: bool) -> Iterator[R
         yield Remark("cpu", health.attention, "takes all CPU")
     elif health.attention and not (has_broken_source or health.starving):
         # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
-        yield Remark("samples", for_people(health.attention), "a threshold without samples")
+        text = (
+            f"{silence}: unless it is idle, see `piriscale sources`" if silence else for_people(health.attention)
+        )
+        yield Remark("samples", text, "a threshold without samples")
 
 
-def _on_sigbus(code: int | None) -> str:
+def _crash_hint(overview: Overview, key: Key, code: int | None) -> str:
+    if crash := heap_crash_of(overview, key):
+        return f"; {crash.cause}. `piriscale why {key[1]}` names the option"
     return f". SIGBUS often means that /dev/shm was full: {LARGER_SHM}" if code == BY_SIGNAL + SIGBUS else ""
 
 
@@ -186,7 +206,7 @@ def _absent(overview: Overview, key: Key, absence: str) -> Condition:
     if killed := overview.ended_by_oom_kill(key):
         told = f"it was OOM-killed: {told}"
     if _crashed(overview, key):
-        return Condition(absence, Level.WARN, told + _on_sigbus(code), "crashed", in_force=False)
+        return Condition(absence, Level.WARN, told + _crash_hint(overview, key, code), "crashed", in_force=False)
     if state.desired is not None and code != 0 and (killed or not _only_preallocated(overview, key)):
         return Condition(absence, Level.WARN, told, "OOM-killed" if killed else "", in_force=False)
     return Condition(absence, Level.QUIET, in_force=False, note="" if told == absence else told)
@@ -228,7 +248,8 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
 def _obstacle(episode: PerfState, relief: Relief) -> Reason | None:
     """Why nothing more is done. A cooldown passes by itself, so then the end of the last action counts."""
     reason = refusal_in(episode).root_reason
-    return relief.reason if reason is Reason.COOLDOWN else reason
+    reason = relief.reason if reason is Reason.COOLDOWN else reason
+    return None if reason is Reason.SUPERSEDED else reason
 
 
 def _waits(action: OpenAction, now_ms: int, earlier: Reason | None = None) -> str:

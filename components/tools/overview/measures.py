@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from components.common.messaging.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
 from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
-from schemas.node import ContainerReport, NodeSnapshot, UnitReport
+from schemas.node import ContainerReport, Heap, NodeSnapshot, UnitReport
 
 
 @dataclass
@@ -24,6 +24,7 @@ class _Node:
     units: dict[str, UnitReport] = field(default_factory=dict)
     oom_killed: frozenset[str] = frozenset()
     """The stopped containers whose last run ended by an OOM kill."""
+    heaps: dict[str, Heap] = field(default_factory=dict)
 
 
 class Measures:
@@ -70,6 +71,10 @@ class Measures:
     def unit_of(self, key: Key) -> UnitReport | None:
         """A container's systemd unit, if it has one."""
         return self._nodes[key[0]].units.get(key[1]) if key[0] in self._nodes else None
+
+    def heap_of(self, key: Key) -> Heap | None:
+        """A container's language runtime, if that fixes its largest heap at its start."""
+        return self._nodes[key[0]].heaps.get(key[1]) if key[0] in self._nodes else None
 
     def is_frozen(self, key: Key) -> bool:
         """Whether a container is under `podman pause`."""
@@ -126,7 +131,8 @@ def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | N
     frozen = frozenset(one.workload_id for one in snapshot.containers if one.paused)
     units = {one.workload_id: one.unit for one in snapshot.containers if one.unit}
     killed = frozenset(one.workload_id for one in snapshot.containers if one.oom_killed and not one.running)
-    return _Node(aliases, runs, codes, names, frozen, units, killed)
+    heaps = {one.workload_id: one.heap for one in snapshot.containers if one.heap}
+    return _Node(aliases, runs, codes, names, frozen, units, killed, heaps)
 
 
 def _completed(sample: AppMetrics, earlier: AppMetrics | None) -> AppMetrics:

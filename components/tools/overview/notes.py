@@ -9,6 +9,7 @@ from components.tools.overview.overview import Overview
 from schemas.labels import OwnPolicy
 from schemas.limits import MEMORY, ROOMS
 from schemas.metrics import ContainerUse
+from schemas.wording import for_people
 
 THROTTLED: Final = "throttled and unwatched"
 LARGER_SHM: Final = "create it with a larger --shm-size"
@@ -33,7 +34,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     if state is None or overview.measures.absence_of(key):
         return
     if health is not None and health.starving:
-        yield Note(_on_throttling(key[1], state.policy or OwnPolicy()), THROTTLED)
+        yield from _throttled(overview, key, state.policy or OwnPolicy())
     if isinstance(use, ContainerUse) and use.fills_default_shm:
         text = (
             f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "
@@ -46,6 +47,15 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
             "To have its limits managed, create it with --cpus and --memory"
         )
         yield Note(text, "a service without a limit to raise")
+
+
+def _throttled(overview: Overview, key: Key, own: OwnPolicy) -> Iterator[Note]:
+    """A busy background job is always throttled, at the CPU that it has borrowed. That is worth no note."""
+    if not overview.is_background(key):
+        yield Note(_on_throttling(key[1], own), THROTTLED)
+    elif reason := overview.demands[key].not_borrowing:
+        text = f"it is a background job that is throttled, and borrows no CPU: {for_people(reason)}"
+        yield Note(text, "a background job borrows no CPU")
 
 
 def _on_throttling(name: str, own: OwnPolicy) -> str:

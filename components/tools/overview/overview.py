@@ -237,6 +237,11 @@ class Overview:
         in_force = WorkloadClass.SERVICE if health.watched_by == WatchedBy.KERNEL else labelled
         return is_service(in_force, has_metric=bool(health.watched))
 
+    def is_background(self, key: Key) -> bool:
+        """Whether a workload has the class background, from a label or from a policy."""
+        demand = self.demands.get(key)
+        return demand is not None and (demand.borrowed is not None or demand.not_borrowing is not None)
+
     def ended_by_oom_kill(self, key: Key) -> bool:
         """Whether a container does not run because the kernel killed it for lack of memory."""
         state = self.workloads.get(key)

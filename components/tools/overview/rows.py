@@ -168,7 +168,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     loans = describe_loans(overview.loans.get(key[0]), key[1])
     strain = describe_strain(use) if isinstance(use, Strain) else ""
     share = share_of(overview.demands.get(key), actual)
-    remarks, holds = list(remarks_on(overview, key)), _holds(overview, key, share)
+    remarks, holds = list(remarks_on(overview, key, now_ms)), _holds(overview, key, share)
     watched = overview.health[key].watched if key in overview.health else ()
     advice = overview.recommendations.get(key)
     return WorkloadRow(
@@ -243,12 +243,12 @@ def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has
         return "no samples"
     if has_remarks:
         return "needs attention"
+    if demand and demand.borrowed is not None and not overview.is_service(key):
+        return "background"
     if health is not None and health.starving:
         return "held back"
     if overview.is_service(key) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
         return "in time"
-    if demand and demand.borrowed is not None:
-        return "background"
     return "running" if isinstance(condition.word, SyncState) else condition.word
 
 

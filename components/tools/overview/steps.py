@@ -22,6 +22,7 @@ from schemas.enums import (
     EventOutcome,
     OnShortage,
     Phase,
+    Reason,
     UpdateResult,
     Verdict,
 )
@@ -208,7 +209,11 @@ def _of_performance(one: _Performance) -> _Words:
             return ending.words, text, Level.GOOD if ending.in_time else Level.QUIET
         case PerfOutcome():
             text = joined(one.reason or one.outcome, one.message)
-            return "outcome reported" if one.action_id else "no scaling", text, LEVEL_OF_OUTCOME[one.outcome]
+            return (
+                "outcome reported" if one.action_id else "no scaling",
+                text,
+                level_of_outcome(one.outcome, one.reason),
+            )
         case PerfEffect():
             text = listed(one.message, one.doubt) if one.message else result_of(one)
             return verdict_of(one), text, level_of_effect(one)
@@ -229,7 +234,8 @@ def _of_action(one: _Action, why: str) -> _Words:
         case ScalingStatus() if one.outcome is not None:
             now = f"now {describe_actual(one.actual, one.desired)}" if one.actual and not one.dry_run else ""
             kind = " (dry run)" if one.dry_run else " (preallocation)" if one.cause.preallocation else ""
-            return f"{one.outcome}{kind}", listed(why, now), level_of_outcome(one.outcome, one.cause)
+            title = name_of_outcome(one.outcome, one.reason) + kind
+            return title, listed(why, now), level_of_outcome(one.outcome, one.reason, one.cause)
         case ScalingStatus():
             by = f"for {one.asked_by}" if one.asked_by and one.phase is Phase.ACCEPTED else ""
             return str(one.phase), joined(why, by), Level.WARN if one.phase is Phase.WAITING else Level.BUSY
@@ -268,6 +274,8 @@ def _of_update(one: _Update, why: str) -> _Words:
         case ActualReport():
             level = Level.BUSY if one.result is UpdateResult.SUCCESS else Level.WARN
             return "reported", listed(joined(one.result, why), _in_force(one.actual)), level
+        case ActualReply() if one.reason is Reason.SUPERSEDED:
+            return "judged", why, Level.QUIET
         case ActualReply():
             title = "verified" if one.verdict is Verdict.SYNCHRONIZED else "judged"
             return title, joined(one.verdict, why), LEVEL_OF_VERDICT[one.verdict]
@@ -275,8 +283,17 @@ def _of_update(one: _Update, why: str) -> _Words:
             return str(one.sync_state), why, LEVEL_OF_STATE[one.sync_state]
 
 
-def level_of_outcome(outcome: ActionOutcome | EventOutcome, cause: Cause | None) -> Level:
-    """A refused preallocation is no warning, because nobody needed that capacity."""
+def name_of_outcome(outcome: str, reason: Reason | None) -> str:
+    """An outcome for people. On the wire, an action that a newer one replaced is FAILED or REJECTED."""
+    return "superseded" if reason is Reason.SUPERSEDED else outcome
+
+
+def level_of_outcome(
+    outcome: ActionOutcome | EventOutcome, reason: Reason | None, cause: Cause | None = None
+) -> Level:
+    """A superseded action has not failed. A refused preallocation is no warning: nobody needed that capacity."""
+    if reason is Reason.SUPERSEDED:
+        return Level.QUIET
     if cause is not None and cause.preallocation and outcome == ActionOutcome.REJECTED:
         return Level.QUIET
     return LEVEL_OF_OUTCOME[outcome]

@@ -88,7 +88,11 @@ class Timeline:
             return Level.QUIET
         if self.effect is not None and level_of_effect(self.effect) is Level.WARN:
             return Level.WARN
-        return Level.BUSY if self.outcome is None else level_of_outcome(EventOutcome(self.outcome), self.asked_for)
+        return (
+            Level.BUSY
+            if self.outcome is None
+            else level_of_outcome(EventOutcome(self.outcome), self.reason, self.asked_for)
+        )
 
     @property
     def took_ms(self) -> float | None:

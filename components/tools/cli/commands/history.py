@@ -45,6 +45,7 @@ from components.tools.overview.decisions import (
     why_of,
     would,
 )
+from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import joined, listed
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Limits
@@ -112,7 +113,7 @@ class Entry:
         done = self.end.outcome == EventOutcome.COMPLETED
         idle = self.end.outcome == EventOutcome.NOT_REQUIRED and self.end.reason is None
         in_vain = self.effect is not None and self.effect.is_app_metric and self.effect.judged.in_vain
-        return not (done or idle) or in_vain or self.observed
+        return not (done or idle or self.end.reason is Reason.SUPERSEDED) or in_vain or self.observed
 
     def row(self, times: int = 1) -> tuple[str | Text, ...]:
         """For people."""
@@ -131,7 +132,8 @@ class Entry:
                 self.asked_by,
             )
         suffix = " (dry run)" if getattr(end, "dry_run", False) else count
-        outcome = Text(f"{end.outcome}{suffix}", styled(str(end.outcome)))
+        word = name_of_outcome(str(end.outcome), end.reason)
+        outcome = Text(f"{word}{suffix}", styled(word))
         if end.outcome == EventOutcome.NOT_REQUIRED:
             outcome = Text(f"{'gave up' if end.reason is Reason.NO_EFFECT else 'not scaled'}{suffix}", "yellow")
         why = listed(self.why, refusal, result_of(self.effect))

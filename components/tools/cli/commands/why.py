@@ -29,6 +29,7 @@ from components.tools.episodes.explanation import (
     cause_of,
     document_of,
     headline,
+    how_long,
     lines_of,
     next_run,
     utc,
@@ -36,6 +37,7 @@ from components.tools.episodes.explanation import (
 from components.tools.episodes.present import (
     Answer,
     absent_role,
+    crash_answer,
     is_seen,
     notes_on_limits,
     open_episode,
@@ -145,6 +147,18 @@ def answer(
     elif last is not None and last.state is EpisodeState.OPEN:
         last.end_not_recorded = not absent_role(overview)
         last.state = EpisodeState.ENDED if last.end_not_recorded else EpisodeState.INTERRUPTED
+    if crash := crash_answer(overview, key):
+        if last is not None and now_ms() - last.since <= RECENT_KILL_MS:
+            crash.lines.insert(1, ("also", f"{how_long(last)} from {utc(last.since)} UTC: {cause_of(last)}"))
+            crash.episode = last
+        return crash
+    return _present_or_past(key, overview, last, kill, settings)
+
+
+def _present_or_past(
+    key: Key, overview: Overview, last: Episode | None, kill: WorkloadHealth | None, settings: Settings | None
+) -> Answer:
+    """Explain the last episode or OOM kill with a line on the present, or else the present alone."""
     present, health = present_answer(overview, key, now_ms()), overview.health.get(key)
     if health is not None and health.oom_kills:
         kill = health

@@ -182,7 +182,7 @@ function drawMarks(plot, colour, labelled) {
     ctx.moveTo(x, bbox.top);
     ctx.lineTo(x, bbox.top + bbox.height);
     ctx.stroke();
-    const text = mark.change || mark.outcome || 'under way';
+    const text = mark.change || mark.ended || 'under way';
     const width = ctx.measureText(text).width;
     const start = Math.min(x + 4 * unit, bbox.left + bbox.width - width);
     if (!labelled || start < free) continue; // the line alone, where names would cover each other

@@ -59,7 +59,7 @@ function makePast(row) {
 function updatePast(made, row) {
   set(made.button, 'data-level', row.level);
   set(made.button, 'aria-pressed', row.key === chosen);
-  const ended = row.outcome === 'COMPLETED' ? '' : (row.outcome ?? 'under way');
+  const ended = row.outcome === 'COMPLETED' ? '' : (row.ended ?? 'under way');
   const cause = row.preallocation || (row.for_workload && row.cause === 'RESTORE') ? '' : (CAUSES[row.cause] ?? row.cause);
   const parts = row.observed
     ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]

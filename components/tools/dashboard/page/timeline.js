@@ -56,7 +56,7 @@ function drawFacts(line) {
   byId('timeline-facts').replaceChildren(
     h('strong', {}, line.workload),
     h('span', { class: 'muted' }, `on ${line.node}`),
-    h('span', { class: 'pill', 'data-level': line.level }, line.observed ? 'observed' : `${line.outcome ?? 'under way'}${line.dry_run ? ', dry run' : ''}`),
+    h('span', { class: 'pill', 'data-level': line.level }, line.observed ? 'observed' : `${line.ended ?? 'under way'}${line.dry_run ? ', dry run' : ''}`),
     h('span', {}, took),
     h('span', { class: 'muted' }, line.text),
   );
