@@ -18,6 +18,7 @@ from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnVal
 from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
 from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundings
+from components.node_agent.cgroup.support import missing_features
 from components.node_agent.cgroup.units import (
     WEIGHT,
     Unit,
@@ -67,6 +68,8 @@ class Kernel:
         """Raises QueryFailedError when no cgroup hierarchy is mounted below `root`."""
         self._root = f"{root}/"
         self.cgroups = Cgroups(root, CONTROLLERS)
+        self.unsupported = {limit: str(why) for limit, why in missing_features(self.cgroups, root).items()}
+        """The limits that this kernel lacks, each with the cause and the remedy."""
         self.weights = Weights()
         self._form: Format = V1() if self.cgroups.version == 1 else V2(self.weights)
         self.watches = Watches()
@@ -131,7 +134,9 @@ class Kernel:
                 return seen
             placement = self.cgroups.of(container)
             reader = self._reader(container, placement)
-            around = Surroundings(self._enclosure.directories, partial(self._scales_unit, container))
+            around = Surroundings(
+                self._enclosure.directories, partial(self._scales_unit, container), self.unsupported
+            )
             seen = reader.read(around, exact=exact)
             if self.cgroups.of(container) == placement:  # else files that were gone have read as "unlimited"
                 return seen

@@ -21,6 +21,11 @@ _NO_ID: Final = "\0"
 
 PLACEMENTS_MAX: Final = 20_000
 NAMESPACE_REMEDY: Final = "run the agent in the host's namespaces (podman run --pid=host --cgroupns=host)"
+NOT_MOUNTED: Final = "no cgroup hierarchy with CPU and memory is mounted"
+NOT_MOUNTED_REMEDY: Final = (
+    "mount /sys/fs/cgroup (mount -t cgroup2 none /sys/fs/cgroup); "
+    "for cgroup v1, also boot with cgroup_enable=memory"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +96,7 @@ class Cgroups:
         for line in lines:
             self._note_mount(line)
         if self.version == 0:
-            raise QueryFailedError("no cgroup hierarchy with CPU and memory is mounted; mount /sys/fs/cgroup")
+            raise QueryFailedError(f"{NOT_MOUNTED}; {NOT_MOUNTED_REMEDY}")
 
     def _note_mount(self, line: str) -> None:
         mount, _, filesystem = line.partition(" - ")
@@ -109,6 +114,10 @@ class Cgroups:
         if "cpu" in self._v1 and "memory" in self._v1:
             return 1
         return 2 if self._v2 is not None else 0
+
+    def is_in_v1(self, controller: str) -> bool:
+        """Whether a hierarchy of cgroup v1 holds the controller, so that v2 cannot have it."""
+        return controller in self._v1
 
     def root_directory(self, controller: str) -> str | None:
         """The top directory of a controller's hierarchy; None when it is not mounted."""

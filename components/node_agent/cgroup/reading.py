@@ -48,12 +48,14 @@ def no_file(kind: CgroupKind) -> str:
 
 
 class Surroundings(NamedTuple):
-    """Which cgroups above a container are not simply its parents."""
+    """What a reading must know about the node, and about the cgroups above the container."""
 
     enclosure: frozenset[str]
     """The directories whose limits are the node's size."""
     scales_unit: Callable[[], bool]
     """Whether the limits of its systemd unit are its own."""
+    unsupported: Mapping[str, str]
+    """The limits that the kernel lacks, each with the cause and the remedy."""
 
 
 class RunReader:
@@ -218,7 +220,7 @@ def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforce
         parents=Limits(**parents),
         period_us=next((period for quota, period in quotas if quota), quotas[0][1]),
         memory_high=None if high is None else high // BYTES_PER_MIB,
-        unchangeable=_unchangeable(placement),
+        unchangeable={**_unchangeable(placement), **around.unsupported},
         groups=_groups(shared),
         cpu_place=_cpu_place(form, placement.levels["cpu"].above[1 if unit else 0 :], Limits(**parents)),
         default_shares=form.default_shares,

@@ -27,7 +27,14 @@ from components.node_agent.oom.kills import OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.events import EventWatcher
 from components.node_agent.podman.api.orphans import Orphans
-from components.node_agent.podman.api.rest import PodmanRest, before, full_set, resources_for, version_in
+from components.node_agent.podman.api.rest import (
+    PodmanRest,
+    before,
+    full_set,
+    oci_runtime,
+    resources_for,
+    version_in,
+)
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
@@ -246,8 +253,7 @@ class PodmanRuntime(ContainerRuntime):
     def info(self) -> RuntimeInfo:
         """Podman's version, what it may change, and the machine. Takes about 0.3 s: Podman measures CPU use."""
         text, host = self._rest.info()
-        runtime = host.get("ociRuntime") or {}
-        self._kernel.weights.runtime_is(str(runtime.get("name")), version_in(str(runtime.get("version"))))
+        self._kernel.weights.runtime_is(*oci_runtime(host))
         with suppress(ContainerRuntimeError):  # the node's size depends on where they live
             self.containers(fresh=False)
         return RuntimeInfo(
@@ -255,7 +261,7 @@ class PodmanRuntime(ContainerRuntime):
             total=self._kernel.host().total,
             cgroup_version=self._kernel.cgroups.version,
             rootless=bool((host.get("security") or {}).get("rootless")),
-            unsupported=_unsupported(text, host.get("cgroupControllers") or []),
+            unsupported=_unsupported(text, host.get("cgroupControllers") or []) | self._kernel.unsupported,
         )
 
     def host(self) -> Host:

@@ -90,6 +90,18 @@ def version_in(text: str) -> tuple[int, ...]:
     return tuple(int(part) for part in match.group().split(".")) if match else ()
 
 
+def oci_runtime(host: Mapping[str, Any]) -> tuple[str, tuple[int, ...]]:
+    """The program and version of the default OCI runtime, from the host's part of `podman info`.
+
+    Podman's name for it is whatever containers.conf says, such as a path or an alias. So the name comes from the
+    program's own output, "crun version 1.21", and only otherwise from Podman.
+    """
+    runtime = host.get("ociRuntime") or {}
+    output = str(runtime.get("version"))
+    named = re.match(r"(\S+) version\b", output)
+    return Path(named[1] if named else str(runtime.get("name"))).name, version_in(output)
+
+
 def resources_for(changes: Limits, own: OwnValues) -> Resources:
     """The body that makes `changes` and keeps the container's CFS period and swap allowance."""
     return _merged(oci(value, own) for name, value in changes.by_name.items() if (oci := CGROUP_KINDS[name].oci))

@@ -14,7 +14,7 @@ from components.tools.cli.assembly import role_of
 from components.tools.cli.doctor.broker import check_cluster, check_connection, check_promises
 from components.tools.cli.doctor.certificates import check_certificates
 from components.tools.cli.doctor.checks import Check, Finding, Level, note, run_all
-from components.tools.cli.doctor.kernel import check_counters
+from components.tools.cli.doctor.kernel import check_kernel
 from components.tools.cli.doctor.mosquitto_conf import check_configuration
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
 from components.tools.cli.doctor.retained import check_retained
@@ -63,7 +63,7 @@ def doctor(
         Check("storage", lambda: check_storage(settings), "see whether a disk or a mount hangs"),
     ]
     if settings.node_agent.runtime != "simulated":
-        on_this_machine.append(Check("kernel", check_counters, "see whether /proc and /sys can be read"))
+        on_this_machine.append(Check("kernel", check_kernel, "see whether /proc and /sys can be read"))
     connected = all(one.level is Level.OK for one in found)
     found += run_all(on_the_bus + on_this_machine if connected else on_this_machine)
     found += [replace(note(text), area="config") for text in settings.unreachable]

@@ -1,11 +1,33 @@
-"""Which signs of a shortage this kernel does not count."""
+"""Which limits this kernel cannot enforce, and which signs of a shortage it does not count."""
 
 from pathlib import Path
 
 from components.node_agent.cgroup.kinds import CONTROLLERS
 from components.node_agent.cgroup.paths import Cgroups
+from components.node_agent.cgroup.support import Missing, missing_features
 from components.node_agent.runtime import QueryFailedError
-from components.tools.cli.doctor.checks import Finding, note
+from components.tools.cli.doctor.checks import Finding, note, wrong
+from schemas.limits import ROOMS
+
+
+def check_kernel(root: Path = Path("/")) -> list[Finding]:
+    """One finding for each missing feature. Without limits of CPU or memory it is wrong, otherwise a note."""
+    limits: dict[Missing, list[str]] = {}
+    for limit, missing in missing_here(root).items():
+        limits.setdefault(missing, []).append(limit)
+    found = []
+    for missing, names in limits.items():
+        finding = note if ROOMS.keys().isdisjoint(names) else wrong
+        found.append(finding(f"{missing.cause}, so {', '.join(names)} cannot be changed", missing.remedy))
+    return found + check_counters(root)
+
+
+def missing_here(root: Path) -> dict[str, Missing]:
+    """What the kernel lacks, by the name of the limit."""
+    try:
+        return missing_features(Cgroups(root, CONTROLLERS), root)
+    except QueryFailedError:
+        return {}  # the check of Podman reports it
 
 
 def check_counters(root: Path = Path("/")) -> list[Finding]:
@@ -20,12 +42,10 @@ def check_counters(root: Path = Path("/")) -> list[Finding]:
         text = "cannot see whether a container waits for a processor, so busy neighbours are not found"
         found.append(note(text, "use cgroup v2 and boot with psi=1, or a kernel with CONFIG_SCHEDSTATS"))
     if cgroups.version == 1:
-        memory, cpu = (Path(str(cgroups.root_directory(name))) for name in ("memory", "cpu"))
+        memory = Path(str(cgroups.root_directory("memory")))
         if "workingset_refault" not in _text(memory / "memory.stat"):
             text = "cannot see whether a container rereads files from disk, so a starved page cache is not raised"
             found.append(note(text, "boot with systemd.unified_cgroup_hierarchy=1, or use a newer kernel"))
-        if not _text(cpu / "cpu.cfs_quota_us"):
-            found.append(note("this kernel has no CPU limits", "use a kernel with CONFIG_CFS_BANDWIDTH"))
     return found
 
 

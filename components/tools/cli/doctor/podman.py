@@ -11,12 +11,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from components.common.settings import NodeAgentSettings, Settings
+from components.node_agent.cgroup.kinds import CGROUP_KINDS
+from components.node_agent.cgroup.paths import NOT_MOUNTED, NOT_MOUNTED_REMEDY
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
 from components.node_agent.podman.api.catalog import from_list
 from components.node_agent.podman.api.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
-from components.node_agent.podman.api.rest import PodmanRest, default_url, start_command, version_in
+from components.node_agent.podman.api.rest import PodmanRest, default_url, oci_runtime, start_command, version_in
 from components.node_agent.runtime import ContainerRuntimeError, RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
+from components.tools.cli.doctor.kernel import missing_here
 from components.tools.cli.doctor.systemd import check_systemd
 
 ANSWER_WITHIN_S: Final = 6.0
@@ -36,6 +39,8 @@ class Cgroups:
     """1 or 2: which controls CPU and memory; 0: neither."""
     hybrid: bool
     """v1 and v2 are mixed."""
+    unsupported: frozenset[str] = frozenset()
+    """The controllers of the limits that the kernel lacks. Delegating them would not help."""
 
 
 def read_cgroups(root: Path = Path("/")) -> Cgroups:
@@ -46,7 +51,8 @@ def read_cgroups(root: Path = Path("/")) -> Cgroups:
     v2 = any(fields[2] == "cgroup2" for fields in mounts)
     if {"cpu", "memory"} <= v1:
         return Cgroups(1, hybrid=v2)
-    return Cgroups(2 if v2 else 0, hybrid=v2 and bool(v1))
+    unsupported = frozenset(CGROUP_KINDS[limit].controller for limit in missing_here(root))
+    return Cgroups(2 if v2 else 0, hybrid=v2 and bool(v1), unsupported=unsupported)
 
 
 def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settings | None = None) -> list[Finding]:
@@ -105,18 +111,19 @@ def judge_host(host: dict[str, Any], cgroups: Cgroups, *, running: bool = False)
     rootless = bool((host.get("security") or {}).get("rootless"))
     if not keeps_events(host):
         yield wrong(NO_EVENTS, NO_EVENTS_REMEDY)
-    if cgroups.hybrid and (host.get("ociRuntime") or {}).get("name") == "crun":
+    if cgroups.hybrid and oci_runtime(host)[0] == "crun":
         remedy = 'apt-get install runc; set runtime = "runc" under [engine] of /etc/containers/containers.conf'
         text = "crun cannot create containers where cgroup v1 and v2 are mixed"
         yield note(f"{text}; those that run are not affected", remedy) if running else wrong(text, remedy)
     if cgroups.version == 0:
-        remedy = "mount /sys/fs/cgroup (mount -t cgroup2 none /sys/fs/cgroup)"
-        yield wrong("no cgroup hierarchy with CPU and memory is mounted", remedy)
+        yield wrong(NOT_MOUNTED, NOT_MOUNTED_REMEDY)
     elif cgroups.version == 1 and rootless:
         remedy = "run Podman and the agent as root, or boot with systemd.unified_cgroup_hierarchy=1"
         yield wrong("without root, limits need cgroup v2, and this machine has v1", remedy)
     elif cgroups.version == 2:
-        yield from _judge_controllers(set(host.get("cgroupControllers") or ()), rootless=rootless)
+        # The check of the kernel reports what it lacks.
+        controllers = {*(host.get("cgroupControllers") or ()), *cgroups.unsupported}
+        yield from _judge_controllers(controllers, rootless=rootless)
 
 
 def _judge_controllers(controllers: set[str], *, rootless: bool) -> Iterator[Finding]:

@@ -1,0 +1,71 @@
+"""Which limits this kernel cannot enforce for any container, because of how it was built or booted."""
+
+import os
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from components.node_agent.cgroup.kinds import CGROUP_KINDS
+from components.node_agent.cgroup.paths import Cgroups, read_text
+
+_OPTIONS: Final = {"cpu": "FAIR_GROUP_SCHED", "cpuset": "CPUSETS", "memory": "MEMCG", "pids": "CGROUP_PIDS"}
+"""The build option of each controller."""
+
+
+class Missing(NamedTuple):
+    """A feature that the kernel lacks."""
+
+    cause: str
+    remedy: str
+
+    def __str__(self) -> str:
+        return f"{self.cause}; {self.remedy}"
+
+
+NO_BANDWIDTH: Final = Missing("this kernel has no CPU limits", "use a kernel with CONFIG_CFS_BANDWIDTH")
+SPLIT: Final = Missing(
+    "the controllers cpu and memory are not in the same version of cgroups",
+    "boot with systemd.unified_cgroup_hierarchy=1",
+)
+
+
+def missing_features(cgroups: Cgroups, root: Path) -> dict[str, Missing]:
+    """By the name of each limit that cannot be enforced. A feature that cannot be checked counts as present."""
+    found = {}
+    if (present := _controllers(cgroups)) is not None:
+        for limit, kind in CGROUP_KINDS.items():
+            if (name := kind.files[1].partition(".")[0]) not in present:
+                found[limit] = SPLIT if cgroups.is_in_v1(kind.controller) else _no_controller(name)
+    if "cpu_limit" not in found and _lacks_bandwidth(cgroups, root):
+        found["cpu_limit"] = NO_BANDWIDTH
+    return found
+
+
+def _no_controller(name: str) -> Missing:
+    built = f", or use a kernel with CONFIG_{_OPTIONS[name]}" if name in _OPTIONS else ""
+    return Missing(
+        f"this kernel runs without the cgroup controller {name}",
+        f"add cgroup_enable={name} to the kernel's command line and reboot{built}",
+    )
+
+
+def _controllers(cgroups: Cgroups) -> list[str] | None:
+    """All controllers of cgroup v2. None: unknown. A cgroup namespace shows only the delegated controllers."""
+    top = cgroups.root_directory("cpu")
+    if cgroups.version != 2 or os.access(f"{top}/cgroup.type", os.F_OK):  # the real root has no such file
+        return None
+    try:
+        return read_text(f"{top}/cgroup.controllers").split()
+    except OSError:
+        return None
+
+
+def _lacks_bandwidth(cgroups: Cgroups, root: Path) -> bool:
+    """In cgroup v2 the root has no quota file, and other cgroups have one only while `cpu` is enabled for them."""
+    top, sysctl = Path(str(cgroups.root_directory("cpu"))), root / "proc/sys/kernel/sched_cfs_bandwidth_slice_us"
+    file = CGROUP_KINDS["cpu_limit"].files[cgroups.version - 1]
+    try:
+        if (top / file).exists() or any(top.glob(f"*/{file}")):
+            return False
+        return sysctl.parent.is_dir() and not sysctl.exists()
+    except OSError:
+        return False
