@@ -7,7 +7,8 @@ from difflib import get_close_matches
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar, Final, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from annotated_types import Ge, Le, MaxLen
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, Strict, model_validator
 
 LARGEST_INTEGER: Final = 2**53
 """Integers above this lose digits in JSON clients that know only doubles."""
@@ -39,8 +40,9 @@ _DRY_RUN: Final = (
 )
 
 Id = Annotated[str, Field(min_length=1, max_length=ID_LENGTH_MAX)]
-Count = Annotated[int, Field(strict=True, ge=0, le=LARGEST_INTEGER)]
-Text = Annotated[str, Field(max_length=4096)]
+# These have no `Field`: older versions of pydantic store a model's default in it, and give it to later models too.
+Count = Annotated[int, Strict(), Ge(0), Le(LARGEST_INTEGER)]
+Text = Annotated[str, MaxLen(4096)]
 
 
 def _whole(value: Any) -> Any:
