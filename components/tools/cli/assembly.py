@@ -8,7 +8,7 @@ from typing import Final
 from components.common.component import Component
 from components.common.settings import Settings, state_directory
 from components.common.shell.shell import Build
-from components.tools.cli.errors import UsageError
+from components.tools.cli.errors import CliError, UsageError, missing_package
 from schemas.topics import Role
 
 ROLES: Final = (
@@ -43,9 +43,12 @@ def roles_of(settings: Settings) -> tuple[Role, ...]:
 
 
 def builder_of(role: Role, settings: Settings) -> Build:
-    """What makes this component; its package is imported now."""
+    """What makes this component; its package is imported now. Raises CliError if it lacks a library."""
     folder = "components.tools" if role in TOOLS else "components"
-    package = importlib.import_module(f"{folder}.{role}")
+    try:
+        package = importlib.import_module(f"{folder}.{role}")
+    except ModuleNotFoundError as error:
+        raise CliError(missing_package(error)) from error
     build = partial(package.build, settings)
     if role not in WITH_DATABASE:
         return build

@@ -15,6 +15,8 @@ EXIT_TIMED_OUT: Final = 5
 EXIT_INTERRUPTED: Final = 130
 RESTART: Final = -1
 """Not an exit code: the command restarts in the same process, so that systemd sees no exit."""
+_PACKAGES: Final = {"paho": "paho-mqtt", "yaml": "pyyaml"}
+"""The packages that are not named after their module."""
 
 
 class CliError(Exception):
@@ -30,6 +32,12 @@ class UsageError(CliError):
 
     def __init__(self, text: str) -> None:
         super().__init__(text, EXIT_USAGE)
+
+
+def missing_package(error: ModuleNotFoundError) -> str:
+    """Which Python package an import lacks, by the name under which it is installed."""
+    module = (error.name or "").partition(".")[0]
+    return f"the Python package {_PACKAGES.get(module, module.replace('_', '-'))} is not installed"
 
 
 def discard(stream: TextIO) -> None:

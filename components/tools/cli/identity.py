@@ -14,7 +14,7 @@ from broker.configuration import is_loopback
 from broker.options import BrokerOptions, TlsFiles
 from components.common.settings.broker import BrokerSettings
 from components.common.shell.shell import Connect
-from components.tools.cli.errors import UsageError
+from components.tools.cli.errors import UsageError, missing_package
 from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
@@ -102,8 +102,11 @@ def connector_for(settings: BrokerSettings, certificates: dict[str, Path] | None
 
 def _warn_of_end(cert_file: Path) -> None:
     """Log a warning if a certificate expires soon."""
-    from broker.certificates import CertificateError, read_certificate  # heavy, and not needed by most
-
+    try:
+        from broker.certificates import CertificateError, read_certificate  # heavy, and not needed by most
+    except ModuleNotFoundError as error:  # TLS itself needs only the standard library
+        _log.warning("the expiry of %s is not checked: %s", cert_file, missing_package(error))
+        return
     try:
         until = read_certificate(cert_file).until
     except CertificateError as error:

@@ -19,7 +19,15 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, NoReturn
 import typer
 from typer.core import TyperGroup
 
-from components.tools.cli.errors import EXIT_FAILURE, EXIT_INTERRUPTED, EXIT_OK, RESTART, CliError, discard
+from components.tools.cli.errors import (
+    EXIT_FAILURE,
+    EXIT_INTERRUPTED,
+    EXIT_OK,
+    RESTART,
+    CliError,
+    discard,
+    missing_package,
+)
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -83,6 +91,9 @@ class _Commands(TyperGroup):
             lines = f"piriscale: {error}".split("\n")  # they may quote what others have published
             print(*map(printable, lines), sep="\n", file=sys.stderr)
             code = error.code
+        except ModuleNotFoundError as error:  # a node may have only the packages that its components need
+            print(f"piriscale: {missing_package(error)}, and this command needs it", file=sys.stderr)
+            code = EXIT_FAILURE
         except KeyboardInterrupt:
             code = EXIT_INTERRUPTED
         except BrokenPipeError:  # the reader, such as `head`, has seen enough

@@ -4,10 +4,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from broker.access import component_identity
-from broker.certificates import CertificateError, Issued, read_certificate
 from broker.tls import server_valid_until
 from components.common.settings import Settings
 from components.tools.cli.assembly import ROLES
@@ -15,6 +14,9 @@ from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.doctor.rights import ourselves
 from components.tools.cli.errors import UsageError
 from components.tools.cli.identity import EXPIRES_SOON, options_of, person
+
+if TYPE_CHECKING:
+    from broker.certificates import Issued
 
 ANSWER_WITHIN_S: Final = 5.0
 
@@ -25,7 +27,7 @@ def check_certificates(settings: Settings, now: datetime | None = None) -> list[
     return [*judge(_certificates(settings), now), *_judge_broker(settings, now)]
 
 
-def judge(certificates: Iterable[Issued], now: datetime) -> Iterator[Finding]:
+def judge(certificates: Iterable["Issued"], now: datetime) -> Iterator[Finding]:
     """A finding for each certificate that is not valid or expires soon, and one for all others."""
     good = []
     for each in certificates:
@@ -59,12 +61,14 @@ def _expires(until: datetime, now: datetime) -> str:
     return f"expires on {until:%Y-%m-%d}, in {(until - now).days} days"
 
 
-def _certificates(settings: Settings) -> list[Issued]:
+def _certificates(settings: Settings) -> list["Issued"]:
     """The certificates on this machine. One that several identities share is listed once."""
     found: dict[Path, Issued] = {}
     for identity in (*(component_identity(role, settings.node_agent.node) for role in ROLES), person()):
         tls = settings.broker.of(identity).tls
         if tls is not None and tls.cert_file is not None:
+            from broker.certificates import CertificateError, read_certificate  # a node may lack cryptography
+
             with suppress(CertificateError):  # it belongs to another machine, or another user
                 found[tls.cert_file] = read_certificate(tls.cert_file)
     return list(found.values())

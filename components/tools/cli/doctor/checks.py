@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final, NamedTuple
 
+from components.tools.cli.errors import missing_package
+
 _log = logging.getLogger(__name__)
 
 WITHIN_S: Final = 20.0
@@ -66,6 +68,8 @@ def run_all(checks: Sequence[Check], within_s: float = WITHIN_S) -> list[Finding
     def run(number: int, check: Check) -> None:
         try:
             results[number] = list(check.find())
+        except ModuleNotFoundError as error:
+            results[number] = [wrong(f"not checked: {missing_package(error)}", "install it for this check")]
         except Exception as error:  # noqa: BLE001 - a broken check must not hide the findings of the others
             _log.exception("the check of %s failed", check.area)
             text = f"could not be checked: {type(error).__name__}: {error}"

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from broker.access import PER_NODE, Person, Principal, component_identity, rights_of
-from broker.certificates import CertificateError, read_certificate
 from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 from broker.paho_client import REFUSED_FROM
@@ -77,6 +76,8 @@ def ourselves(settings: Settings) -> BrokerSettings:
 def identity_of(settings: BrokerSettings) -> str:
     """Our name in the broker's ACL: that of the certificate, else the user name. Empty if there is none."""
     if settings.tls is not None and settings.tls.cert_file is not None:
+        from broker.certificates import CertificateError, read_certificate  # a node may lack cryptography
+
         with contextlib.suppress(CertificateError):  # one without a common name
             return read_certificate(settings.tls.cert_file).name
     return settings.username or ""
