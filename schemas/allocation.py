@@ -14,6 +14,9 @@ class WorkloadDemand(Message):
     workload_id: Name
     priority: Count = Field(description="a higher priority gets capacity first")
     baseline: Limits = Field(description="its own limits")
+    baseline_revisions: dict[Name, Count] | None = Field(
+        None, max_length=16, description="by limit, the revision of ResourceManager's baseline that it follows"
+    )
     demand: Limits = Field(description="what it should have now if the node were empty")
     given: Limits = Field(Limits(), description="what it has now")
     extra: Amount = Field(description="what it has above its own limits")

@@ -8,6 +8,7 @@ from schemas.enums import DesiredOperation, Reason, ReconcileCause, SyncState, U
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, MiB, Millicores
 from schemas.message import LARGEST_INTEGER, Count, Frozen, Id, Message, Name, Reply, Request, Text
+from schemas.units import LARGEST_QUANTITY
 
 ATTEMPT_MAX: Final = 1_000_000
 CREDIBLE_MAX: Final = LARGEST_INTEGER // 4
@@ -90,6 +91,12 @@ class DesiredRequest(Request):
         None,
         description="set if a RECORD did not wait for its grant; it is valid only in this term",
     )
+    manual: bool | None = Field(
+        None, description="whether the target becomes the baseline once it is in force; absent: not known"
+    )
+    temporary: bool | None = Field(
+        None, description="true: the target is preallocated or borrowed, so even a release makes no baseline of it"
+    )
 
 
 class DesiredReply(Reply):
@@ -162,6 +169,20 @@ class LastFailure(Frozen):
     ts: Count = Field(description="UTC epoch ms")
 
 
+class Baseline(Frozen):
+    """The value that a container's owner last gave one of its limits. Automatic scaling never changes it."""
+
+    value: Annotated[int, Field(strict=True, gt=0, le=LARGEST_QUANTITY, description="in the unit of the limit")]
+    revision: Count = Field(description="changes whenever the owner sets the limit, even to the same value")
+    manual: bool | None = Field(None, description="true: a manual action set it, or it is adopted drift")
+    assumed: bool | None = Field(
+        None, description="true: it was found in force, and piriscale may have set it before a ledger was lost"
+    )
+    temporary: bool | None = Field(
+        None, description="true: the present limit is not this value, but is preallocated or borrowed"
+    )
+
+
 class ResourceState(Message):
     """The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.
 
@@ -189,6 +210,11 @@ class ResourceState(Message):
         None, description="set while a background job may borrow: no more CPU is allocated to it, millicores"
     )
     not_borrowing: Text | None = Field(None, description="why a background job may not borrow")
+    baselines: dict[Name, Baseline] | None = Field(
+        None,
+        max_length=16,
+        description="the owner's CPU limit, memory limit and weight, by name; a missing one is not known or unset",
+    )
 
 
 class NodeCapacity(Message):

@@ -12,6 +12,7 @@ from typing import Final
 
 from components.action_controller.task import Task
 from components.common.component import Instant
+from components.common.messaging.manual_action import RESTORE_ID
 from components.common.messaging.repeater import FIRST_REPEAT_S, Repeater, request_id
 from components.common.settings import ActionControllerSettings
 from schemas.enums import (
@@ -35,7 +36,7 @@ from schemas.resources import (
     ValidateReply,
     ValidateRequest,
 )
-from schemas.scaling import ScalingStatus
+from schemas.scaling import OURS, ScalingAction, ScalingStatus
 
 Step = Sequence[Message] | ScalingStatus
 
@@ -183,6 +184,8 @@ class Workflow:
             operation=operation,
             target=task.action.target,
             term=term,
+            manual=_is_manual(task.action),
+            temporary=_is_temporary(task.action) or None,
         )
 
     def on_desired_reply(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
@@ -341,3 +344,15 @@ class Workflow:
             self._repeater.answered(task.request_id)
             self._waiting.pop(task.request_id, None)
             task.request_id = None
+
+
+def _is_manual(action: ScalingAction) -> bool:
+    """Whether an action sets a new baseline. Every action does, except piriscale's own and those of `restore`."""
+    automatic = action.action_id.startswith(OURS) and action.cause.type not in (CauseType.CLI, CauseType.EXTERNAL)
+    return not (automatic or action.action_id.startswith(RESTORE_ID))
+
+
+def _is_temporary(action: ScalingAction) -> bool:
+    """Whether an action sets a limit that is preallocated, or that a background job has while it borrows."""
+    cause = action.cause
+    return bool(cause.preallocation) or (cause.type is CauseType.LEND and cause.for_workload is None)

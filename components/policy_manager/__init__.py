@@ -3,6 +3,7 @@
     samples ─▶ measurement ─▶ inputs ─▶ rules ─▶ allocation ─▶ output ─▶ scaling/action
 
 These five packages are pure. `handlers` runs them, `state` holds their inputs, and `storage` keeps those on disk.
+`ownership` keeps the baselines in step with ResourceManager, which knows the limits that each owner has set.
 `manager` is the component. `sizing` computes the advice of `piriscale recommend`, and steers nothing.
 
 PolicyManager reserves nothing and touches no runtime: ResourceManager alone grants capacity.

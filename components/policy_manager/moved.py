@@ -1,4 +1,4 @@
-"""The modules of PolicyManager that had another path up to 0.4.0. The old paths can still be imported."""
+"""The modules of PolicyManager that had another path up to 0.5.0. The old paths can still be imported."""
 
 from typing import Final
 
@@ -27,6 +27,7 @@ MOVED_MODULES: Final = {
     "reconcile": "components.policy_manager.allocation.reconcile",
     "record": "components.policy_manager.inputs.record",
     "reports": "components.policy_manager.handlers.reports",
+    "rules.leftovers": "components.policy_manager.ownership.guessing",
     "settling": "components.policy_manager.handlers.node_pass",
     "shortage": "components.policy_manager.rules.bottlenecks",
     "spare": "components.policy_manager.rules.spare",

@@ -23,6 +23,7 @@ from components.policy_manager.measurement.tuning import STALE_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.output.exposition import Counts
 from components.policy_manager.output.messages import Stamp, outcome_of
+from components.policy_manager.ownership.accounts import unchanged_accounts, valid_record
 from components.policy_manager.rules.bottlenecks import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
@@ -209,9 +210,9 @@ class State:
             fills_memory=workload.fills_memory(at),
             default_weight=node.default_weight,
             policy=policy,
-            record=workload.valid_record(at),
+            record=valid_record(workload, at),
             limits=workload.limits(at),
-            set_by_hand=frozenset(workload.reported.desired if workload.reported else ()),
+            unchanged=unchanged_accounts(workload, at),
             possible=node.possible(workload),
             overcommitted=node.overcommitted,
             paused=None if pause is None else str(pause),

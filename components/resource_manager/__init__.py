@@ -2,7 +2,7 @@
 
 `manager` maps each message to a step. An action passes the steps in `actions`, and `completion` closes it or rolls
 it back. Between actions, `reports` takes in what other components publish. `ownership` decides which limits a
-container's owner has given it.
+container's owner has given it, and `baselines` keeps them.
 
 Each step gets a unit of work from `store`, with the ledger of frozen `records`. `capacity` computes what is free.
 """

@@ -7,6 +7,7 @@ from typing import Final, TypeVar
 
 from components.common.component import Refusal
 from components.common.messaging.repeater import request_id
+from components.resource_manager.baselines import after_action
 from components.resource_manager.records import (
     NO_START,
     SYNCHRONIZED,
@@ -47,7 +48,7 @@ def defer_to_next_start(work: UnitOfWork, row: ActionRow) -> Ended:
 
     What the container had above the target is free at once, and no later rollback returns to it.
     """
-    record = work.ledger.workloads[row.key]
+    record = after_action(work.ledger.workloads[row.key], row, work.now.epoch_ms)
     actual = record.actual and record.actual.at_most(row.target.only(ROOMS))
     work.save(replace(record, actual=actual, synchronized=record.desired))
     for held in work.ledger.active_rows(row.key):
@@ -68,6 +69,7 @@ def confirm_desired(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> W
     for row in work.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED and row.generation == record.generation:
             close_action(work, row, SYNCHRONIZED)
+            record = after_action(record, row, work.now.epoch_ms)
         elif row.stage is Stage.HELD:
             free_reservation(work, row)  # the confirmed generation is the row's rollback, or a later one
     # A newer observation may already show that the confirmed limits are gone again.

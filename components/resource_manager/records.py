@@ -13,7 +13,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
 from schemas.node import CpuPlace, Parent
-from schemas.resources import ATTEMPT_MAX, Fence, LastFailure, ResourceState
+from schemas.resources import ATTEMPT_MAX, Baseline, Fence, LastFailure, ResourceState
 
 if TYPE_CHECKING:
     from dataclasses import replace as replace  # noqa: PLC0414 - so mypy checks each name and value
@@ -154,6 +154,12 @@ class WorkloadRecord:
     """What the container's systemd unit was last known to state, by limit."""
     policy: OwnPolicy | None = None
     """What the container's labels say."""
+    baselines: dict[str, Baseline] | None = None
+    """The limits that the owner has given the container, by name; None: not looked at yet. See `baselines.py`."""
+    baseline_revision: int = 0
+    """The highest revision that was given to a baseline of this workload."""
+    left_in_force: dict[str, int] = field(default_factory=dict)
+    """The temporary limits that stayed in force after a release. They are not the owner's."""
     started_at: int = 0
     running: bool = False
     busy: bool = False
@@ -281,6 +287,7 @@ class WorkloadRecord:
             "oom_killed": self.oom_killed,
             "cpu_baseline": self.borrows_above,
             "not_borrowing": self.not_borrowing,
+            "baselines": self.baselines or None,
         }
 
     def view(self) -> ResourceState:
@@ -344,6 +351,10 @@ class ActionRow:
     stage: Stage
     attempt: int = 1
     target: Limits = _NO_LIMITS
+    manual: bool | None = None
+    """Whether `target` becomes the baseline once it is in force; None: an older ActionController did not say."""
+    temporary: bool = False
+    """Whether `target` is preallocated or borrowed."""
     generation: int = 0
     rollback: Limits = _NO_LIMITS
     rollback_unlimited: frozenset[str] = frozenset()

@@ -5,11 +5,13 @@ from typing import Final
 
 from components.common.messaging.manual_action import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
+from components.policy_manager.inputs.record import WEIGHT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.output.messages import action_id_of, identity_of
+from components.policy_manager.ownership.accounts import valid_record
+from components.policy_manager.ownership.guessing import restored
 from components.policy_manager.rules import episodes
 from components.policy_manager.rules.demand import demand
 from components.policy_manager.state import State, Work
@@ -159,31 +161,14 @@ def _on_manual_action(workload: Workload, status: ScalingStatus, work: Work) -> 
         workload.foreign[status.action_id] = Foreign(work.at + FOREIGN_S, waits_for)
     elif status.outcome is ActionOutcome.COMPLETED and (status.generation or 0) > workload.record.generation:
         workload.refusals = {}
-        names, record = (status.target or Limits()).by_name, workload.record
+        target, record = status.target or Limits(), workload.record
         if status.action_id.startswith(RESTORE_ID):
-            record = _restored(workload, status, work.at)
+            # The baselines and the remembered peaks stay, so scaling continues as it did before the pause.
+            accounts = {name: restored(record.accounts.get(name), limit) for name, limit in target.numbers.items()}
+            record = valid_record(workload, work.at).without(accounts).with_accounts(**accounts)
+            record = replace(record, generation=status.generation or 0, ended_at=work.at)
         else:
-            record = replace(record.without(names), headroom=None if CPU_LIMIT in names else record.headroom)
+            record = replace(
+                record.without(target.by_name), headroom=None if target.cpu_limit else record.headroom
+            )
         work.edit(workload, record)
-
-
-def _restored(workload: Workload, status: ScalingStatus, at: float) -> Record:
-    """The record after `piriscale restore` has undone a change, as if PolicyManager had done so itself.
-
-    The baseline, whether it was set manually, and the remembered peaks all stay. So scaling continues as it did
-    before the pause.
-    """
-    accounts = {}
-    for name, limit in (status.target or Limits()).numbers.items():
-        old = workload.record.accounts.get(name) or Account(baseline=limit, given=limit, need=limit)
-        need = max(old.baseline, min(old.need, limit))
-        accounts[name] = Account(
-            baseline=old.baseline,
-            by_hand=old.by_hand,
-            given=limit,
-            need=need,
-            cause=CauseType.RESTORE,
-            preallocated=old.preallocated and limit > old.baseline,
-        )
-    record = workload.valid_record(at).without(accounts).with_accounts(**accounts)
-    return replace(record, generation=status.generation or 0, ended_at=at)

@@ -17,10 +17,10 @@ from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.diagnosis import Survey, diagnose
 from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
+from components.policy_manager.ownership import guessing
 from components.policy_manager.rules import (
     control_law,
     episodes,
-    leftovers,
     memory_growth,
     preallocation,
     spare,
@@ -101,20 +101,20 @@ def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
 
 
 def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
-    """The facts of a workload after the rules `leftovers` and `starvation`. These two run even during a pause."""
+    """A workload's facts with its recovered accounts and its starvation. Both are stored even during a pause."""
     facts, report, node = state.facts(workload, work.at), workload.report, state.nodes[workload.node]
     record = facts.record
     unmanaged = workload.reported is not None and not workload.reported.desired
-    if not record.generation and (unmanaged or work.now.monotonic < state.adopts_until):
+    if workload.reported and not record.generation and (unmanaged or work.now.monotonic < state.adopts_until):
         plan = node.demands.get(workload.name) if not unmanaged else None
         if own := plan.baseline if plan else report and report.created_with:
-            record = leftovers.recognize(facts, own)
+            record = guessing.with_leftovers(facts, workload.reported, own)
     if facts.policy.background or record.starvation:
         lasts = record.starvation is not None and record.starvation.lasts
         if workload.crowded_at is None or (lasts and starvation.is_crowded(facts)):
             workload.crowded_at = work.at
         record = starvation.update(replace(facts, record=record), workload.lost_s, workload.crowded_at)
-    if record is facts.record:
+    if record is facts.record and record.accounts.keys() <= workload.record.accounts.keys():
         return facts
     work.edit(workload, record)
     return state.facts(workload, work.at)

@@ -13,9 +13,10 @@ from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CFS_PERIOD_S
 from components.policy_manager.measurement.usage import Usage
+from components.policy_manager.ownership import guessing
+from components.policy_manager.ownership.accounts import valid_record
 from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
-from components.policy_manager.storage.migrations import adopted
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.labels import OwnPolicy
@@ -45,7 +46,7 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
             earlier = state.earlier[key].record(limits, work.now, work.at)
             work.edit(workload, replace(earlier, accounts={**workload.record.accounts, **earlier.accounts}))
             work.change.converted.append(key)
-        accounts = workload.valid_record(work.at).accounts
+        accounts = valid_record(workload, work.at).accounts
         baseline = {name: accounts[name].baseline if name in accounts else limit for name, limit in limits.items()}
         state.sizing.baseline(*key, Limits.model_validate(baseline))
 
@@ -159,7 +160,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
         age_s = ((snapshot.ts or 0) - report.started_at) / 1000
         if startup and report.running and 0 <= age_s < startup.for_s and run != workload.record.boosted_run:
-            record = workload.valid_record(work.at)
+            record = valid_record(workload, work.at)
             work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))
 
 
@@ -231,10 +232,10 @@ def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
         state.mark_changed(workload).demands[workload.name] = retained
-        record = workload.record  # the plan also replaces the accounts that `leftovers.py` has only guessed
-        is_blank = all(account.temporary and not record.generation for account in record.accounts.values())
+        record = workload.record  # the plan also replaces the accounts that no action has made
+        is_blank = all(account.cause and not record.generation for account in record.accounts.values())
         if work.now.monotonic < state.adopts_until and is_blank:
-            work.edit(workload, adopted(retained, work.at))
+            work.edit(workload, guessing.from_plan(retained, work.at))
 
 
 def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:

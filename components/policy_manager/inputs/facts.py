@@ -47,8 +47,8 @@ class Facts:
     record: Record = field(default_factory=Record)
     limits: Mapping[str, int]
     """The present limits. A limit that an open action is changing has its value from before that action."""
-    set_by_hand: frozenset[str] = frozenset()
-    """The limits that a manual action has set. The policy's `baseline` does not apply to them."""
+    unchanged: Mapping[str, Account] = field(default_factory=dict)
+    """The accounts of the limits that piriscale has not changed. The record stores one only when that happens."""
     possible: Mapping[str, tuple[int, str]] = field(default_factory=dict)
     """For each limit, the most that the workload could use on its node, and the reason in words."""
     overcommitted: bool = False
@@ -104,8 +104,10 @@ class Facts:
         """The account of a limit. If piriscale has not changed the limit, its present value is the baseline."""
         if name in self.record.accounts:
             return self.record.accounts[name]
-        limit = self.limits[name]
-        return Account(baseline=limit, given=limit, need=limit, by_hand=name in self.set_by_hand)
+        limit, account = self.limits[name], self.unchanged.get(name)
+        if account is not None and account.given == limit:
+            return account
+        return Account(baseline=limit, given=limit, need=limit, by_hand=account is not None and account.by_hand)
 
     @property
     def starved(self) -> bool:
@@ -121,9 +123,8 @@ class Facts:
         return self.is_preallocated(name) or (name in self.preallocates and name in self.limits)
 
     def baseline(self, name: str) -> int:
-        """The limit to which the workload returns after a raise."""
-        account = self.account(name)
-        return account.baseline if account.by_hand else self.policy.baseline.number(name) or account.baseline
+        """The baseline that a limit has from its first raise on."""
+        return self.account(name).baseline_under(self.policy.baseline.number(name))
 
     @property
     def headroom_s(self) -> float:

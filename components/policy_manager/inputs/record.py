@@ -31,16 +31,17 @@ UNTIL_NEXT_RAISE: Final = -LONG_AGO
 class Account:
     """The bookkeeping for one limit of one workload, such as its CPU limit.
 
-    An account is valid only while the container's limit equals `given`. If the limit differs, somebody else has
-    set it, and that value is the new baseline.
+    An account is valid until the container's owner sets the limit again; see `ownership/accounts.py`.
     """
 
     baseline: Annotated[int, Field(alias="own")]
     """The limit that the workload's owner gave it."""
+    revision: int = 0
+    """The revision of ResourceManager's baseline that this account follows; 0: the baseline is a guess."""
     given: int
     """The limit that PolicyManager last set, or found."""
     by_hand: bool = False
-    """Whether a manual action set the baseline. Otherwise a policy's `baseline` replaces it at the first raise."""
+    """Whether a manual action set the baseline. Otherwise a policy's `baseline` can replace it."""
     need: int
     """The limit that the control law asks for."""
     with_spare: Annotated[int, Field(alias="keeps")] = 0
@@ -86,6 +87,10 @@ class Account:
     def borrowing(self) -> bool:
         """Whether this is the CPU limit with which a background job borrows idle CPU, or its lowered weight."""
         return self.cause is CauseType.LEND and self.lent_to is None and self.given != self.baseline
+
+    def baseline_under(self, of_policy: int | None) -> int:
+        """The baseline that applies with a policy's `baseline`. Only a manual action counts before that."""
+        return self.baseline if self.by_hand else of_policy or self.baseline
 
     def with_need(self, need: int, why: str, *, has: int) -> Self:
         """A copy with another need. `has` is the present limit.

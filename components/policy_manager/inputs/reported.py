@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from schemas._capacity import allocation
 from schemas.enums import Reason
-from schemas.limits import ROOMS, SCALED, SHORTAGES, Limits
-from schemas.resources import ResourceState
+from schemas.limits import KINDS, ROOMS, SCALED, SHORTAGES, Limits
+from schemas.resources import Baseline, ResourceState
 from schemas.scaling import ScalingAction
 
 _NO_LIMITS: Final = Limits()
@@ -58,6 +58,21 @@ class Reported:
             (self.state.actual or self.last_seen.merged(self.state.desired or _NO_LIMITS)).only(SCALED).numbers
         )
         return {name: self.desired.get(name, value) for name, value in actual.items()}
+
+    @cached_property
+    def baselines(self) -> dict[str, Baseline]:
+        """The owner's values of the limits that the container has. An older ResourceManager reports none."""
+        return {name: baseline for name, baseline in (self.state.baselines or {}).items() if name in self.limits}
+
+    @cached_property
+    def off_baseline(self) -> set[str]:
+        """The limits that piriscale has moved away from their baseline."""
+        return {
+            name
+            for name, baseline in self.baselines.items()
+            if (name in self.desired or baseline.temporary)
+            and not KINDS[name].same(baseline.value, self.limits[name])
+        }
 
     @cached_property
     def held(self) -> dict[str, int]:

@@ -3,7 +3,7 @@
 Only its record and its open actions are stored. The rest is in memory, because it is reported again.
 """
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.settings import PolicySettings
@@ -15,11 +15,7 @@ from schemas._capacity import allocation
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState
 from schemas.labels import OwnPolicy
-from schemas.limits import (
-    KINDS,
-    ROOMS,
-    Amount,
-)
+from schemas.limits import ROOMS, Amount
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport
 from schemas.performance import PerfEvent
@@ -159,7 +155,8 @@ class Workload:
             or policy.observe
             or (policy.background and self.reported)
         )
-        return bool(changed or pending or self.actions or has_standing_rule)
+        unaccounted = self.reported and self.reported.off_baseline - record.accounts.keys()
+        return bool(changed or pending or self.actions or has_standing_rule or unaccounted)
 
     @property
     def stopped(self) -> bool:
@@ -180,7 +177,7 @@ class Workload:
         )
         return lags and now - record.ended_at < BEHIND_S
 
-    def _record_prevails(self, now: float) -> bool:
+    def record_prevails(self, now: float) -> bool:
         """Whether the record is more reliable than the reported state.
 
         That is so while the state lags behind the last action, or shows a change that may still be rolled back.
@@ -200,14 +197,14 @@ class Workload:
         """The generation on which a new action is based. ResourceManager refuses the action if it is outdated."""
         return (
             self.reported.state.generation
-            if self.reported and not self._record_prevails(now)
+            if self.reported and not self.record_prevails(now)
             else self.record.generation
         )
 
     def limits(self, now: float) -> dict[str, int]:
         """The scaled limits. A limit that an open action is changing has its value from before that action."""
         limits = dict(self.reported.limits) if self.reported else {}
-        if self._record_prevails(now):
+        if self.record_prevails(now):
             limits |= {
                 name: account.given
                 for name, account in self.record.accounts.items()
@@ -220,40 +217,6 @@ class Workload:
     def fills_memory(self, now: float) -> bool:
         """Whether its memory has just grown so fast that it will soon need a raise."""
         return now - self.fills_memory_at < tuning.SETTLED_S
-
-    def valid_record(self, now: float) -> Record:
-        """The record without the accounts that others have made invalid.
-
-        If a limit differs from what piriscale set, somebody else has changed it, and it is the new baseline. The
-        same holds after `piriscale release`, except that borrowed CPU and preallocation never become a baseline.
-
-        The stored record is not changed here, because the reported state may be stale.
-        """
-        record, limits = self.record, self.limits(now)
-        if not record.container and self.report is not None:
-            record = replace(record, container=self.report.runtime_id)
-        if (
-            self.reported is None
-            or self._record_prevails(now)
-            or 0 < self.reported.state.generation < record.generation
-        ):
-            return record
-        managed = self.reported.desired
-        if self.reported.state.generation == record.generation:
-            # PolicyManager's own action set these limits, even if a stale state showed other values meanwhile.
-            ours = record.accounts.keys() & managed.keys() & limits.keys()
-            record = record.with_accounts(
-                **{name: replace(record.accounts[name], given=limits[name]) for name in ours}
-            )
-        accounts = ((name, account) for name, account in record.accounts.items() if limits)
-        return record.without(
-            {
-                name
-                for name, account in accounts
-                if not KINDS[name].same(account.given, limits.get(name, 0))
-                or (account.cause and name not in managed and not account.temporary)
-            }
-        )
 
     def waits_for(self, name: str) -> int:
         """The target of an open raise that waits for other workloads' limits to be lowered; 0: there is none.

@@ -152,6 +152,7 @@ def demand_of(
         workload_id=facts.name,
         priority=facts.policy.priority,
         baseline=Limits.model_validate(baseline),
+        baseline_revisions=_baseline_revisions(plan),
         demand=Limits.model_validate(wanted),
         given=Limits.model_validate({name: facts.limits[name] for name in baseline}),
         extra=amount_of(extra),
@@ -214,6 +215,12 @@ def _baselines(facts: Facts) -> dict[str, int]:
     """The baselines of the limits that take capacity, and of any other limit that piriscale has changed."""
     names = (name for name in facts.limits if name in ROOMS or name in facts.record.accounts)
     return {name: facts.account(name).baseline for name in names}
+
+
+def _baseline_revisions(plan: Plan) -> dict[str, int] | None:
+    """The revisions of ResourceManager's baselines that the plan's baselines follow. A guess has none."""
+    revisions = {name: plan.facts.account(name).revision for name in _baselines(plan.facts)}
+    return {name: revision for name, revision in revisions.items() if revision} or None
 
 
 def _is_worth_publishing(plan: Plan) -> bool:

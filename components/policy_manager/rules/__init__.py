@@ -3,6 +3,5 @@
 `episodes` and `bottlenecks` interpret a performance event. `control_law` finds the CPU need, and `memory_growth`,
 `startup`, `spare` and `verdict` correct a need over time. `demand` turns the need into a limit within its bounds.
 
-`preallocation` sets the target of preallocated limits, and `starvation` protects background jobs. `leftovers`
-recognizes the limits of both after their record was lost.
+`preallocation` sets the target of preallocated limits, and `starvation` protects background jobs.
 """

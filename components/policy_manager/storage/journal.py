@@ -86,7 +86,8 @@ _MIGRATIONS: Final = (
     """,
     # Records can mark preallocated limits and starved jobs. An earlier release would drop those marks.
     "",
-    # Outcomes and diagnoses have codes beside their sentences, and episodes remember OOM kills.
+    # Outcomes and diagnoses have codes beside their sentences, and episodes remember OOM kills. Accounts name the
+    # revision of the baseline that they follow; one without a revision is matched by its value.
     "",
 )
 _RECORD: Final = TypeAdapter(Record)

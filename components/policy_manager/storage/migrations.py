@@ -1,4 +1,4 @@
-"""Builds records from a journal up to version 7, or from the retained plans after a journal was lost. Pure."""
+"""Builds records from a journal up to version 7. Pure."""
 
 import json
 from collections.abc import Mapping
@@ -7,11 +7,9 @@ from typing import Any
 
 from components.common.component import Instant
 from components.policy_manager.inputs.effect import Reading, Step
-from components.policy_manager.inputs.headroom import Headroom, Peak
 from components.policy_manager.inputs.record import LONG_AGO, Account, Episode, Record
-from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
-from schemas.limits import ROOMS, SCALED, Amount, rooms
+from schemas.limits import ROOMS, SCALED, Amount
 from schemas.performance import LOWER_IS_WORSE
 from schemas.scaling import Loan
 
@@ -84,29 +82,3 @@ def _episode(stored: Mapping[str, Any], at: float) -> Episode:
     )
     given_up = frozenset(SCALED if stored.get("given_up") else ())
     return Episode(episode_id=stored["episode_id"], last_event_at=at, steps=tuple(steps), given_up=given_up)
-
-
-def adopted(retained: WorkloadDemand, at: float) -> Record:
-    """The record that a retained plan implies.
-
-    A limit above its baseline later steps back as usual. A limit below its baseline is treated as lent, so it is
-    restored at once.
-    """
-    baseline, given = retained.baseline.numbers, retained.given.numbers
-    preallocated = rooms(retained.preallocated or Amount())
-    accounts = {
-        name: Account(
-            baseline=baseline[name],
-            given=given[name],
-            need=max(baseline[name], given[name] - preallocated.get(name, 0)),
-            why="it was raised earlier",
-            cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
-            lent_to=retained.workload_id if given[name] < baseline[name] and name in ROOMS else None,
-            preallocated=bool(preallocated.get(name)),
-        )
-        for name in baseline.keys() & given.keys()
-        if baseline[name] != given[name]
-    }
-    peaks = (Peak(at, retained.peak_need),) if retained.peak_need else ()
-    headroom = Headroom(program="", baseline=retained.baseline.cpu_limit or 0, peaks=peaks) if peaks else None
-    return Record(accounts=accounts, headroom=headroom, recovered_at=at, needed_baseline_at=at)

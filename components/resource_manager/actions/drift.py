@@ -9,6 +9,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.messaging.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.completion import confirm_desired
+from components.resource_manager.ownership.adoption import adopt_limits
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
     NO_START,
@@ -19,7 +20,7 @@ from components.resource_manager.records import (
     replace,
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from components.resource_manager.store.volatile import ADOPTED, Contest
+from components.resource_manager.store.volatile import Contest
 from schemas.enums import Reason, ReconcileCause, SyncState
 from schemas.limits import Limits
 from schemas.message import Message
@@ -102,7 +103,7 @@ def _handle_drift(
     same_start = record.confirmed_start == record.start
     changed = set(wrong) & set(record.in_force.by_name) if work.rules.drift == "adopt" and same_start else set()
     if changed:
-        record = _adopt_limits(work, record, record.in_force.only(changed))
+        record = adopt_limits(work, record, record.in_force.only(changed))
         if changed == set(wrong):
             return work.save(replace(confirm_desired(work, record, record.stamp), message=f"adopted: {text}"))
         return _send_reconcile(work, record, cause)  # what was removed is put back, together with what was adopted
@@ -119,19 +120,6 @@ def _handle_drift(
         return record
     by_others = same_start or record.confirmed_start == NO_START
     return _send_reconcile(work, record, cause, frozenset(wrong) if by_others else frozenset())
-
-
-def _adopt_limits(work: UnitOfWork, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
-    """Take limits that others gave a running container as the desired ones; not confirmed yet."""
-    work.count(work.live.drifts, record.node, ADOPTED)
-    adopted = replace(
-        record,
-        desired=record.desired_limits.merged(present),
-        generation=work.ledger.next_generation(record),
-        unlimited=record.unlimited - set(present.by_name),
-        attempt=0,
-    )
-    return work.save(adopted, SyncEvent.RECORDED)
 
 
 # Reconciles: sent, repeated until they are reported, tried again later.

@@ -149,6 +149,8 @@ def _record_granted(
         stage=Stage.RECORDED,
         attempt=request.attempt,
         target=request.target,
+        manual=request.manual,
+        temporary=bool(request.temporary),
         generation=generation,
         rollback=rollback,
         rollback_unlimited=unlimited,

@@ -21,6 +21,7 @@ from components.resource_manager.completion import (
     roll_back,
     start_lease,
 )
+from components.resource_manager.ownership.edits import follow_updates
 from components.resource_manager.records import (
     ABSENT,
     SYNCHRONIZED,
@@ -79,7 +80,9 @@ def _record_observation(work: UnitOfWork, record: WorkloadRecord, report: Actual
     """Take over what a report says is in force, if it is newer than what is known."""
     seen, stamp, fence = record, (report.boot_id, report.seq), work.credible(report.fence)
     if report.actual is not None and work.is_newer(record, stamp):
-        seen = replace(seen, actual=report.actual, actual_known=True, stamp=stamp)
+        seen = replace(
+            follow_updates(work, seen, report.actual), actual=report.actual, actual_known=True, stamp=stamp
+        )
     if fence is not None and (record.fence is None or fence.key > record.fence.key):
         seen = replace(seen, fence=fence)
     if report.generation == record.generation and report.attempt > record.attempt:

@@ -1,16 +1,40 @@
-"""A limit that the owner changes replaces the desired one. These are the places that `created_with` lacks."""
+"""Limits that an owner changes: in a unit, a pod or an option of the container, or with `podman update`."""
 
 from collections.abc import Iterable, Iterator
 
+from components.resource_manager import baselines
+from components.resource_manager.baselines import OwnerEvent
 from components.resource_manager.completion import cancel_open_work, release_limits
 from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from schemas.limits import KINDS, ROOMS
+from schemas.limits import KINDS, ROOMS, Limits
 from schemas.node import ContainerReport, Parent, UnitReport
 from schemas.wording import override_remedy
 
 Edits = Iterator[tuple[str, str]]
 """Each changed limit's name, and the change in words."""
+
+
+def follow_updates(work: UnitOfWork, record: WorkloadRecord, in_force: Limits) -> WorkloadRecord:
+    """Take a change of a limit that piriscale does not manage as its owner's edit.
+
+    Podman reports no event for every such change. So `in_force` must not have a value that piriscale wrote without
+    desiring it. A ledger that is an old copy may not know what was desired, so it only assumes the edit.
+    """
+    desired, present = record.desired_limits.by_name, in_force.numbers
+    edited = {
+        name
+        for name, baseline in (record.baselines or {}).items()
+        if name not in desired
+        if name not in present
+        or not KINDS[name].same(record.left_in_force.get(name, baseline.value), present[name])
+    }
+    if not edited:
+        return record
+    record, assumed = baselines.without(record, edited), work.ledger.replaces_lost
+    return baselines.set_by_owner(
+        record, in_force.only(edited), OwnerEvent.EDIT, work.now.epoch_ms, assumed=assumed
+    )
 
 
 def release_edited(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
@@ -21,7 +45,7 @@ def release_edited(work: UnitOfWork, record: WorkloadRecord, container: Containe
         if edits := {name: text for name, text in found if name in record.desired_limits.by_name}:
             record = _release(work, record, edits, unit)
         if unit is not None:
-            _tell_first_sight(work, record, unit)
+            _report_unseen_edits(work, record, unit)
     if unit is not None:
         known = {name: text for name, text in unit.stated.items() if name in KINDS}
         record = replace(record, unit_limits=record.unit_limits | known)
@@ -35,7 +59,8 @@ def _release(
         f"{'; '.join(edits.values())}. "
         f"The desired limits ({record.desired_limits.only(edits)}) were dropped; scale it again if you need them"
     )
-    record = release_limits(work, cancel_open_work(work, record, text), frozenset(edits))
+    record = baselines.without(cancel_open_work(work, record, text), edits)
+    record = release_limits(work, record, frozenset(edits))
     remedy = override_remedy(unit, record.desired) if unit else ""
     work.notice(*record.key, f"{text}. But {remedy}" if remedy else text)
     withheld = record.withheld and record.managed
@@ -78,7 +103,7 @@ def _of_parents(record: WorkloadRecord, container: ContainerReport) -> Edits:
             yield name, f"its pod or slice now has {shown} (before: {KINDS[name].show(desired)})"
 
 
-def _tell_first_sight(work: UnitOfWork, record: WorkloadRecord, unit: UnitReport) -> None:
+def _report_unseen_edits(work: UnitOfWork, record: WorkloadRecord, unit: UnitReport) -> None:
     """Limits may have been desired before any agent reported the unit. An edit since then cannot be seen."""
     names = [name for name in record.desired_limits.by_name if name not in record.unit_limits]
     if stated := " ".join(filter(None, map(unit.stated.get, names))):

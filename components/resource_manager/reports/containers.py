@@ -5,8 +5,9 @@ from typing import Final
 from components.common.pullpiri.labels import labels_of
 from components.resource_manager.actions.admission import why_bound_unreadable
 from components.resource_manager.actions.drift import check_drift
-from components.resource_manager.completion import cancel_open_work, judge_expired_lease, release, release_limits
-from components.resource_manager.ownership.edits import release_edited
+from components.resource_manager.completion import cancel_open_work, judge_expired_lease, release_limits
+from components.resource_manager.ownership import creation, edits
+from components.resource_manager.ownership.release import release_if_disabled
 from components.resource_manager.records import (
     ABSENT,
     ActionRow,
@@ -22,7 +23,6 @@ from components.resource_manager.reports.retained import take_over
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Live, Query
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
-from schemas.limits import Limits
 from schemas.message import is_name
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import credible
@@ -42,9 +42,10 @@ def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
     node = presence.node_of(work, report)
     if presence.reject_outdated_boot(work, node, report.boot_id):
         return
-    if not node.heard:
+    is_first = not node.heard
+    if is_first:
         work.ledger.nodes[report.node] = node = replace(node, heard=True)
-    cause = _apply_report(work, node, report, CAUSE_OF[report.trigger])
+    cause = _apply_report(work, node, report, CAUSE_OF[report.trigger], is_first=is_first)
     for record in work.ledger.workloads_of(report.node):  # what was taken over must fit beside all the others
         if record.withheld and record.running and not record.confirmed_generation:
             check_drift(work, presence.admit_again(work, record), cause)
@@ -97,7 +98,7 @@ def _apply_status_reply(work: UnitOfWork, report: StatusReply) -> None:
         later = presence.note_boot(work, node, node.boot_id + 1)  # above all reports sent in the agent's name
         presence.reject_outdated_boot(work, later, report.boot_id)
         return
-    _apply_report(work, node, report, ReconcileCause.PERIODIC)
+    _apply_report(work, node, report, ReconcileCause.PERIODIC, is_first=not node.heard)
 
 
 def judge_ended(work: UnitOfWork) -> None:
@@ -116,12 +117,22 @@ def judge_ended(work: UnitOfWork) -> None:
 
 
 def _apply_report(
-    work: UnitOfWork, node: NodeRecord, report: NodeSnapshot | StatusReply, cause: ReconcileCause
+    work: UnitOfWork,
+    node: NodeRecord,
+    report: NodeSnapshot | StatusReply,
+    cause: ReconcileCause,
+    *,
+    is_first: bool,
 ) -> ReconcileCause:
-    """Take in an agent's report. Returns the cause for reconciles: STARTUP for the first since our start."""
+    """Process an agent's report. Returns the cause for reconciles: STARTUP for the first since our start.
+
+    `is_first` says that this ledger has had no snapshot of the node before.
+    """
     stamp = (report.boot_id, report.seq)
     presence.note_heartbeat(work, report.node, stamp)
     presence.note_boot(work, node, report.boot_id)
+    if is_first:
+        work.new_nodes.add(report.node)
     agent = work.agent(report.node)
     work.live.agents[report.node] = replace(agent, has_reported=True)
     cause = cause if agent.has_reported else ReconcileCause.STARTUP
@@ -150,11 +161,11 @@ def _apply_container_report(
         return
     work.live.missing.pop(key, None)
     known = min(known, record.generation)
-    record = release_edited(work, _release_if_redeployed(work, record, container), container)
+    record = _follow_owner(work, record, container)
     was_running, was_dormant = record.running, record.dormant
     if _is_new_oom_kill(record, container):
         record = _hold_killed(work, record, container)
-    record = _release_if_disabled(work, work.save(_merge_report(work, record, container, stamp)))
+    record = release_if_disabled(work, work.save(_merge_report(work, record, container, stamp)))
     record = _release_unreadable_bounds(work, record)
     record = presence.recognize_unlimited(work, record)
     record = _check_fence(work, record, known)
@@ -166,6 +177,15 @@ def _apply_container_report(
         work.live.retry_at.pop(key, None)
         cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START
     _judge_container(work, record, container, cause)
+
+
+def _follow_owner(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """Apply what the owner has done to a container since its last report. That must precede the merge."""
+    assumed = creation.has_unknown_past(work, record, container)
+    record = edits.release_edited(work, creation.release_if_recreated(work, record, container), container)
+    if container.running and container.actual is not None:
+        record = edits.follow_updates(work, record, container.actual)
+    return creation.take_first_baselines(work, record, container, assumed=assumed)
 
 
 def _judge_container(
@@ -243,39 +263,6 @@ def _merge_report(
     )
 
 
-def _release_if_redeployed(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
-    """Forget what was asked for when the name now belongs to a container of another image.
-
-    Also when the container was recreated with other limits than before: its owner wants the new limits.
-    """
-    other_image = container.image_id and record.image_id and container.image_id != record.image_id
-    if other_image and container.runtime_id != record.runtime_id:
-        text = f"{record.name} has another image now; its earlier limits do not apply"
-        if record.managed:
-            work.notice(*record.key, f"{text} ({record.desired})")
-        record = release(work, cancel_open_work(work, record, text))
-    creation_limits = _new_creation_limits(work, record, container)
-    if creation_limits is None:
-        return record
-    if record.managed and record.created_with not in (None, creation_limits):
-        text = (
-            f"re-created with {creation_limits} (before: {record.created_with}). These limits stay. "
-            f"The desired limits ({record.desired}) were dropped; scale it again if you need them"
-        )
-        work.notice(*record.key, text)
-        record = replace(release(work, cancel_open_work(work, record, text)), message=text)
-    return work.save(replace(record, created_with=creation_limits, created_id=container.runtime_id))
-
-
-def _release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
-    """Forget what was asked for when the container's label says that nobody may touch it."""
-    if not record.managed or record.policy is None or not record.policy.untouchable:
-        return record
-    text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
-    work.notice(*record.key, text)
-    return work.save(replace(release(work, cancel_open_work(work, record, text)), message=text))
-
-
 def _release_unreadable_bounds(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Forget desired limits that are not in force and whose bound is unreadable: a reconcile would change them."""
     why = why_bound_unreadable(record, record.desired_limits) if record.running and record.actual_known else ""
@@ -285,20 +272,6 @@ def _release_unreadable_bounds(work: UnitOfWork, record: WorkloadRecord) -> Work
     text = f"{why}. The desired limits ({record.desired_limits.only(names)}) were dropped"
     work.notice(*record.key, text)
     return work.save(replace(release_limits(work, cancel_open_work(work, record, text), names), message=text))
-
-
-def _new_creation_limits(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
-    """The limits a container was created with, at their first report; None: already known, or not trusted.
-
-    Since Podman 5.1 these values follow updates, so a report after our update may show our own limits.
-    """
-    if container.created_with is None or record.created_id == container.runtime_id:
-        return None
-    sent_to = {row.runtime_id for row in work.ledger.active_rows(record.key)} | {record.confirmed_start[0]}
-    if record.reconcile is not None:
-        sent_to.add(record.reconcile.runtime_id)
-    lost = work.ledger.replaces_lost and record.managed
-    return None if lost or container.runtime_id in sent_to else container.created_with
 
 
 def _apply_renames(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: Stamp) -> list[ContainerReport]:

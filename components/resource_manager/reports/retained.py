@@ -6,12 +6,11 @@ Also deletions by people: deleting a workload's state releases it, and deleting 
 import logging
 from typing import Final
 
+from components.resource_manager import baselines
 from components.resource_manager.actions.drift import check_drift
-from components.resource_manager.completion import free_reservation, release
+from components.resource_manager.ownership.release import release_on_request
 from components.resource_manager.records import (
     REVISION_CREDIBLE_MAX,
-    Key,
-    Stage,
     SyncEvent,
     WorkloadRecord,
     replace,
@@ -21,6 +20,7 @@ from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Echo
 from schemas.codec import Cleared
 from schemas.enums import ReconcileCause
+from schemas.limits import SCALED
 from schemas.node import NodeInfo
 from schemas.resources import ResourceState, credible
 
@@ -97,8 +97,12 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
         return
     work.ledger.begin_recovery(key, received.generation)
     record = record or WorkloadRecord(*key, since=work.now.epoch_ms)
+    names = SCALED.keys() & received.desired.by_name.keys()
+    record = baselines.without(record, names)
+    theirs = {name: baseline for name, baseline in (received.baselines or {}).items() if name in names}
     taken = replace(
         record,
+        baselines=(record.baselines or {}) | theirs,
         desired=received.desired,
         generation=received.generation,
         synchronized=None,  # it came from an old copy; another workload may have that capacity now
@@ -116,30 +120,7 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
 def on_cleared(work: UnitOfWork, item: Cleared) -> None:
     """A person deleted a retained topic: a state is released, a node without an agent is forgotten."""
     if item.message is ResourceState:
-        _release(work, (item.values["node"], item.values["workload_id"]))
+        release_on_request(work, (item.values["node"], item.values["workload_id"]))
     elif item.message is NodeInfo and not work.agent(item.values["node"]).connected:
         node = item.values["node"]
         presence.forget_node(work, node, f"node {node} was forgotten, since its retained info was deleted")
-
-
-def _release(work: UnitOfWork, key: Key) -> None:
-    record = work.ledger.workloads.get(key)
-    if record is None or record.dormant:
-        return
-    if record.managed and key not in work.live.cleared and _may_release(work, record):
-        for row in work.ledger.active_rows(key):
-            free_reservation(work, row)
-        text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
-        work.notice(*key, f"released by `piriscale release` or another MQTT client: {text}")
-        record = release(work, record)
-    work.publish(record)
-
-
-def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
-    """Whether nothing is under way. An open correction may still be written, so it keeps its capacity.
-
-    Rows that wait for a refused rollback do not count: they could wait for ever.
-    """
-    rows = work.ledger.active_rows(record.key)
-    refused = record.key in work.live.retry_at and all(row.stage is Stage.HELD for row in rows)
-    return record.reconcile is None and (not rows or refused)

@@ -41,6 +41,9 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # Workloads have a class, a place of their weight, a baseline and the limits of their unit, all optional.
     "SELECT 1",
+    # Workloads have their owner's baselines, and actions say whether they set one. A limit that is already desired
+    # has no known baseline until its owner sets it again.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row goes on answering."""

@@ -48,6 +48,8 @@ class UnitOfWork:
         self.out: list[Output] = []
         self.ended: dict[Key, None] = {}
         """Workloads whose action or reconcile has ended: observations made meanwhile can be judged now."""
+        self.new_nodes: set[str] = set()
+        """Nodes whose containers this ledger sees for the first time."""
         self.counted: list[Counter] = []
         """Counters that rise by one if the unit of work succeeds."""
         self.notices: list[Notice] = []

@@ -1,0 +1,55 @@
+"""The owner ends piriscale's management of a container, with `piriscale release` or with a label."""
+
+from components.resource_manager.baselines import OwnerEvent, set_by_owner
+from components.resource_manager.completion import cancel_open_work, free_reservation, release
+from components.resource_manager.records import Key, Stage, WorkloadRecord, replace
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas.limits import ROOMS, SCALED
+
+
+def release_on_request(work: UnitOfWork, key: Key) -> None:
+    """Release a workload whose retained state was deleted, if that is possible now. Publish its state again."""
+    record = work.ledger.workloads.get(key)
+    if record is None or record.dormant:
+        return
+    if record.managed and key not in work.live.cleared and _may_release(work, record):
+        for row in work.ledger.active_rows(key):
+            free_reservation(work, row)
+        text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
+        work.notice(*key, f"released by `piriscale release` or another MQTT client: {text}")
+        record = release(work, _leave_to_owner(record, work.now.epoch_ms))
+    work.publish(record)
+
+
+def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether nothing is under way. An open correction may still be written, so it keeps its capacity.
+
+    Rows that wait for a refused rollback do not count: they could wait for ever.
+    """
+    rows = work.ledger.active_rows(record.key)
+    refused = record.key in work.live.retry_at and all(row.stage is Stage.HELD for row in rows)
+    return record.reconcile is None and (not rows or refused)
+
+
+def _leave_to_owner(record: WorkloadRecord, now_ms: int) -> WorkloadRecord:
+    """Make the limits in force the baselines, except preallocation and what a borrowing job was given."""
+    known, desired = record.baselines or {}, record.desired_limits.only(SCALED).numbers
+    temporary = {
+        name: value
+        for name, value in desired.items()
+        if name in known and known[name].temporary and name not in record.mismatched
+        if name not in ROOMS or value > known[name].value
+    }
+    released = desired.keys() - temporary.keys()
+    for names, assumed in ((released & known.keys(), False), (released - known.keys(), True)):
+        record = set_by_owner(record, record.in_force.only(names), OwnerEvent.RELEASE, now_ms, assumed=assumed)
+    return replace(record, left_in_force=record.left_in_force | temporary)
+
+
+def release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Drop the desired limits of a container whose label forbids piriscale to change it."""
+    if not record.managed or record.policy is None or not record.policy.untouchable:
+        return record
+    text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
+    work.notice(*record.key, text)
+    return work.save(replace(release(work, cancel_open_work(work, record, text)), message=text))
