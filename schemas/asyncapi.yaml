@@ -3516,6 +3516,32 @@ components:
       type: object
       required:
       - value
+    Baseline:
+      description: The value that a container's owner last gave one of its limits. Automatic scaling never changes it.
+      properties:
+        value:
+          description: in the unit of the limit
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
+        revision:
+          description: changes whenever the owner sets the limit, even to the same value
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        manual:
+          type: boolean
+          description: 'true: a manual action set it, or it is adopted drift'
+        assumed:
+          type: boolean
+          description: 'true: it was found in force, and piriscale may have set it before a ledger was lost'
+        temporary:
+          type: boolean
+          description: 'true: the present limit is not this value, but is preallocated or borrowed'
+      required:
+      - value
+      - revision
+      type: object
     Bottleneck:
       description: What keeps a workload from meeting its threshold.
       enum:
@@ -4172,6 +4198,12 @@ components:
           minLength: 1
           type: string
           description: set if a RECORD did not wait for its grant; it is valid only in this term
+        manual:
+          type: boolean
+          description: 'whether the target becomes the baseline once it is in force; absent: not known'
+        temporary:
+          type: boolean
+          description: 'true: the target is preallocated or borrowed, so even a release makes no baseline of it'
       type: object
       required:
       - id
@@ -5618,6 +5650,13 @@ components:
           maxLength: 4096
           type: string
           description: why a background job may not borrow
+        baselines:
+          maxProperties: 16
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Baseline'
+          type: object
+          description: the owner's CPU limit, memory limit and weight, by name; a missing one is not known or unset
       type: object
       required:
       - sync_state
@@ -6757,6 +6796,15 @@ components:
           description: its own limits
           allOf:
           - $ref: '#/components/schemas/Limits'
+        baseline_revisions:
+          maxProperties: 16
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maximum: 9007199254740992
+              minimum: 0
+              type: integer
+          type: object
+          description: by limit, the revision of ResourceManager's baseline that it follows
         demand:
           description: what it should have now if the node were empty
           allOf:
