@@ -107,7 +107,7 @@ install_packages() {
     apt-get -q update || true
     apt-get -q -y --no-install-recommends -o DPkg::Lock::Timeout=300 -o Dpkg::Use-Pty=0 install "$@"
     # Nor at the next boot: a server that nobody asked for would take its port.
-    for service in collectd mosquitto nginx prometheus redis-server; do
+    for service in collectd mosquitto nginx postgresql prometheus redis-server; do
         case " $* " in
             *" $service "* | *" $service-core "* | *" $service-light "*) [ ! -d /run/systemd/system ] || systemctl disable "$service.service" ;;
         esac

@@ -4056,11 +4056,11 @@ components:
           minimum: 0
           type: integer
           description: its --memory-reservation, MiB
-        memory_swap:
+        swap:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: its --memory-swap, which includes its memory, MiB
+          description: what its --memory-swap allows beyond its memory limit, MiB
       required:
       - tool
       type: object
@@ -5451,6 +5451,10 @@ components:
           description: why, and whether there is too little data
           maxLength: 4096
           type: string
+        deployment:
+          description: 'what created it; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Deployment'
       type: object
       required:
       - observed_s

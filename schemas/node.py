@@ -149,7 +149,7 @@ class Deployment(Frozen):
     file: Text | None = Field(None, description="the model's or project's file on its node; absent: not known")
     cpu_period_us: Count | None = Field(None, description="set if it has --cpu-period or --cpu-quota, not --cpus")
     memory_reservation: Count | None = Field(None, description="its --memory-reservation, MiB")
-    memory_swap: Count | None = Field(None, description="its --memory-swap, which includes its memory, MiB")
+    swap: Count | None = Field(None, description="what its --memory-swap allows beyond its memory limit, MiB")
 
 
 class ContainerReport(Frozen):

@@ -4,6 +4,7 @@ from pydantic import Field
 
 from schemas.limits import Limits
 from schemas.message import Count, Message, Name, Text
+from schemas.node import Deployment
 
 
 class Recommendation(Message):
@@ -19,3 +20,4 @@ class Recommendation(Message):
     current: Limits = Field(description="its own limits")
     recommended: Limits = Field(description="the limits to create it with")
     message: Text = Field("", description="why, and whether there is too little data")
+    deployment: Deployment | None = Field(None, description="what created it; absent: not known")

@@ -15,10 +15,10 @@ from tests.sizing.test_sizing import OWN, Observed
 TIGHT = Limits(memory_limit=64)
 
 
-def deploy(app, *names, image="one", stable=None, started_at=1):
+def deploy(app, *names, image="one", stable=None, started_at=1, **facts):
     """Tell which containers run. Returns the workloads whose recommendation is deleted."""
     about = {"image_id": image, "started_at": started_at, "actual": OWN, "policy": OwnPolicy(name=stable)}
-    reports = [ContainerReport(workload_id=name, runtime_id=f"{name}-{image}", **about) for name in names]
+    reports = [ContainerReport(workload_id=name, runtime_id=f"{name}-{image}", **about, **facts) for name in names]
     snapshot = NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="CONTAINER", containers=reports)
     return [one.values["workload_id"] for one in app.sizing.identify(snapshot)]
 
@@ -149,7 +149,7 @@ def test_a_file_of_version_1_keeps_every_value(tmp_path):
         assert (told.observed_s, told.recommended) == (7200, Limits(cpu_limit=110, memory_limit=132))
         stored = json.loads(file.execute("SELECT body FROM records").fetchone()[0])
         assert stored == stored | body | {"image_id": "one"}
-        assert file.execute("PRAGMA user_version").fetchone() == (4,)
+        assert file.execute("PRAGMA user_version").fetchone() == (5,)
 
 
 @pytest.mark.parametrize(

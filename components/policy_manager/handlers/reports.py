@@ -77,6 +77,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     )
     for sample in metrics.containers:
         if workload := state.known(metrics.node, sample.workload_id):
+            state.sizing.classify(workload.node, workload.name, background=workload.policy.background)
             _note_starvation(state, workload, sample, work.at)
             _note_fast_growth(state, workload, sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at

@@ -8,6 +8,7 @@ from components.common.measurement.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.metrics import FULL_DEFAULT_SHM_MIB
+from schemas.node import Heap
 from schemas.sizing import Recommendation
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
@@ -24,35 +25,79 @@ EXHAUSTED_FACTOR: Final = 2
 ENOUGH_S: Final = 3600
 NOTABLE_SHARED_MIB: Final = 16
 """With less shared memory than this, a full /dev/shm is too unlikely to be mentioned."""
+_HEAP_OPTIONS: Final = {
+    "jvm": ("a JVM", "-Xmx"),
+    "node": ("Node", "--max-old-space-size"),
+    "dotnet": (".NET", "DOTNET_GCHeapHardLimit"),
+}
 
 
 def advise(node: str, workload: str, record: Profile) -> Recommendation:
     """The recommendation for the present mode."""
-    usage = record.usage
-    (cpu, cpu_why), (memory, memory_why) = _cpu(usage), _memory(record)
-    start = _round_up(max(record.start_cpu, default=record.unseen_start_cpu), CPU_STEP)
-    if 0 < cpu < start:
-        cpu, cpu_why = (
-            start,
-            f"{cpu_why}, but {'needs' if record.start_cpu else 'may need'} {CPU.words(start)} to start",
-        )
-    own = record.baseline
-    if usage.hidden_share > 1 - PERCENTILE and cpu < (own.cpu_limit or math.inf):
-        cpu = own.cpu_limit or 0
-        cpu_why = f"its need for CPU was hidden: it was late or held back {usage.hidden_share:.0%} of the time"
-    if usage.highest("foreign_kills") or usage.highest("cache_unseen") or _shm_was_full(record):
-        memory = max(memory, own.memory_limit or 0)  # something other than its need has bounded its usage
-    reasons = [cpu_why, memory_why, *_doubts(record)]
-    if record.mode:
-        reasons.append(f"in mode {record.mode}")
+    if record.deployment is not None and record.deployment.tool == "pause":
+        cpu, memory, reasons = 0, 0, ["a pod's pause container needs no limits"]
+    else:
+        (cpu, cpu_why), (memory, memory_why) = _cpu_advice(record), _memory_advice(record)
+        reasons = [cpu_why, memory_why, *_doubts(record), f"in mode {record.mode}" if record.mode else ""]
     return Recommendation(
         node=node,
         workload_id=workload,
         name=record.name if record.name not in ("", workload) else None,
-        observed_s=round(usage.observed_s),
+        observed_s=round(record.usage.observed_s),
         current=record.baseline,
         recommended=Limits(cpu_limit=cpu or None, memory_limit=memory or None),
         message="; ".join(filter(None, reasons)),
+        deployment=record.deployment,
+    )
+
+
+def _cpu_advice(record: Profile) -> tuple[int, str]:
+    """Millicores, and why; 0: no limit is advised."""
+    usage, own = record.usage, record.baseline.cpu_limit
+    cpu, why = _cpu(usage)
+    if record.background and cpu:  # its usage shows what was idle, and not what it needs
+        return own or 0, "a background job keeps its CPU baseline"
+    start = _round_up(max(record.start_cpu, default=record.unseen_start_cpu), CPU_STEP)
+    if 0 < cpu < start:
+        cpu, why = start, f"{why}, but {'needs' if record.start_cpu else 'may need'} {CPU.words(start)} to start"
+    if usage.hidden_share > 1 - PERCENTILE and cpu < (own or math.inf):
+        return (
+            own or 0,
+            f"its need for CPU was hidden: it was late or held back {usage.hidden_share:.0%} of the time",
+        )
+    return cpu, why
+
+
+def _memory_advice(record: Profile) -> tuple[int, str]:
+    """MiB, and why; 0: no limit is advised."""
+    usage, own = record.usage, record.baseline.memory_limit
+    memory, why = _memory(record)
+    if usage.highest("foreign_kills") or usage.highest("cache_unseen") or _shm_was_full(record):
+        memory = max(memory, own or 0)  # something other than its need has bounded its usage
+    if memory and record.heap is not None and memory < (own or math.inf):
+        memory, remark = _with_heap(memory, own, record.heap)
+        why = f"{why}; {remark}"
+    reserved = record.deployment.memory_reservation or 0 if record.deployment else 0
+    if 0 < memory < reserved:
+        return reserved, f"{why}; Podman accepts no limit below its --memory-reservation"
+    return memory, why
+
+
+def _with_heap(memory: int, own: int | None, heap: Heap) -> tuple[int, str]:
+    """The limit for a runtime that needed less than its own limit.
+
+    A JVM takes a quarter of the limit for its heap. If it holds 147 MiB under a limit of 1 GiB, it may not even
+    start under 264 MiB. A heap of a fixed size does not shrink, but the runtime may fill all of it before it
+    collects garbage. How much of the peak was heap is not known, so the whole heap is added.
+    """
+    if heap.size is not None:
+        limit = min(_round_up(memory + heap.size, MEMORY_STEP_MIB), own or LARGEST_QUANTITY)
+        return limit, f"its heap may grow to {MEMORY.words(heap.size)} ({heap.option})"
+    runtime, option = _HEAP_OPTIONS.get(heap.runtime, (heap.runtime, "its option"))
+    advised = "lower memory limit" if own else "memory limit"
+    return (
+        own or 0,
+        f"{runtime} sizes its heap from the limit, so no {advised} is advised until {option} sets the heap",
     )
 
 

@@ -12,6 +12,7 @@ from pydantic import Field
 
 from components.policy_manager.measurement.cpu_need import Span
 from schemas.limits import Limits
+from schemas.node import Deployment, Heap
 from schemas.units import CPU_LIMIT_MIN
 
 BUCKET: Final = 1.03
@@ -145,10 +146,14 @@ class Profile:
     """The memory peak, in MiB, of the run that `runtime_id` and `started_at` identify."""
     died_of_sigbus: bool = False
     """Whether a run has ended by SIGBUS, and no later run has lasted for a whole window."""
+    heap: Heap | None = None
+    deployment: Deployment | None = None
+    background: bool = False
 
     def emptied(self) -> "Profile":
         """A profile of the same container that has learnt nothing yet."""
-        kept = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
+        of_run = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
+        kept = (*of_run, "heap", "deployment", "background")
         return Profile(self.baseline, **{name: getattr(self, name) for name in kept})
 
     @property

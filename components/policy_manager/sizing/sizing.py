@@ -2,9 +2,11 @@
 
 import logging
 import math
+import re
 from collections.abc import Callable, Container, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import replace
+from operator import attrgetter
 from pathlib import Path
 from signal import SIGBUS
 from typing import Final
@@ -23,7 +25,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
-from schemas.node import ContainerReport, NodeSnapshot
+from schemas.node import STATED_MAX, ContainerReport, Deployment, NodeSnapshot
 from schemas.sizing import Recommendation
 
 _log = logging.getLogger(__name__)
@@ -40,6 +42,9 @@ REFRESH_S: Final = (10.0, 600.0)
 """A recommendation is published again when its observed time has grown by a tenth, within these bounds."""
 FORGET_S: Final = (3600.0, 7 * 86_400.0)
 """A workload is forgotten when its node ran without it for 100 times its observed time, within these bounds."""
+
+_PAUSE_NAME: Final = re.compile(r"[0-9a-f]{12}-infra")
+_SUBSTANCE: Final = attrgetter("recommended", "current", "name", "deployment")
 
 
 class Sizing:
@@ -158,6 +163,13 @@ class Sizing:
             record.baseline = baseline
             self._changed((node, workload))
 
+    def classify(self, node: str, workload: str, *, background: bool) -> None:
+        """Note whether a workload is a background job."""
+        record = self._records.get((node, workload))
+        if record is not None and record.background != background:
+            record.background = background
+            self._changed((node, workload))
+
     def follow(self, plans: Iterable[WorkloadDemand]) -> None:
         """Take the baselines of these plans. After a lost journal, only they tell own limits from raised ones."""
         for plan in plans:
@@ -193,13 +205,18 @@ class Sizing:
         record = self._records[key]
         if report.image_id and record.image_id not in ("", report.image_id):
             self._superseded[key] = record.runtime_id
-            self._replace(key, record := replace(record.emptied(), image_changed=True))
+            self._replace(key, record := replace(record.emptied(), image_changed=True, heap=None))
         if (record.runtime_id, record.started_at) != (report.runtime_id, report.started_at):
             record.run_peak = 0 if record.runtime_id else record.run_peak
             record.runtime_id, record.started_at = report.runtime_id, report.started_at
             self._changed(key)
         if report.exit_code == EXIT_BY_SIGBUS and not record.died_of_sigbus:
             record.died_of_sigbus = True
+            self._changed(key)
+        # A runtime that a script starts is found some seconds after the start. Until then the earlier one counts.
+        heap, deployment = report.heap or record.heap, report.deployment or record.deployment or _guessed(report)
+        if (record.heap, record.deployment) != (heap, deployment):
+            record.heap, record.deployment = heap, deployment
             self._changed(key)
         record.name, record.image_id = report.history_name, report.image_id or record.image_id
 
@@ -324,6 +341,15 @@ class Sizing:
         self._database.close()
 
 
+def _guessed(report: ContainerReport) -> Deployment | None:
+    """What can be told without the field `deployment`, which agents before 0.6.0 do not report."""
+    if model := report.model:
+        return Deployment(
+            tool="pullpiri", name=model[:STATED_MAX], member=report.workload_id.removeprefix(f"{model}_")
+        )
+    return Deployment(tool="pause") if _PAUSE_NAME.fullmatch(report.workload_id) else None
+
+
 def _clamp(value: float, bounds: tuple[float, float]) -> float:
     return min(max(value, bounds[0]), bounds[1])
 
@@ -334,7 +360,7 @@ def _needs_refresh(last: Recommendation, observed_s: float) -> bool:
 
 def _is_news(new: Recommendation, last: Recommendation | None) -> bool:
     """Whether a recommendation is worth a message. The figures in its text change often, and do not count."""
-    if last is None or (new.recommended, new.current, new.name) != (last.recommended, last.current, last.name):
+    if last is None or _SUBSTANCE(new) != _SUBSTANCE(last):
         return True
     return _needs_refresh(last, new.observed_s) or _without_figures(new.message) != _without_figures(last.message)
 

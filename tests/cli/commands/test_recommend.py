@@ -54,6 +54,13 @@ def test_the_table_has_a_row_for_each_and_what_the_node_would_gain_or_lack(advis
     assert last.endswith("the node would give 3 CPU more and gain 1.6 GiB; it lacks 1 CPU for that")
 
 
+def test_json_and_csv_say_that_the_advice_does_not_fit(advised):
+    nodes = json.loads(advised.cli("recommend", "--json").stdout)["nodes"]
+    assert nodes == [{"node": NODE, "fits": False, "lacks": {"cpu_limit": 1000}}]
+    rows = csv.DictReader(advised.cli("recommend", "--format", "csv").stdout.splitlines())
+    assert {row["node_lacks"] for row in rows} == {"'1 CPU"}
+
+
 def test_json_has_the_promised_keys(advised):
     [one] = json.loads(advised.cli("recommend", "--workload", "nav", "--json").stdout)["workloads"]
     assert one == {

@@ -45,7 +45,9 @@ def test_each_tool_is_known_by_its_traces(labels, command, expected):
     ("options", "expected"),
     [
         ("--cpus=0.5 --memory=64m", {}),
-        ("--cpu-quota 50000 --memory=64m --memory-swap=128m", {"cpu_period_us": 100_000, "memory_swap": 128}),
+        ("--cpu-quota 50000 --memory=64m --memory-swap=128m", {"cpu_period_us": 100_000, "swap": 64}),
+        ("--memory=64m --memory-swap=64m", {"swap": 0}),
+        ("--memory=64m --memory-swap=-1", {}),
         ("--cpu-period=20000 --memory-reservation=48m", {"cpu_period_us": 20_000, "memory_reservation": 48}),
     ],
 )

@@ -63,16 +63,17 @@ def _related_options(host: Mapping[str, Any], flags: set[str]) -> dict[str, int 
     """The options that `--cpus` and `--memory` must agree with.
 
     Podman shows a period also for `--cpus`, and twice the memory as swap if none was given. So these count only
-    if the creation command has them, or if they differ from that default.
+    if the creation command has them. A container that was created through the API has no such command. Its
+    options count if they differ from those defaults.
     """
     period = int(host.get("CpuPeriod") or DEFAULT_PERIOD_US)
     has_period = period != DEFAULT_PERIOD_US or not flags.isdisjoint(("--cpu-period", "--cpu-quota"))
-    swap = int(host.get("MemorySwap") or 0)
-    has_swap = swap != 2 * int(host.get("Memory") or 0) or "--memory-swap" in flags
+    memory, with_swap = int(host.get("Memory") or 0), int(host.get("MemorySwap") or 0)
+    has_swap = with_swap > 0 and ("--memory-swap" in flags if flags else with_swap != 2 * memory)
     return {
         "cpu_period_us": period if has_period else None,
         "memory_reservation": _mib(int(host.get("MemoryReservation") or 0)),
-        "memory_swap": _mib(swap) if has_swap else None,
+        "swap": _mib(with_swap - memory) or 0 if has_swap else None,
     }
 
 

@@ -1,0 +1,82 @@
+"""The advice as a table, for people and for spreadsheets."""
+
+import csv
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Final
+
+from components.tools.cli.advice.fit import Nodes
+from components.tools.cli.advice.remarks import without_common_remarks
+from components.tools.cli.screen import console, printable, show_table
+from components.tools.overview.words import lasting
+from schemas.limits import ROOMS, Limits
+from schemas.sizing import Recommendation
+from schemas.wording import describe, describe_actual
+
+_CONVERTED: Final = re.compile(
+    r"[^a-z].*|true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-. ]?[0-9.-]+", re.IGNORECASE
+)
+"""What a spreadsheet takes for a formula, a number, a truth value or a date."""
+
+
+def print_csv(chosen: Sequence[Recommendation], nodes: Nodes) -> None:
+    """One row for each workload. The last column has what its node lacks."""
+    writer = csv.writer(sys.stdout, lineterminator="\n")
+    heads = ("node", "workload", "observed_s", "current_millicores", "current_mib")
+    writer.writerow((*heads, "recommended_millicores", "recommended_mib", "message", "node_lacks"))
+    lacks = {node: _text(nodes.lack_in_words(node, chosen)) for node in {one.node for one in chosen}}
+    for one in chosen:
+        limits = (each.number(name) for each in (one.current, one.recommended) for name in ROOMS)
+        names = (_text(one.node), _text(one.workload_id))
+        writer.writerow((*names, one.observed_s, *limits, _text(one.message), lacks[one.node]))
+    for warning in nodes.warnings(chosen):
+        print(warning, file=sys.stderr)
+
+
+def _text(cell: str) -> str:
+    """A cell that stays text in a spreadsheet."""
+    text = printable(cell)
+    return f"'{text}" if _CONVERTED.fullmatch(text) else text
+
+
+def print_table(chosen: Sequence[Recommendation], nodes: Nodes) -> None:
+    """A row for each workload, and one for each node. `chosen` is sorted by node."""
+    shortened, common = without_common_remarks(chosen)
+    heads = ("NODE", "WORKLOAD", "NOW", "RECOMMENDED", "OBSERVED", "WHY")
+    show_table(console(), "", heads, _rows(shortened, nodes))
+    if common:
+        print(printable(common))
+
+
+def _rows(chosen: Sequence[Recommendation], nodes: Nodes) -> Iterator[Sequence[str]]:
+    for node, group in groupby(chosen, lambda one: one.node):
+        of_node = list(group)
+        for one in of_node:
+            limits = (describe_actual(one.current), describe(one.recommended))
+            why = one.message + ("" if nodes.runs(one) else "; not running")
+            yield node, one.workload_id, *limits, lasting(one.observed_s * 1000), why
+        counted = list(filter(nodes.runs, of_node))
+        balance = _balance(counted, nodes.lack_in_words(node, counted))
+        yield node, "(together)", "", describe(_sum(counted)) if counted else "", "", balance
+
+
+def _sum(counted: Sequence[Recommendation]) -> Limits:
+    return Limits(**{name: sum(one.recommended.number(name) or 0 for one in counted) or None for name in ROOMS})
+
+
+def _balance(counted: Sequence[Recommendation], lack: str) -> str:
+    """What the node would gain or lack with these limits."""
+    changes = []
+    for name, kind in ROOMS.items():
+        pairs = [(one.current.number(name), one.recommended.number(name)) for one in counted]
+        if gain := sum(now - then for now, then in pairs if now and then):
+            changes.append(f"gain {kind.words(gain)}" if gain > 0 else f"give {kind.words(-gain)} more")
+    unlimited = sum(any(one.current.number(name) is None for name in ROOMS) for one in counted)
+    parts = (
+        f"the node would {' and '.join(changes) or 'gain nothing'}",
+        f"it lacks {lack} for that" if lack else "",
+        f"limits that {unlimited} of them do not have yet are not compared" if unlimited else "",
+    )
+    return "; ".join(filter(None, parts))

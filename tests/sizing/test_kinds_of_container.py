@@ -1,0 +1,84 @@
+"""The advice depends on what a container runs, on its class, and on how it was created."""
+
+from contextlib import closing
+
+import pytest
+
+from components.policy_manager.sizing.store import read_recommendations
+from schemas.limits import Limits
+from schemas.node import MODEL_LABEL, Deployment, Heap
+from schemas.sizing import Recommendation
+from tests.integration.queues import QueueVehicle
+from tests.sizing.test_safety import deploy
+from tests.sizing.test_sizing import Observed
+
+JVM = Heap(runtime="jvm")
+
+
+@pytest.mark.parametrize(
+    ("heap", "own", "advised", "words"),
+    [
+        (None, 1024, 192, "peaked at 147 MiB"),
+        (JVM, 1024, 1024, "no lower memory limit is advised until -Xmx"),
+        (Heap(runtime="jvm", option="-XX:MaxRAMPercentage=75"), 1024, 1024, "a JVM sizes its heap"),
+        (Heap(runtime="node"), None, None, "no memory limit is advised until --max-old-space-size"),
+        (Heap(runtime="dotnet"), 512, 512, "DOTNET_GCHeapHardLimit"),
+        (Heap(runtime="future"), 512, 512, "future sizes its heap"),
+        (JVM, 160, 192, "peaked at 147 MiB"),
+        (Heap(runtime="jvm", option="-Xmx256m", size=256), 1024, 448, "may grow to 256 MiB (-Xmx256m)"),
+        (Heap(runtime="jvm", option="-Xmx256m", size=256), 400, 400, "may grow to 256 MiB"),
+    ],
+)
+def test_a_runtime_keeps_the_room_for_its_heap(heap, own, advised, words):
+    app = Observed()
+    deploy(app, "app", heap=heap)
+    app.sizing.baseline("hpc-1", "app", Limits(memory_limit=own))
+    told = app.run(10, memory=147)
+    assert (told.recommended.memory_limit, words in told.message) == (advised, True), told.message
+
+
+def test_the_runtime_is_remembered_over_a_restart_and_a_reset_but_not_for_another_image(tmp_path):
+    app = Observed(tmp_path / "sizing")
+    deploy(app, "app", heap=JVM, deployment=Deployment(tool="quadlet", name="app.service"))
+    app.sizing.reset("hpc-1", "app")
+    deploy(app, "app", started_at=2)
+    app.run(10)
+    app.sizing.close()
+    [stored] = read_recommendations(tmp_path / "sizing")
+    assert (stored.recommended.memory_limit, stored.deployment.name) == (512, "app.service")
+    app = Observed(tmp_path / "sizing")
+    deploy(app, "app", image="two")
+    assert app.run(10).recommended.memory_limit == 68
+    app.sizing.close()
+
+
+def test_a_busy_background_job_keeps_its_cpu_baseline():
+    with closing(QueueVehicle()) as car:
+        car.serve("job", 100, {"class": "background"}, load=1.5, cost_s=0.002)
+        car.wait(20)
+        assert car.cpu("job") > 100, "it borrows"
+        advised = {one.recommended.cpu_limit for one in car.all(Recommendation, "job")}
+        assert advised - {None} == {100}
+
+
+def test_memory_is_not_advised_below_the_reservation():
+    app = Observed()
+    deploy(app, "app", deployment=Deployment(tool="podman", memory_reservation=200))
+    assert app.run(10).recommended.memory_limit == 200
+
+
+@pytest.mark.parametrize(
+    ("name", "deployment"),
+    [("hold", Deployment(tool="pause")), ("0123456789ab-infra", None)],
+    ids=["new", "old agent"],
+)
+def test_a_pause_container_gets_no_advice(name, deployment):
+    app = Observed()
+    deploy(app, name, deployment=deployment)
+    assert app.run(10, name=name).recommended.empty
+
+
+def test_a_model_is_known_by_its_label_if_the_agent_is_older():
+    app = Observed()
+    deploy(app, "hud_main", labels={MODEL_LABEL: "hud"})
+    assert app.run(10, name="hud_main").deployment == Deployment(tool="pullpiri", name="hud", member="main")
