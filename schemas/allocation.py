@@ -46,4 +46,7 @@ class WorkloadDemand(Message):
     preallocation_target: Limits | None = Field(
         None, description="the limits that preallocation aims at; absent: preallocation is off for it"
     )
+    unmet: Limits | None = Field(
+        None, description="the limits that it would get if its node had room, with headroom and preallocation"
+    )
     not_preallocated: Text | None = Field(None, description="why its limits stay below that target")

@@ -4046,6 +4046,9 @@ components:
           maxLength: 4096
           type: string
           description: 'the model''s or project''s file on its node; absent: not known'
+        generated_name:
+          type: boolean
+          description: 'true: Podman chose its name, so it has no successor'
         cpu_period_us:
           maximum: 9007199254740992
           minimum: 0
@@ -4243,7 +4246,7 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: 'a special case of the bottleneck: starved_job, borrowing_stopped, in_headroom, peaks_do_not_fit,
-            unit, pod_or_slice'
+            shared_cpus, unit, pod_or_slice'
         overcommit:
           exclusiveMinimum: 0
           type: number
@@ -6885,6 +6888,10 @@ components:
           - $ref: '#/components/schemas/Amount'
         preallocation_target:
           description: 'the limits that preallocation aims at; absent: preallocation is off for it'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        unmet:
+          description: the limits that it would get if its node had room, with headroom and preallocation
           allOf:
           - $ref: '#/components/schemas/Limits'
         not_preallocated:

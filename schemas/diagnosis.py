@@ -54,6 +54,8 @@ class Detail(StrEnum):
     """With NODE_FULL: it could run in the headroom of services, as a background job."""
     PEAKS_DO_NOT_FIT = "peaks_do_not_fit"
     """With NODE_FULL: the peak needs of the services do not fit together."""
+    SHARED_CPUS = "shared_cpus"
+    """With HARDWARE: the named workloads are pinned to the same CPUs."""
     UNIT = "unit"
     """With PARENT_LIMIT: the limit is that of its own systemd unit."""
     POD_OR_SLICE = "pod_or_slice"

@@ -1,7 +1,7 @@
 """The one answer to "is it a service?". Pure. The module is private, so its names are no promise."""
 
 from components.common.labels.merging import policy_for, thresholds_for
-from components.common.settings import Settings
+from components.common.settings import PolicySettings, Settings
 from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
 
@@ -19,6 +19,11 @@ def is_declared_service(settings: Settings, workload: str, own: OwnPolicy | None
     thresholds = thresholds_for(settings, workload, own)
     has_metric = bool(thresholds and thresholds.app_thresholds)
     return is_service(policy_for(settings, workload, own).workload_class, has_metric=has_metric)
+
+
+def inferring_group(group: str | None, policy: PolicySettings) -> str | None:
+    """The pod or model whose members are assumed to depend on each other. Background jobs are no part of it."""
+    return None if policy.background else group
 
 
 def is_foreground(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:

@@ -205,7 +205,7 @@ class ResourceManager(Durable):
             presence.check_silence(work)
         if not self._postponed:  # a postponed message may say that a node is away
             presence.check_holds(work)
-            absent_containers.yield_to_late(work)
+            absent_containers.yield_to_running(work)
         presence.judge_withheld(work)
         retained.republish_overwritten(work)
         drift.retry_due(work)

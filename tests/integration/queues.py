@@ -10,7 +10,7 @@ from collections import deque
 from dataclasses import dataclass, field, replace
 
 from components.node_agent.runtime import NotRunningError
-from schemas.limits import Amount
+from schemas.limits import Amount, Limits, parse_cpuset
 from schemas.metrics import AppMetrics
 from schemas.scaling import ScalingAction
 from tests.fixtures.simulated import FaultyRuntime
@@ -115,6 +115,8 @@ class QueueRuntime(FaultyRuntime):
     def __init__(self, *arguments, **keywords):
         super().__init__(*arguments, **keywords)
         self.services = {}
+        self.host_load = 0.0
+        """The CPUs that processes outside containers take before any container."""
         self._at, self._busy_s, self._told_at = self._clock(), 0.0, self._clock()
 
     def advance(self):
@@ -124,7 +126,13 @@ class QueueRuntime(FaultyRuntime):
             running = {one.container.name: one for one in self._members.values() if one.container.alive}
             wanted = {name: self._wanted_s(name, one) for name, one in running.items()}
             weights = {name: one.limits.cpu_shares or 1024 for name, one in running.items()}
-            for name, granted in by_weight(self.total.cpu / 1000 * SLICE_S, wanted, weights).items():
+            for cpuset in {one.limits.cpuset_cpus for one in running.values()} - {None}:
+                there = [name for name, one in running.items() if one.limits.cpuset_cpus == cpuset]
+                parts = ({name: values[name] for name in there} for values in (wanted, weights))
+                wanted |= by_weight(len(parse_cpuset(cpuset)) * SLICE_S, *parts)
+            for name, granted in by_weight(
+                (self.total.cpu / 1000 - self.host_load) * SLICE_S, wanted, weights
+            ).items():
                 self._work(running[name], granted)
 
     def _wanted_s(self, name, one):
@@ -184,6 +192,16 @@ class QueueVehicle(Vehicle):
         threshold = {"latency_ms": str(service.threshold_ms)} if service.threshold_ms else {}
         self.add(name, cpu, **threshold, **(labels or {}))
         del self.needs[name]
+        return service
+
+    def serve_as(self, name, limits, container, **fields):
+        """A service with any limits, and with these fields of its container, such as its pod."""
+        service = self.runtime.services[name] = Service(**fields)
+        service.sampled_at = self.seconds
+        labels = {"piriscale.latency-ms": str(service.threshold_ms)} if service.threshold_ms else {}
+        labels |= container.get("labels", {})
+        self.runtime.add(name, Limits(memory_limit=256, **limits), **container | {"labels": labels})
+        self.changed()
         return service
 
     def add_job(self, **labels):

@@ -6,7 +6,7 @@ from components.common.component import Refusal
 from components.tools.cli.commands.why import answer
 from schemas.allocation import WorkloadDemand
 from schemas.enums import Reason
-from schemas.limits import Limits
+from schemas.limits import Amount, Limits
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.cli.fleet import picture, well
@@ -244,3 +244,44 @@ def test_a_job_without_a_limit_keeps_yielding_to_a_service_that_takes_everything
     car.serve("web", None, {"class": "service"}, load=3, threads=2, threshold_ms=None)
     car.wait(8)
     assert car.changes("job", "cpu_shares") == [2]
+
+
+def starve(car, name):
+    """A container without a limit starves a job, and then ends."""
+    car.wait(5)
+    assert weight(car, name) == 2
+    car.runtime.add("xz", car.runtime.limits_of(name).only({"cpuset_cpus"}), Amount(cpu=2000))
+    car.changed()
+    car.until(lambda: weight(car, name) == 1024, 5)
+    car.runtime.remove("xz")
+    car.changed()
+
+
+def test_cpu_that_another_job_borrows_does_not_keep_a_starved_job_from_borrowing(queues):
+    car = queues()
+    car.serve("writer", 500, BACKGROUND, load=0.05, cost_s=0.05, threshold_ms=None)
+    starve(car, "writer")
+    car.add_job(**BACKGROUND)
+    car.until(lambda: weight(car, "writer") == 2, 65)
+    assert car.cpu("job") > 1500
+
+
+def test_load_on_other_cpus_does_not_keep_a_pinned_job_from_borrowing(queues):
+    car = queues(4)
+    labels = {"labels": {"piriscale.class": "background"}}
+    car.serve_as(
+        "writer", {"cpu_limit": 500, "cpuset_cpus": "1"}, labels, load=0.05, cost_s=0.05, threshold_ms=None
+    )
+    car.runtime.add("steady", Limits(cpu_limit=1500), Amount(cpu=1200))
+    starve(car, "writer")
+    car.until(lambda: weight(car, "writer") == 2, 65)
+
+
+def test_a_job_keeps_its_weight_while_load_on_the_host_lasts(queues):
+    car = queues()
+    car.serve("writer", 500, BACKGROUND, load=0.4, cost_s=0.05, threshold_ms=None)
+    car.wait(5)
+    car.runtime.host_load = 1.97
+    car.until(lambda: weight(car, "writer") == 1024, 5)
+    car.wait(70)
+    assert car.changes("writer", "cpu_shares") == [2, 1024]

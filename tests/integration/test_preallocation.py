@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from components.common.settings import Settings
+from components.policy_manager.allocation.preallocation import RAISES_AT_ONCE
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType
@@ -439,3 +440,25 @@ def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make):
         car.wait(1)
     assert not car.actions("grows", began) and car.memory("grows") == remainder, car.history()
     assert {one.cause.for_workload for one in car.actions("b", began)} == {"grows"}
+
+
+def test_a_stopped_workload_loses_its_preallocation_first_whatever_its_priority(make):
+    car = make()
+    add(car, "stopped", 200, 256, priority="90", reclaim="false", **ON)  # its hold does not end early
+    add(car, "running", 200, 256, priority="10", **ON)
+    car.wait(3)
+    car.runtime.stop("stopped")
+    add(car, "new", 700, 256)
+    car.wait(3)
+    assert car.cpu("running") == 800 and fits(car)
+
+
+def test_only_a_few_raises_for_preallocation_run_at_once(make):
+    car = make()
+    names = [f"web{number}" for number in range(8)]
+    for name in names:
+        add(car, name, 50, 128, **ON)
+    workloads = car.components[2].state.nodes[NODE].workloads
+    at_once = [sum(len(one.actions) for one in workloads.values()) for _ in car.run(3)]
+    assert max(at_once) == RAISES_AT_ONCE < len(names)
+    assert {car.cpu(name) for name in names} == {200}

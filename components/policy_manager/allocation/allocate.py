@@ -7,7 +7,7 @@ spare, and finally preallocation. A tier gets only what the earlier ones have le
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 
 
@@ -55,6 +55,23 @@ class Claim:
         """The limit below which somebody is harmed now. A job `can_wait` for CPU, but not for memory."""
         need = self.need if self.service or not can_wait else 0
         return max(self.floor, self.baseline, self.kept, self.use, self.search, need)
+
+    def at_most(self, limit: int) -> "Claim":
+        """A copy with all that it asks for above its floor and baseline cut to `limit`."""
+        return replace(
+            self,
+            use=min(self.use, limit),
+            search=min(self.search, limit),
+            need=min(self.need, limit),
+            peak=min(self.peak, limit),
+            spare=min(self.spare, limit),
+            preallocation=min(self.preallocation, limit),
+        )
+
+    @property
+    def highest(self) -> int:
+        """The highest limit that the workload claims in any tier."""
+        return max(self.without_preallocation, self.preallocation)
 
     @property
     def without_preallocation(self) -> int:

@@ -26,11 +26,12 @@ def is_idle_lender(facts: Facts) -> bool:
     return facts.policy.lend and calm
 
 
-def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: int) -> Claim:
+def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: int, second: bool = False) -> Claim:
     """The claim on one resource, for the demand `wanted`.
 
     `peak` is the workload's highest usage in the last minute, if its agent has just reported that. `owed` is the
-    amount that other workloads lack of their baselines.
+    amount that other workloads lack of their baselines. A workload comes `second` if it only shares a pod with a
+    service that needs more CPU itself. Nobody has said that the service calls it, so it then claims CPU as a job.
     """
     limit, policy = facts.limits[name], facts.policy
     baseline = min(wanted, baseline_in_mode(facts, name))
@@ -53,7 +54,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     )
     if not lends:
         found = replace(found, baseline=baseline, kept=kept, need=wanted if facts.boosted else need)
-    return _on_cpu(facts, found, need, lends=lends) if name == CPU_LIMIT else found
+    return _on_cpu(facts, found, need, lends=lends, second=second) if name == CPU_LIMIT else found
 
 
 def _need(facts: Facts, name: str) -> int:
@@ -62,11 +63,11 @@ def _need(facts: Facts, name: str) -> int:
     return max(facts.account(name).need, protected_preallocation(facts, name), cache_need)
 
 
-def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool) -> Claim:
+def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool) -> Claim:
     """The claim on CPU, in which the need of a service is divided into tiers."""
     if facts.boosted:
         return replace(whole, use=whole.need)
-    if not facts.service:
+    if second or not facts.service:
         return replace(whole, service=False)
     if lends:
         return replace(whole, service=True, peak=need if need > whole.idle else 0)

@@ -32,6 +32,10 @@ class Plan:
     """For each limit that stays below the workload's present need: why."""
     holders: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For each of those limits: the workloads that hold the missing capacity."""
+    unmet: dict[str, int] = field(default_factory=dict)
+    """The limits that the workload would get if its node had more capacity, with headroom and preallocation."""
+    pinned_with: tuple[str, ...] = ()
+    """If its cpuset is too small for all that is claimed on it: the other workloads there."""
     not_preallocated: dict[str, str] = field(default_factory=dict)
     """Why a limit stays below the target of its preallocation, if it does."""
     dry_run: bool = False

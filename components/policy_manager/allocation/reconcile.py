@@ -4,11 +4,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, preallocation
+from components.policy_manager.allocation import background, pinning, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
-from components.policy_manager.allocation.unmet_demand import note_lacks
+from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
@@ -68,7 +68,7 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
     if real != sharing:
         # Observed workloads are planned against copies of the others, so that a proposal moves no real limit.
         stand_ins = {
-            replace(plan, moves={}, lacks={}, holders={}, claims={}) if plan in real else plan: it
+            replace(plan, moves={}, lacks={}, holders={}, claims={}, unmet={}) if plan in real else plan: it
             for plan, it in sharing.items()
         }
         _share(node, name, free, stand_ins, {}, now)
@@ -154,6 +154,9 @@ def _share(
     claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
     for turn, (plan, level) in enumerate(levels.items()):
         claims[plan] = replace(claims[plan], preallocation=level, turn=turn)
+    if name == CPU_LIMIT and (cut := pinning.within_cpusets(node, claims)):
+        note_pinned_lacks({plan: claims[plan] for plan in cut}, cut)
+        claims, wanted = claims | cut, {**wanted, **{plan: min(wanted[plan], cut[plan].highest) for plan in cut}}
     unused_margin = _unused_margin(node, name, capacity, claims.values(), sum(amount for _, amount in waiting))
     capacity, free = capacity - unused_margin, free - unused_margin
     coming = preallocation.raises_to_come(node, name, list(wanted), now) if levels else {}
@@ -166,9 +169,13 @@ def _share(
     shortfall = _shortfall(node, name, free, rising, waiting)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
+        if share < claims[plan].highest:
+            plan.unmet[name] = claims[plan].highest
         if _decreases(plan, name, share, wanted[plan], shortfall):
             short = shortfall.awaited or shortfall.overdrawn or plan not in levels
             gainer = shortfall.gainer if short else min(coming, default=None)
+            if name == CPU_LIMIT and plan.pinned_with and name not in plan.unmet:
+                gainer = plan.pinned_with[0]
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
     note_lacks(node, name, wanted, needed, capacity, now)
@@ -257,10 +264,12 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
     )
     # If the baselines alone exceed the node, nobody lends: ResourceManager would refuse to return the capacity.
     returnable = sum(baseline.values()) <= capacity
+    short = {plan.workload for plan in wanted if plan.facts.account(name).need > baseline[plan]}
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
-        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed)
+        second = plan.workload.inferred and plan.workload.serves in short
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=second)
         found = replace(found, kept=max(found.kept, plan.workload.waits_for(name)))
         yield (
             replace(found, use=0, search=0, need=0, peak=0)

@@ -22,7 +22,11 @@ def note_lacks(
     """Note who lacks a resource, and who holds it. The first words are those of ResourceManager's refusals."""
     if name == CPU_LIMIT:
         _note_overbooking(node, wanted, capacity)
-    lacking = [plan for plan in wanted if shares[plan.facts.name] < min(wanted[plan], _needed(plan, name))]
+    lacking = [
+        plan
+        for plan in wanted
+        if shares[plan.facts.name] < min(wanted[plan], _needed(plan, name, plan.claims[name]))
+    ]
     if not lacking:
         return
     kind, claims = ROOMS[name], [plan.claims[name] for plan in wanted]
@@ -41,6 +45,16 @@ def note_lacks(
         plan.fits_in_headroom |= could_borrow
         plan.lacks[name] = text + _remedy(kind, exceeded=exceeded, could_borrow=could_borrow)
         plan.holders[name] = holders
+
+
+def note_pinned_lacks(whole: Mapping[Plan, Claim], cut: Mapping[Plan, Claim]) -> None:
+    """Note who lacks CPU because its claim was `cut` to its share of a cpuset."""
+    for plan, claim in whole.items():
+        if cut[plan].highest < _needed(plan, CPU_LIMIT, claim):
+            more = plan.demands[CPU_LIMIT].limit - cut[plan].highest
+            plan.holders[CPU_LIMIT] = plan.pinned_with[:HOLDERS_NAMED]
+            others = ", ".join(plan.holders[CPU_LIMIT])
+            plan.lacks[CPU_LIMIT] = f"needs {CPU.show(more)} {CPU.lack}, but shares its cpuset with {others}"
 
 
 def _usage_without_limit(node: Node, name: str, limited: Mapping[str, int]) -> dict[str, int]:
@@ -63,12 +77,11 @@ def _present(claim: Claim) -> int:
     return max(claim.baseline, claim.use, claim.search, claim.need)
 
 
-def _needed(plan: Plan, name: str) -> int:
+def _needed(plan: Plan, name: str, claim: Claim) -> int:
     """The limit below which a workload counts as lacking capacity.
 
     For a service that is its usage and its search, but not its headroom. A lender lacks what it has lent.
     """
-    claim = plan.claims[name]
     if claim.peak:
         return max(claim.baseline, claim.use, claim.search)
     return max(_present(claim), plan.facts.account(name).need)

@@ -8,6 +8,7 @@ from collections.abc import Container, Iterable
 from dataclasses import replace
 from itertools import chain
 
+from components.common._service import inferring_group
 from components.common.labels.merging import stable_name
 from components.common.settings.lookup import names_workload
 from components.policy_manager.inputs.facts import Facts
@@ -24,8 +25,6 @@ from schemas.performance import PerfEvent, PerfRecovered
 class _Graph:
     """The dependencies between the workloads of one node.
 
-    The members of a pod or of a Pullpiri model are assumed to depend on each other, except for background jobs.
-
     MonitoringServer follows the same dependencies in `Fleet.called`, but for another question: it only needs the
     set of workloads that are watched through a caller's metric. This graph finds which caller each workload
     serves, because the workload inherits that caller's priority and events.
@@ -38,8 +37,8 @@ class _Graph:
         for workload in self._known:
             for name in dict.fromkeys((workload.name, stable_name(workload.labels) or workload.name)):
                 self._named.setdefault(name, []).append(workload)
-            if workload.report and workload.report.group and not workload.policy.background:
-                self._groups.setdefault(workload.report.group, []).append(workload)
+            if workload.report and (group := inferring_group(workload.report.group, workload.policy)):
+                self._groups.setdefault(group, []).append(workload)
 
     def named(self, pattern: str) -> list[Workload]:
         """The workloads that an entry of `depends_on` matches."""
@@ -52,13 +51,16 @@ class _Graph:
             self._named[pattern] = list(found)
         return self._named[pattern]
 
-    def callers(self, candidates: Iterable[Workload]) -> dict[Workload, Workload]:
-        """For each workload, the highest-priority candidate that depends on it, directly or indirectly."""
+    def callers(self, candidates: Iterable[Workload], *, infer: bool = True) -> dict[Workload, Workload]:
+        """For each workload, the highest-priority candidate that depends on it, directly or indirectly.
+
+        Without `infer`, only `depends_on` counts.
+        """
         found: dict[Workload, Workload] = {}
         for caller in sorted(candidates, key=lambda candidate: -candidate.policy.priority):
             reached = [caller]
             for workload in reached:  # a breadth-first search: the loop appends to this list
-                in_group = workload.report and not workload.policy.background and workload.report.group
+                in_group = infer and workload.report and inferring_group(workload.report.group, workload.policy)
                 group = self._groups.get(in_group or "", ())
                 for other in chain(group, *map(self.named, workload.policy.depends_on)):
                     if other is not caller and other not in found:
@@ -74,9 +76,11 @@ def propagate(state: State, node: Node, work: Work) -> None:
         workload for workload in node.workloads.values() if workload.declared_service and workload.reported
     )
     served, callers = graph.callers(services), graph.callers(late)
+    named = graph.callers((one for one in node.workloads.values() if one.policy.depends_on), infer=False)
     for workload in node.workloads.values():
         workload.caller = callers.get(workload)
         workload.serves = served.get(workload, workload.caller)
+        workload.inferred = workload.serves is not None and not (workload.declared_service or workload in named)
         workload.unknown_dependencies = tuple(
             pattern for pattern in workload.policy.depends_on if not graph.named(pattern)
         )

@@ -26,6 +26,8 @@ class Neighbourhood(NamedTuple):
     """The node's size in millicores."""
     services: frozenset[str] = frozenset()
     """The names of the services among the other containers."""
+    room: float = math.inf
+    """The millicores that the others leave on the CPUs that the workload may use. Borrowed CPU counts as left."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -10,7 +10,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
-from schemas._capacity import margin, together, usable
+from schemas._capacity import allocation, margin, together, usable
 from schemas.allocation import WorkloadDemand
 from schemas.limits import (
     CPU,
@@ -138,7 +138,28 @@ class Node:
         others = (other for other in self.workloads.values() if other is not beside and not other.stopped)
         used = {other.name: other.used.cpu for other in others if other.used}
         services = frozenset(name for name in used if self.workloads[name].is_service)
-        return Neighbourhood(used, self.capacity.total.cpu if self.capacity else None, services)
+        if self.capacity is None:
+            return Neighbourhood(used, None, services)
+        load = {name: _unborrowed(self.workloads[name], cpu) for name, cpu in used.items()}
+        room = usable(self.capacity).cpu - sum(load.values())
+        if cpus := (pinned := self.pinned()).get(beside):
+            confined = sum(load.get(other.name, 0) for other, its in pinned.items() if its <= cpus)
+            room = min(room, len(cpus) * MILLICORES_PER_CPU - confined)
+        return Neighbourhood(used, self.capacity.total.cpu, services, room)
+
+    def pinned(self) -> dict[Workload, frozenset[int]]:
+        """The CPUs of each running workload that is pinned.
+
+        The kernel reports a cpuset for every container. So only one counts that somebody has set, or that is
+        smaller than another container's.
+        """
+        states = ((one, one.reported.state) for one in self.workloads.values() if one.reported)
+        written = {
+            one: state.actual.cpuset_cpus for one, state in states if state.actual and state.actual.cpuset_cpus
+        }
+        cpus = {text: frozenset(parse_cpuset(text)) for text in set(written.values())}
+        widest = max(map(len, cpus.values()), default=0)
+        return {one: cpus[text] for one, text in written.items() if len(cpus[text]) < widest or _has_cpuset(one)}
 
     def fair_share(self, service: Workload) -> int:
         """Divide the node's CPU equally between `service` and the other services that search or are short of CPU.
@@ -175,3 +196,15 @@ class Node:
             if weight and weight.raised and workload.reported and not workload.stopped
         )
         return min(raised, key=lambda workload: workload.priority, default=None)
+
+
+def _unborrowed(workload: Workload, used: int) -> int:
+    return allocation(CPU, (used,), workload.reported.state.cpu_baseline if workload.reported else None)
+
+
+def _has_cpuset(workload: Workload) -> bool:
+    stated = (
+        workload.report and workload.report.created_with,
+        workload.reported and workload.reported.state.desired,
+    )
+    return any(limits and limits.cpuset_cpus for limits in stated)

@@ -74,6 +74,8 @@ class Workload:
     """Of the late services that depend on this workload, the one with the highest priority."""
     serves: "Workload | None" = None
     """Of all services that depend on this workload, the one with the highest priority."""
+    inferred: bool = False
+    """Whether it counts as a service only because it is in the pod or model of one."""
     unknown_dependencies: tuple[str, ...] = ()
     """The entries of `depends_on` that name no workload of the node."""
     diagnoses: tuple[Diagnosis, ...] | None = None

@@ -8,14 +8,17 @@ from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.measurement.tuning import DRAIN_S
+from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES
 from components.policy_manager.rules.demand import ceiling
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
 from schemas.node import ContainerReport, Parent
+from schemas.units import MILLICORES_PER_CPU
 
 
 class Survey:
@@ -46,6 +49,11 @@ class Survey:
         return found
 
     @cached_property
+    def pinned(self) -> dict[Workload, frozenset[int]]:
+        """The CPUs of each workload that is pinned."""
+        return self.node.pinned()
+
+    @cached_property
     def parents_use(self) -> Counter[str]:
         """The millicores that the members of each pod or unit use together, by the id of that parent."""
         used = Counter[str]()
@@ -70,20 +78,24 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
         short = tuple(diagnosis for diagnosis in short if diagnosis.limit != WEIGHT)
         if not any(diagnosis.limit == CPU_LIMIT for diagnosis in short):
             return (parent, *short)
+    shared = _shared_cpus(survey, plan) if any(one.limit in (CPU_LIMIT, WEIGHT) for one in short) else None
     if episode.caller is not None:
-        return _ranked(plan, short) or None
-    found = (*_ranked(plan, short), *_dependencies(survey, plan), *_starved_jobs(survey, plan))
+        return _ranked(plan, short, shared) or None
+    found = (*_ranked(plan, short, shared), *_dependencies(survey, plan), *_starved_jobs(survey, plan))
     return found[:DIAGNOSES_MAX] or (_nothing_short(survey, plan),)
 
 
-def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
+def _ranked(plan: Plan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) -> tuple[Diagnosis, ...]:
     """The reasons why the short limits are not raised, followed by the shortages themselves.
 
     A weight reaches its maximum in one step, so that maximum is not listed as a cause. The cause is the neighbours
     that the workload competes with.
     """
     facts = plan.facts
-    found = [
+    found = []
+    if shared is not None:  # it waits behind those on its own CPUs, however busy the other neighbours are
+        found, short = [shared], tuple(diagnosis for diagnosis in short if diagnosis.limit != WEIGHT)
+    found += [
         obstacle
         for diagnosis in short
         if diagnosis.limit != WEIGHT and (obstacle := _obstacle(plan, diagnosis.limit or ""))
@@ -96,9 +108,9 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...]) -> tuple[Diagnosis, ...]:
             else diagnosis.evidence
         )
         found.append(_diagnosis(diagnosis.bottleneck, evidence, diagnosis.limit, *diagnosis.workloads))
-    if short and facts.paused is not None:
+    if found and facts.paused is not None:
         return (_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
-    if short and facts.policy.observe:
+    if found and facts.policy.observe:
         return (_diagnosis(Bottleneck.OBSERVING, f"{facts.name} is only observed"), *found)
     return tuple(found)
 
@@ -125,7 +137,7 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         holders = plan.holders.get(name, ())
         found = _diagnosis(Bottleneck.NODE_FULL, evidence, name, *holders, detail=Detail.PEAKS_DO_NOT_FIT)
         return found.model_copy(update={"overcommit": plan.overcommit})
-    if name in plan.lacks:
+    if name in plan.lacks and (name in plan.unmet or not plan.pinned_with):
         detail = Detail.IN_HEADROOM if name == CPU_LIMIT and plan.fits_in_headroom else None
         return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
     used = plan.workload.used
@@ -161,6 +173,22 @@ def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:
             evidence = f"the containers of {name} use nearly all of its {CPU.show(limit)} CPU"
             return _diagnosis(Bottleneck.PARENT_LIMIT, evidence, CPU_LIMIT, detail=_kind_of(parent))
     return None
+
+
+def _shared_cpus(survey: Survey, plan: Plan) -> Diagnosis | None:
+    """The diagnosis for a workload whose CPUs are full, because others are pinned to them too."""
+    if not (cpus := survey.pinned.get(plan.workload)):
+        return None
+    used = {one.name: one.used.cpu for one, its in survey.pinned.items() if its <= cpus and one.used}
+    others = [name for name in used if name != plan.facts.name and used[name] >= BUSY_MILLICORES]
+    if plan.pinned_with and CPU_LIMIT in plan.lacks and CPU_LIMIT not in plan.unmet:
+        others = list(plan.pinned_with)
+    elif not (others and plan.facts.signs.near_limit(sum(used.values()), len(cpus) * MILLICORES_PER_CPU)):
+        return None
+    others.sort(key=lambda name: -used.get(name, 0))
+    where = f"CPU{'s' * (len(cpus) > 1)} {','.join(map(str, sorted(cpus)))}"
+    evidence = f"it is pinned to {where}, together with {', '.join(others[:NAMED_MAX])}"
+    return _diagnosis(Bottleneck.HARDWARE, evidence, CPU_LIMIT, *others, detail=Detail.SHARED_CPUS)
 
 
 def _dependencies(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:

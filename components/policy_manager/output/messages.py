@@ -171,6 +171,7 @@ def demand_of(
         reclaimable=reclaimable,
         preallocated=amount_of(preallocated) if any(preallocated.values()) else None,
         preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
+        unmet=Limits.model_validate(plan.unmet) if plan.unmet else None,
         not_preallocated=_why_not_preallocated(plan),
     )
 

@@ -87,7 +87,7 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
 
     It names the busiest neighbours, unless most of the load is outside containers.
     """
-    others, node_cpu, _ = facts.neighbourhood()
+    others, node_cpu, *_ = facts.neighbourhood()
     in_others = sum(others.values())
     outside = (event.node_cpu_percent or 0) * (node_cpu or 0) / 100 - in_others - (event.usage or Amount()).cpu
     usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else math.inf

@@ -5,7 +5,6 @@ that a service needs, the service then waits for seconds. So a starved job runs 
 as it would without piriscale, until its node has room again.
 """
 
-import math
 from dataclasses import replace
 from typing import Final
 
@@ -44,19 +43,17 @@ def lost_time(lost_s: float, sample: ContainerUse, span_s: float, baseline: int 
 
 def is_crowded(facts: Facts) -> bool:
     """Whether the node still lacks room for a starved job. Load on the host shows only in the job's waiting."""
-    others, node_cpu, _ = facts.neighbourhood()
     baseline = facts.account(CPU_LIMIT).baseline if CPU_LIMIT in facts.limits else UNLIMITED_BASELINE
-    usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else node_cpu or math.inf
     use = facts.usage.cpu.last(tuning.MEAN_S)
     signs = use and use.shows(facts.signs, facts.limits.get(CPU_LIMIT))
-    return sum(others.values()) + baseline > usable or bool(signs and signs.waits and not signs.throttled)
+    return baseline > facts.neighbourhood().room or bool(signs and signs.waits and not signs.throttled)
 
 
 def update(facts: Facts, lost_s: float, crowded_at: float) -> Record:
     """The record in which a starvation has begun or ended. `crowded_at` is when `is_crowded` was last true."""
     record, last = facts.record, facts.record.starvation
     if facts.yields and lost_s >= STARVED_S:
-        others, _, services = facts.neighbourhood()
+        others, _, services, _ = facts.neighbourhood()
         busy = [
             name for name in sorted(others, key=lambda name: -others[name]) if others[name] >= UNLIMITED_BASELINE
         ]

@@ -1,4 +1,4 @@
-"""When the hold of an absent container ends early: it will not return, or a late workload needs the capacity.
+"""When the hold of an absent container ends early: it will not return, or a running workload can use the capacity.
 
 Its desired limits stay remembered. If it returns after all, it gets them as soon as they fit.
 """
@@ -9,6 +9,7 @@ from components.resource_manager.capacity import Share
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.reports.presence import end_hold
 from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas._capacity import margin
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Bottleneck
 from schemas.kinds import Kind
@@ -22,47 +23,54 @@ GONE_MAX: Final = 1000
 
 
 def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    """Note what PolicyManager would give to a late workload if there were capacity, and what it would take."""
+    """Note what PolicyManager would give to a workload if there were capacity, and what it would take."""
     key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
     drop_demand(work, key)
     if plan.reclaimable and key in work.ledger.workloads:
         work.live.reclaimable[key] = plan.reclaimable
     if plan.preallocated is not None and key in work.ledger.workloads:
         work.live.preallocated[key] = plan.preallocated
-    if Bottleneck.NODE_FULL in bottlenecks and not plan.observe and key in work.ledger.workloads:
-        work.live.late[key] = amount_of(plan.demand.only(ROOMS).numbers)
+    # A PolicyManager before 0.6.0 shows an unmet demand only in the diagnosis of a late workload.
+    unmet = plan.unmet or (plan.demand if Bottleneck.NODE_FULL in bottlenecks else None)
+    if unmet and not plan.observe and key in work.ledger.workloads:
+        work.live.unmet[key] = amount_of(unmet.only(ROOMS).numbers)
 
 
 def drop_demand(work: UnitOfWork, key: tuple[str, str]) -> None:
     """Forget PolicyManager's plan for a workload."""
-    work.live.late.pop(key, None)
+    work.live.unmet.pop(key, None)
     work.live.reclaimable.pop(key, None)
     work.live.preallocated.pop(key, None)
 
 
-def yield_to_late(work: UnitOfWork) -> None:
-    """End as many holds as the running workloads need that are late."""
-    for key, demand in work.live.late.items() if work.live.absent else ():
-        late = work.ledger.workloads[key]
-        if late.running and work.agent(late.node).has_reported:
+def yield_to_running(work: UnitOfWork) -> None:
+    """End as many holds as the running workloads need, even if that is only for headroom or preallocation."""
+    holding = {node for node, _ in work.live.absent}
+    for key, demand in work.live.unmet.items() if holding else ():
+        gainer = work.ledger.workloads[key]
+        if gainer.node in holding and gainer.running and work.agent(gainer.node).has_reported:
             for kind in ROOMS.values():
-                if lacks := kind.room(demand.less(work.allocated(late))):
-                    _free_capacity(work, late, kind, lacks)
+                if lacks := kind.room(demand.less(work.allocated(gainer))):
+                    _free_capacity(work, gainer, kind, lacks)
 
 
-def _free_capacity(work: UnitOfWork, late: WorkloadRecord, kind: Kind, lacks: int) -> None:
+def _free_capacity(work: UnitOfWork, gainer: WorkloadRecord, kind: Kind, lacks: int) -> None:
     """The lowest priority yields first, then the longest absence. No hold ends if even all would free nothing."""
-    node = work.node(late.node)
+    node = work.node(gainer.node)
     holders = [
         one
-        for one in work.ledger.workloads_of(late.node)
+        for one in work.ledger.workloads_of(gainer.node)
         if _may_yield(work, one) and kind.room(work.allocated(one))
     ]
+    if not holders:
+        return
+    if published := work.live.capacities.get(node.node):
+        lacks += kind.room(margin(published))  # PolicyManager plans below the ceiling
     possible = kind.room(work.capacity(node, {one.name: Share() for one in holders}).available)
     for holder in sorted(holders, key=lambda one: (work.policy(one).priority, work.live.absent[one.key])):
         if kind.room(work.capacity(node).available) >= min(lacks, possible):
             return
-        work.notice(*holder.key, f"does not run, so its capacity goes to {late.name}, which is degraded")
+        work.notice(*holder.key, f"does not run, so its capacity goes to {gainer.name}")
         end_hold(work, holder)
 
 
@@ -80,16 +88,30 @@ def _is_idle_hold(work: UnitOfWork, record: WorkloadRecord) -> bool:
 
 
 def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:
-    """End the holds of removed containers that finished their work, or whose stable name another has now."""
+    """End the holds of removed containers that finished their work, or that will not return under their name."""
+    unnamed = _unnamed(work, snapshot)
     successors = {one.history_name: one.workload_id for one in snapshot.containers if one.running}
     gone = [one for one in work.ledger.workloads_of(snapshot.node) if work.live.missing[one.key]]
     for record in (one for one in gone if _is_idle_hold(work, one)):
         successor = None if record.model else successors.get(record.stable_name)  # a model's members share theirs
         if successor and record.managed:
             work.notice(*record.key, f"replaced by {successor}, which begins with its own limits")
-        if successor or record.exit_code == 0:
+        if successor or record.exit_code == 0 or record.name in unnamed:
             end_hold(work, record)
     for record in sorted((one for one in gone if one.dormant), key=lambda one: one.stamp)[:-GONE_MAX]:
         text = f"its desired limits ({record.desired}) were dropped: {GONE_MAX} containers were removed after it"
         work.notice(*record.key, text)
         work.forget(record.key)
+
+
+def _unnamed(work: UnitOfWork, snapshot: NodeSnapshot) -> frozenset[str]:
+    """The known containers with generated names. The last report of a removed container no longer says so."""
+    told = {one.workload_id: one.deployment.generated_name for one in snapshot.containers if one.deployment}
+    before = dict.fromkeys(work.live.unnamed.get(snapshot.node, ()), True)
+    names = frozenset(
+        name
+        for name, generated in (before | told).items()
+        if generated and (snapshot.node, name) in work.ledger.workloads
+    )
+    work.live.unnamed[snapshot.node] = names
+    return names

@@ -178,7 +178,7 @@ class UnitOfWork:
             live.retry_at,
             live.backoff,
             live.kept,
-            live.late,
+            live.unmet,
             live.reclaimable,
             live.preallocated,
             live.policies,

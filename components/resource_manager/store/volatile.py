@@ -170,8 +170,10 @@ class Live:
     """The workloads that get freed capacity first."""
     absent: Table[Key, float] = field(default_factory=Table)
     """Until when an absent or stopped workload is held."""
-    late: Table[Key, Amount] = field(default_factory=Table)
-    """The demand of each workload that is late."""
+    unmet: Table[Key, Amount] = field(default_factory=Table)
+    """The limits that each workload would get if its node had more capacity."""
+    unnamed: Table[str, frozenset[str]] = field(default_factory=Table)
+    """The containers whose names Podman has generated, by node."""
     reclaimable: Table[Key, int] = field(default_factory=Table)
     """The millicores that each service would give up for a person's action."""
     preallocated: Table[Key, Amount] = field(default_factory=Table)
@@ -204,6 +206,7 @@ class Live:
         self.agents.pop(node, None)
         self.capacities.pop(node, None)
         self.allowances.pop(node, None)
+        self.unnamed.pop(node, None)
         self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))
         for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):

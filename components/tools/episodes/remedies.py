@@ -58,10 +58,7 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
         case Bottleneck.PARENT_LIMIT | Bottleneck.MAXIMUM:
             remedy = _against_bound(episode, diagnosis)
         case Bottleneck.THREADS | Bottleneck.HARDWARE:
-            more = "workers" if diagnosis.bottleneck is Bottleneck.THREADS else "hardware"
-            remedy = Remedy(
-                f"give it more {more} or less work; see which process is busy", f"podman top {name} pid pcpu comm"
-            )
+            remedy = _against_processors(name, diagnosis)
         case Bottleneck.PAUSED:
             remedy = _against_pause(episode)
         case Bottleneck.OBSERVING:
@@ -80,6 +77,15 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
 
 def _recommend(node: str, workload: str) -> str:
     return f"piriscale recommend --node {node} --workload {workload} --format podman"
+
+
+def _against_processors(name: str, diagnosis: Diagnosis) -> Remedy:
+    if detail_of(diagnosis) == Detail.SHARED_CPUS:
+        text = "create it with other CPUs in --cpuset-cpus, or without that option; see which it has"
+        return Remedy(text, f"podman inspect --format '{{{{.HostConfig.CpusetCpus}}}}' {name}")
+    more = "workers" if diagnosis.bottleneck is Bottleneck.THREADS else "hardware"
+    text = f"give it more {more} or less work; see which process is busy"
+    return Remedy(text, f"podman top {name} pid pcpu comm")
 
 
 def _against_pause(episode: Episode) -> Remedy:

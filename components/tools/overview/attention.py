@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.messaging.presence import CONTROL_PLANE, at_odds, away
-from components.tools.overview.conditions import KILLS, condition_of, presence_of, remarks_on
+from components.tools.overview.conditions import KILLS, REMOVED, condition_of, presence_of, remarks_on
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
-from components.tools.overview.notes import THROTTLED, notes_on
+from components.tools.overview.newest import Key
+from components.tools.overview.notes import THROTTLED, Note, notes_on
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas._capacity import is_overcommitted, reclaimable
@@ -71,12 +72,18 @@ def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
     """What needs no attention, but forbids saying that all is well. `more` is what the caller knows itself."""
     told = (text for one in overview.components.values() if not away(one) for text in one.notes or ())
     doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *more))]
-    noted = {key: found for key in overview.workloads if (found := list(notes_on(overview, key)))}
+    noted = {key: found for key in overview.workloads if (found := _notes_on(overview, key))}
     return doubts + [
         Need(dotted(name, node, note.text), Level.QUIET, f"{note.why} {node}/{name}", node, name, note.why)
         for node, name in in_order(noted)
         for note in noted[node, name]
     ]
+
+
+def _notes_on(overview: Overview, key: Key) -> list[Note]:
+    if overview.workloads[key].actual is None and (condition := condition_of(overview, key, 0)).why == REMOVED:
+        return [Note(condition.note, REMOVED)]
+    return list(notes_on(overview, key))
 
 
 def all_clear(noted: Collection[Need]) -> str:

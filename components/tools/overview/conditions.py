@@ -35,6 +35,7 @@ WAITS_LONG_MS: Final = 5_000
 
 DEGRADED: Final = "degraded"
 NODE_LOST: Final = "node lost"
+REMOVED: Final = "removed"
 KILLS: Final = "kills"
 """The kind of the remark on OOM kills. It comes before everything else that is said about a workload."""
 ABSENCES: Final[dict[Reason | None, str]] = {Reason.NOT_RUNNING: "stopped", Reason.UNKNOWN_WORKLOAD: "gone"}
@@ -198,7 +199,10 @@ def _crashed(overview: Overview, key: Key) -> bool:
 
 
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:
-    """A stopped container needs attention if it crashed, or holds capacity. A job that has finished does not."""
+    """A stopped container needs attention if it crashed, or holds capacity.
+
+    A job that has finished does not, and neither does a container that somebody has removed.
+    """
     state, code = overview.workloads[key], overview.measures.exit_code_of(key)
     code = state.exit_code if code is None else code  # the container is gone
     told = for_people(state.message or "") if state.actual is None else ""
@@ -207,7 +211,10 @@ def _absent(overview: Overview, key: Key, absence: str) -> Condition:
         told = f"it was OOM-killed: {told}"
     if _crashed(overview, key):
         return Condition(absence, Level.WARN, told + _crash_hint(overview, key, code), "crashed", in_force=False)
-    if state.desired is not None and code != 0 and (killed or not _only_preallocated(overview, key)):
+    holds = state.desired is not None and code != 0
+    if holds and not killed and code in (None, *ASKED_TO_END) and absence == ABSENCES[Reason.UNKNOWN_WORKLOAD]:
+        return Condition(absence, Level.QUIET, why=REMOVED, in_force=False, note=told)
+    if holds and (killed or not _only_preallocated(overview, key)):
         return Condition(absence, Level.WARN, told, "OOM-killed" if killed else "", in_force=False)
     return Condition(absence, Level.QUIET, in_force=False, note="" if told == absence else told)
 

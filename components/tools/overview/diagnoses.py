@@ -38,6 +38,8 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
     if detail_of(diagnosis) == Detail.BORROWING_STOPPED:
         by = f": {some_of(diagnosis.workloads)}" if with_workloads and diagnosis.workloads else ""
         return f"other load stopped its borrowing{by}"
+    if detail_of(diagnosis) == Detail.SHARED_CPUS:
+        return f"it is pinned to the same CPUs as {some_of(diagnosis.workloads) if with_workloads else 'others'}"
     words, lead = _WORDS[diagnosis.bottleneck]
     noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"
     noun = "CPU weight" if diagnosis.limit == "cpu_shares" else noun

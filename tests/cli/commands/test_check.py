@@ -107,6 +107,21 @@ def test_check_shows_the_entries_and_labels_of_real_containers(tmp_path, own_pod
     assert (plain["policy"], plain["watched"], plain["labels"]) == (None, False, {})
 
 
+def test_check_shows_the_dependencies_that_it_infers_from_a_pod_and_how_to_end_them(tmp_path, own_podman):
+    own_podman.command("pod", "create", "--infra=false", "--share=", "shop")
+    web = {"piriscale.class": "service", "piriscale.depends-on": "db"}
+    for name, labels in {"web": web, "db": {}, "xz": {}, "sums": {"piriscale.class": "background"}}.items():
+        own_podman.run(name, labels=labels, options=["--pod=shop", "--network=none"])
+    settings = written(tmp_path, f'node_agent.podman_url = "{own_podman.url}"')
+
+    listed, told = json.loads(settings.cli("check", "--json").stdout)["containers"], settings.cli("check")
+
+    inferred = {one["workload_id"]: one["inferred_dependencies"] for one in listed}
+    assert inferred == {"web": ["xz"], "db": [], "xz": [], "sums": []}
+    assert told.exit_code == 0 and "note: web is assumed to depend on xz," in told.stdout
+    assert "piriscale.class=background" in told.stdout and "--in-pod=false" in told.stdout
+
+
 def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_path):
     settings = configuration(tmp_path)
     settings.path.write_text(settings.path.read_text(encoding="utf-8") + SHADOWED, encoding="utf-8")

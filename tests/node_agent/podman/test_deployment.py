@@ -8,6 +8,7 @@ import pytest
 from components.node_agent.observing.observe import Observer
 from components.node_agent.podman.api.deployment import deployment_of
 from components.node_agent.runtime import Container, ContainerState
+from components.tools.cli.demo.private_podman import IMAGE
 from schemas.node import MODEL_LABEL, Deployment, Heap
 from tests.node_agent.updater import wait_for
 from tests.requirements import require
@@ -54,6 +55,14 @@ def test_each_tool_is_known_by_its_traces(labels, command, expected):
 def test_only_the_options_that_its_owner_gave_are_reported(update, box, options, expected):
     name = box(options=options.split()).name
     assert update.runtime.resolve(name).deployment == Deployment(tool="podman", **expected)
+
+
+@pytest.mark.parametrize(("options", "generated"), [((), True), (("--name=eager_turing",), None)])
+def test_only_a_name_that_podman_chose_counts_as_generated(own_podman, options, generated):
+    made = own_podman.command("create", "--network=none", *options, IMAGE, "/bin/busybox", "true").strip()
+    body = own_podman.inspect(made)
+    container = Container(body["Name"], made, ContainerState.STOPPED)
+    assert deployment_of(container, body, None).generated_name is generated
 
 
 def test_an_infra_container_is_a_pause_container(update, pod):

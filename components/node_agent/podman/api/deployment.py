@@ -1,5 +1,6 @@
 """What created a container, from the traces that each tool leaves in its labels and its creation command."""
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath
@@ -13,6 +14,8 @@ from schemas.units import BYTES_PER_MIB
 
 PATH_MAX: Final = 512
 _COMPOSE: Final = "com.docker.compose."
+_GENERATED_NAME: Final = re.compile(r"[a-z]+_[a-z]+\d*")
+"""Podman joins an adjective and a surname. A user may write such a name too, so the command must lack `--name`."""
 _UNIT_LABEL: Final = "PODMAN_SYSTEMD_UNIT"
 
 
@@ -32,12 +35,15 @@ def deployment_of(container: Container, body: Mapping[str, Any], model_file: str
     """The deployment of a container, given its `containers/{id}/json`."""
     command = (body.get("Config") or {}).get("CreateCommand") or ()
     tool, name, member, file = _creator(container, command, model_file)
+    flags = {word.partition("=")[0] for word in command}
+    unnamed = bool(command) and "--name" not in flags and _GENERATED_NAME.fullmatch(container.name) is not None
     return Deployment(
         tool=tool,
         name=name[:STATED_MAX] or None,
         member=member[:STATED_MAX] or None,
         file=file if 0 < len(file) <= PATH_MAX else None,
-        **_related_options(body.get("HostConfig") or {}, {word.partition("=")[0] for word in command}),
+        generated_name=(unnamed and tool == "podman") or None,
+        **_related_options(body.get("HostConfig") or {}, flags),
     )
 
 

@@ -10,13 +10,14 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.labels.merging import stable_name, thresholds_for
+from components.common._service import inferring_group, is_declared_service
+from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.labels.overridden import lifted
 from components.common.labels.scope import scope_to_member
 from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings
-from components.common.settings.lookup import Entry, first_match
+from components.common.settings.lookup import Entry, first_match, names_workload
 from components.node_agent.identity import group_of, labelled_policy
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.rest import PodmanRest, default_url
@@ -59,6 +60,8 @@ class Applied:
     watched: bool
     """Whether piriscale judges the container, and so may scale it automatically."""
     remarks: list[str]
+    inferred_dependencies: list[str]
+    """For a service, the members of its pod or model that are raised for it although `depends_on` lacks them."""
 
 
 def check(
@@ -84,8 +87,13 @@ def check(
     warnings = [*settings.unreachable, *settings.warnings]
     notes = [note for note in settings.notes if note not in warnings]
     try:
-        labels = _labels_by_name(_containers(settings))
-        applied = [_applied(written, settings, name, labels[name]) for name in sorted(labels, key=natural)]
+        found = _containers(settings)
+        labels = _labels_by_name(found)
+        inferred = _inferred(settings, found, labels)
+        applied = [
+            _applied(written, settings, name, labels[name], inferred.get(name, []))
+            for name in sorted(labels, key=natural)
+        ]
     except (ContainerRuntimeError, ValueError) as error:
         applied = None
         notes.append(f"the containers are not shown, because Podman did not list them: {error}")
@@ -121,7 +129,26 @@ def _labels_by_name(containers: Sequence[Container]) -> dict[str, OwnPolicy | No
     return labels | {name: own for members in groups.values() for name, own in scope_to_member(members).items()}
 
 
-def _applied(written: Settings, settings: Settings, name: str, own: OwnPolicy | None) -> Applied:
+def _inferred(
+    settings: Settings, containers: Sequence[Container], labels: Mapping[str, OwnPolicy | None]
+) -> dict[str, list[str]]:
+    """For each service, the members of its pod or model that count as services only because they are in it."""
+    policies = {name: policy_for(settings, name, own) for name, own in labels.items()}
+    services = {name for name, own in labels.items() if is_declared_service(settings, name, own)}
+    patterns = {pattern for policy in policies.values() for pattern in policy.depends_on}
+    groups = {one.name: inferring_group(group_of(one), policies[one.name]) for one in containers}
+    members: defaultdict[str | None, list[str]] = defaultdict(list)
+    for name in sorted(labels.keys() - services, key=natural):
+        own = labels[name]
+        named = any(names_workload(pattern, name, stable_name(own)) for pattern in patterns)
+        if groups[name] and not (named or (own and own.untouchable)):
+            members[groups[name]].append(name)
+    return {name: members[groups[name]] for name in services}
+
+
+def _applied(
+    written: Settings, settings: Settings, name: str, own: OwnPolicy | None, inferred: list[str]
+) -> Applied:
     """`written` has only the entries of the file. `settings` also has the policies made from Pullpiri's models."""
     return Applied(
         workload_id=name,
@@ -130,6 +157,7 @@ def _applied(written: Settings, settings: Settings, name: str, own: OwnPolicy | 
         labels=dict(_as_written(own)) if own else {},
         watched=thresholds_for(settings, name, own) is not None and not (own and own.untouchable),
         remarks=list(_remarks(settings, name, own)) if own else [],
+        inferred_dependencies=inferred,
     )
 
 
@@ -160,6 +188,14 @@ def _remarks(settings: Settings, name: str, own: OwnPolicy) -> Iterator[str]:
     yield from lifted(settings, name, own)
 
 
+def _on_inferred(service: Applied) -> str:
+    return (
+        f"{service.workload_id} is assumed to depend on {', '.join(service.inferred_dependencies)}, which may be "
+        "raised when it is late, because they share a pod or model. To switch that off, give such a member "
+        "the label piriscale.class=background, or run it outside the pod (podman-compose --in-pod=false)"
+    )
+
+
 def _report(
     file: Path | None, settings: Settings, applied: list[Applied] | None, warnings: list[str], notes: list[str]
 ) -> None:
@@ -178,6 +214,7 @@ def _report(
         heads = ("WORKLOAD", "POLICY", "THRESHOLDS", "WATCHED", "LABELS")
         show_table(screen, "", heads, rows, none="there are no containers on this machine")
         notes = [*notes, *(f"{one.workload_id}: {listed(*one.remarks)}" for one in applied if one.remarks)]
+        notes += map(_on_inferred, (one for one in applied if one.inferred_dependencies))
         if rows and settings.mode:
             notes.append(f"the table shows the entries that apply in the mode {settings.mode}")
     for note in notes:
