@@ -1,8 +1,5 @@
 """What the broker drops is seen, and a broker that does not tell is no trouble."""
 
-import time
-from collections.abc import Callable
-
 from paho.mqtt.client import Client
 from paho.mqtt.enums import CallbackAPIVersion
 
@@ -12,15 +9,9 @@ from broker.options import BrokerOptions
 from broker.statistics import BrokerStatistics
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
 from tests.fixtures.plain import PlainClient, disconnect
+from tests.fixtures.waiting import eventually
 
 TELLS_EACH_SECOND = ("sys_interval 1", "max_queued_messages 10")
-
-
-def eventually(holds: Callable[[], object], what: str) -> None:
-    end = time.monotonic() + 20
-    while not holds():
-        assert time.monotonic() < end, what
-        time.sleep(0.05)
 
 
 def options(broker: RunningBroker) -> BrokerOptions:

@@ -5,8 +5,7 @@ import os
 import shlex
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -14,6 +13,7 @@ from typing import Any, Final
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.broker import free_port
+from tests.fixtures.waiting import eventually
 
 COMPOSE: Final = Path(__file__).parents[2] / "compose"
 COMMAND_WITHIN_S: Final = 300.0
@@ -110,7 +110,7 @@ class Stack:
         """Start them, and wait until each is healthy."""
         self.compose("up", "--detach", *self.services)
         for service in self.services:
-            eventually(partial(self.healthy, service), partial(self.log, service))
+            eventually(partial(self.healthy, service), partial(self.log, service), HEALTHY_WITHIN_S)
 
     def down(self) -> None:
         """End and remove them, with their volumes and networks."""
@@ -123,10 +123,3 @@ def stack_of(podman: PrivatePodman, name: str, services: Iterable[str]) -> Stack
     folder.mkdir()
     wanted = tuple(each for each in services if each not in NOT_HERE)
     return Stack(podman, folder, free_port(), free_port(), free_port(), wanted)
-
-
-def eventually(holds: Callable[[], object], otherwise: Callable[[], object]) -> None:
-    end = time.monotonic() + HEALTHY_WITHIN_S
-    while not holds():
-        assert time.monotonic() < end, otherwise()
-        time.sleep(0.3)

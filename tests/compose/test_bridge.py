@@ -2,7 +2,7 @@
 
 import itertools
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
@@ -13,10 +13,10 @@ from schemas.topics import TOPICS, Role
 from tests.broker.proxy import Proxy
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.plain import PlainClient
+from tests.fixtures.waiting import eventually
 
 BRIDGE = Path(__file__).parents[2] / "compose" / "mosquitto" / "bridge.conf"
 VEHICLE = "vehicle-7"
-WITHIN_S = 40.0
 MORE_THAN_THE_DEFAULT_QUEUE = 1500
 
 _numbers = itertools.count()
@@ -52,13 +52,6 @@ class Listener:
 
     def of(self, topic: str) -> list[bytes]:
         return [payload for where, payload, _ in list(self.heard) if where == topic]
-
-
-def eventually(holds: Callable[[], object], what: str) -> None:
-    end = time.monotonic() + WITHIN_S
-    while not holds():
-        assert time.monotonic() < end, what
-        time.sleep(0.02)
 
 
 def await_bridge(lower: Listener, upper: Listener) -> None:

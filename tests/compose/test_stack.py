@@ -19,10 +19,11 @@ import yaml
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.compose import images
 from tests.compose.podman import ImagePodman
-from tests.compose.stack import COMPOSE, Stack, eventually, stack_of
+from tests.compose.stack import COMPOSE, HEALTHY_WITHIN_S, Stack, stack_of
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import Box
+from tests.fixtures.waiting import eventually
 from tests.system.foreign import ForeignClient
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
@@ -190,7 +191,7 @@ def test_secured_each_service_is_let_in_with_its_certificate_and_nobody_without(
     locked = secured(podman, tmp_path)
     try:
         locked.up()
-        eventually(lambda: tells_of_broker(locked), lambda: locked.log("monitoring-server"))
+        eventually(lambda: tells_of_broker(locked), lambda: locked.log("monitoring-server"), HEALTHY_WITHIN_S)
         port, authority = int(locked.more["PIRISCALE_SECURED_PORT"]), tmp_path / "certs"
         assert answer(port, authority, "cli/tester")[0] == CONNACK
         with pytest.raises(OSError, match=r"(?i)certificate|handshake|alert|EOF|reset"):

@@ -5,7 +5,7 @@ import json
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -145,14 +145,6 @@ def _await_ready(client: ForeignClient, system: RunningSystem) -> None:
         )
     except AssertionError as error:
         raise AssertionError(f"{error}\n{system.log_tail(40)}") from error
-
-
-def eventually(condition: Callable[[], Any], what: str, within_s: float = SETTLE_WITHIN_S) -> None:
-    """Wait until a condition holds, and fail with `what` if it does not in time."""
-    end = time.monotonic() + within_s
-    while not condition():
-        assert time.monotonic() < end, what
-        time.sleep(0.05)
 
 
 def states_of(client: ForeignClient, workload: str) -> list[str]:

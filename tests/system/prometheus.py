@@ -4,10 +4,9 @@ import contextlib
 import json
 import shutil
 import subprocess
-import time
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,11 +14,11 @@ from typing import Any
 import yaml
 
 from tests.fixtures.broker import free_port
+from tests.fixtures.waiting import eventually
 from tests.requirements import require
 
 PROMETHEUS = Path(__file__).parents[2] / "compose" / "prometheus"
 SCRAPE_S = 0.5
-WITHIN_S = 60.0
 STOP_WITHIN_S = 15
 
 
@@ -52,15 +51,6 @@ class Prometheus:
         A scrape that takes longer than `SCRAPE_S` times out, and hides all series until the next one.
         """
         return eventually(lambda: self.query(expression), f"no data: {expression}")
-
-
-def eventually(holds: Callable[[], Any], what: str) -> Any:
-    """The first result of `holds` that is true."""
-    end = time.monotonic() + WITHIN_S
-    while not (result := holds()):
-        assert time.monotonic() < end, what
-        time.sleep(0.1)
-    return result
 
 
 @contextlib.contextmanager

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.bench import NODE, eventually, running
+from tests.fixtures.waiting import eventually
+from tests.system.bench import NODE, running
 from tests.system.test_ecu import BUSY
 
 WARM_UP_S, MEASURED_S = 0.5, 3.0

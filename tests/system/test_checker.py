@@ -10,8 +10,9 @@ from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from schemas.limits import Limits
 from tests.fixtures.podman import Box, MakeBox
+from tests.fixtures.waiting import eventually
 from tests.speed import bound_s
-from tests.system.bench import NODE, Bench, eventually, running
+from tests.system.bench import NODE, Bench, running
 from tests.system.checker import EVERY_S, WELL_MAX_S, Checker
 
 SEEN_WITHIN_S = 20.0

@@ -7,8 +7,9 @@ import pytest
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
+from tests.fixtures.waiting import eventually
 from tests.speed import bound_s
-from tests.system.bench import NODE, Bench, eventually, running
+from tests.system.bench import NODE, Bench, running
 from tests.system.checker import EVERY_S
 from tests.system.foreign import Body
 

@@ -5,7 +5,8 @@ import pytest
 
 from schemas.resources import CREDIBLE_MAX
 from tests.fixtures.podman import MakeBox
-from tests.system.bench import NODE, Bench, eventually
+from tests.fixtures.waiting import eventually
+from tests.system.bench import NODE, Bench
 from tests.system.test_drift import managed
 
 

@@ -16,7 +16,7 @@ import pytest
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.ejabberd import Ejabberd
 from tests.fixtures.podman import Box, FaultyPodman
-from tests.system.bench import eventually
+from tests.fixtures.waiting import eventually
 from tests.system.checker import Checker
 from tests.system.fleet import COMPONENTS, NODE, Fleet
 from tests.system.foreign import Body, ForeignClient

@@ -5,8 +5,9 @@ import time
 import pytest
 
 from tests.fixtures.podman import MakeBox
+from tests.fixtures.waiting import eventually
 from tests.speed import bound_s
-from tests.system.bench import COMPONENTS, NODE, Bench, eventually
+from tests.system.bench import COMPONENTS, NODE, Bench
 
 
 def eventually_zero(bench: Bench, name: str, **labels: str) -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from components.tools.cli.demo.twins import CREATED_MIB, SCRIPT, survives_its_peak
 from tests.fixtures.podman import Box
+from tests.fixtures.waiting import eventually
 from tests.system.bench import NODE, running
-from tests.system.prometheus import eventually
 
 pytestmark = pytest.mark.alone
 

@@ -12,9 +12,10 @@ import pytest
 import yaml
 
 from schemas.enums import SyncState
+from tests.fixtures.waiting import eventually
 from tests.requirements import require
 from tests.system.bench import NODE, Bench, running
-from tests.system.prometheus import PROMETHEUS, Prometheus, eventually, scraping
+from tests.system.prometheus import PROMETHEUS, Prometheus, scraping
 
 DASHBOARD = PROMETHEUS.parent / "grafana" / "dashboards" / "piriscale.json"
 CAPPED, DRIFTING, SCALED = "sim-1", "sim-2", "sim-3"
