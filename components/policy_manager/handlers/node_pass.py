@@ -18,6 +18,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.diagnosis import Survey, diagnose
 from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
 from components.policy_manager.ownership import guessing
+from components.policy_manager.ownership.accounts import must_store
 from components.policy_manager.rules import (
     control_law,
     episodes,
@@ -101,7 +102,7 @@ def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
 
 
 def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
-    """A workload's facts with its recovered accounts and its starvation. Both are stored even during a pause."""
+    """A workload's facts with its updated accounts and its starvation. Both are stored even during a pause."""
     facts, report, node = state.facts(workload, work.at), workload.report, state.nodes[workload.node]
     record = facts.record
     unmanaged = workload.reported is not None and not workload.reported.desired
@@ -114,7 +115,7 @@ def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
         if workload.crowded_at is None or (lasts and starvation.is_crowded(facts)):
             workload.crowded_at = work.at
         record = starvation.update(replace(facts, record=record), workload.lost_s, workload.crowded_at)
-    if record is facts.record and record.accounts.keys() <= workload.record.accounts.keys():
+    if record is facts.record and not must_store(workload, record):
         return facts
     work.edit(workload, record)
     return state.facts(workload, work.at)

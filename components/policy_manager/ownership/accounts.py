@@ -38,6 +38,15 @@ def valid_record(workload: Workload, now: float) -> Record:
     return record if accounts == record.accounts else replace(record, accounts=accounts)
 
 
+def must_store(workload: Workload, valid: Record) -> bool:
+    """Whether the valid record has a rebuilt account, or the stored one has an account of another revision."""
+    stored, baselines = workload.record.accounts, workload.reported.baselines if workload.reported else {}
+    known = ((name, baseline) for name, baseline in baselines.items() if name in stored and not baseline.assumed)
+    return bool(valid.accounts.keys() - stored.keys()) or any(
+        stored[name].revision != baseline.revision for name, baseline in known
+    )
+
+
 def unchanged_accounts(workload: Workload, now: float) -> dict[str, Account]:
     """For each limit, the account that it has as long as piriscale has not changed it."""
     if (reported := workload.reported) is None:

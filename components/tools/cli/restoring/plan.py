@@ -9,6 +9,7 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.words import in_order
 from schemas.allocation import WorkloadDemand
 from schemas.limits import KINDS, ROOMS, Limits, is_lowest_weight
+from schemas.resources import Baseline
 from schemas.scaling import Loan
 
 CPU_LIMIT: Final = "cpu_limit"
@@ -78,16 +79,24 @@ def changes(overview: Overview, keys: Iterable[Key], goal: Goal) -> list[Change]
 
 
 def outdated(overview: Overview, key: Key) -> set[str]:
-    """The limits of a workload that have changed since PolicyManager published its plan.
+    """The limits of a workload that have changed, or have another baseline, since PolicyManager's plan.
 
-    A person may have set such a limit, so the baseline in the plan cannot be trusted.
+    The baseline in the plan cannot be trusted for such a limit.
     """
     state, demand = overview.workloads.get(key), overview.demands.get(key)
     if state is None or demand is None:
         return set()
-    limits = (state.actual or Limits()).merged(state.desired or Limits()).numbers
+    limits, known = (state.actual or Limits()).merged(state.desired or Limits()).numbers, state.baselines or {}
     return {
         name
         for name, given in demand.given.numbers.items()
         if not KINDS[name].same(given, limits.get(name, given))
+        or (name in known and not _follows(demand, name, known[name]))
     }
+
+
+def _follows(demand: WorkloadDemand, name: str, baseline: Baseline) -> bool:
+    """Whether a plan was made for ResourceManager's present baseline. An older PolicyManager names no revision."""
+    if (revision := (demand.baseline_revisions or {}).get(name)) is not None:
+        return revision == baseline.revision or bool(baseline.assumed)
+    return not baseline.manual or KINDS[name].same(baseline.value, demand.baseline.number(name) or 0)

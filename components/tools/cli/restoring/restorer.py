@@ -2,6 +2,7 @@
 
 import time
 import uuid
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -31,7 +32,7 @@ SETTLE_S: Final = 3.0
 CAPACITY_S: Final = 10.0
 """How long the increase of a lender waits for capacity."""
 TRIES: Final = 3
-"""A change is sent again if one of PolicyManager's last actions took its place."""
+"""A change is planned again if another action came first, such as one of PolicyManager's last."""
 
 FIRST_PLANS_S: Final = 3.5
 """A PolicyManager that has just connected may act at once, but publishes its plans only within this time."""
@@ -59,17 +60,28 @@ def complete_overview(session: Session) -> Overview:
     return overview
 
 
+def _sets_baseline(status: ScalingStatus) -> bool:
+    """Whether an action is a manual one. While it waits, a newer action for its workload would cancel it."""
+    manual = status.cause.type in (CauseType.CLI, CauseType.EXTERNAL)
+    return manual and not (status.dry_run or status.action_id.startswith(RESTORE_ID))
+
+
 class Restorer:
     """Brings the selected workloads to a goal. The session must have the `SUBSCRIPTIONS`."""
 
     def __init__(self, session: Session, overview: Overview, selects: Callable[[Key], bool], goal: Goal) -> None:
         self._session, self._overview, self._selects, self._goal = session, overview, selects, goal
         self._results: dict[Limit, Result] = {}
+        self._tries: Counter[Limit] = Counter()
+        self._passed: dict[Key, int] = {}
+        """For each workload, a generation that an action has replaced. A state that still shows it is stale."""
 
     def carry_out(self, why: str, within_s: float) -> Iterator[Result]:
         """Make the changes, and yield each result as soon as it is known. `why` is shown in the history.
 
-        The plan is made anew before each stage, because PolicyManager ends some loans by itself during a pause.
+        The plan is made anew before each stage, because PolicyManager ends some loans by itself during a pause,
+        and a manual action may set another baseline. Each action names the generation that it was planned for, so
+        it cannot overwrite a manual action that came in between.
         """
         deadline = time.monotonic() + within_s
         while True:
@@ -112,6 +124,10 @@ class Restorer:
         if change.name in outdated(self._overview, change.key):
             text = "the limit has changed since policy_manager published its baseline; see that it runs"
             return Result(change, False, Reason.SUPERSEDED, text)
+        other = self._overview.actions.on(change.key)
+        if other is not None and _sets_baseline(other.status):
+            text = f"the manual action {other.status.action_id} on this workload has not ended yet"
+            return Result(change, False, Reason.SUPERSEDED, text)
         cpu = self._results.get((change.key, CPU_LIMIT))
         has_loan = cpu is not None and not cpu.restored and cpu.change.target < cpu.change.before
         if change.name == WEIGHT and change.target > change.before and has_loan:
@@ -131,38 +147,49 @@ class Restorer:
         return (
             self._overview.actions.on(key) is not None
             or (state is not None and state.sync_state in (SyncState.PENDING, SyncState.APPLYING))
+            or (state is not None and state.generation == self._passed.get(key))
             or any((key, name) not in self._results for name in outdated(self._overview, key))
         )
 
     def _send(self, stage: Sequence[Change], why: str, deadline: float) -> list[Result]:
-        """Send one action for each change, and wait for their final statuses."""
+        """Send one action for each change, and wait for their final statuses.
+
+        A change that another action has overtaken has no result yet, so that it is planned again.
+        """
         if time.monotonic() >= deadline:
             return [Result(change, False, message="there was no time left to try it") for change in stage]
+        generations = {change: self._overview.workloads[change.key].generation for change in stage}
+        waiting = {self._submit(change, generations[change], why, deadline): change for change in stage}
         results = {}
-        waiting = {self._submit(change, why, deadline): (change, 1) for change in stage}
         while waiting and (left_s := deadline - time.monotonic()) > 0:
             if (delivery := self._session.receive(left_s)) is None:
                 continue
             self._overview.update(status := delivery.decoded, now_ms())
-            if not (isinstance(status, ScalingStatus) and status.final and status.action_id in waiting):
-                continue
-            change, tries = waiting.pop(status.action_id)
-            if status.reason is Reason.SUPERSEDED and tries < TRIES:
-                waiting[self._submit(change, why, deadline)] = (change, tries + 1)
-            elif status.outcome is ActionOutcome.COMPLETED:
-                results[change] = Result(change, restored=True)
-            else:
-                results[change] = Result(change, False, status.reason, status.message)
+            if isinstance(status, ScalingStatus) and status.final and status.action_id in waiting:
+                change = waiting.pop(status.action_id)
+                results[change] = self._result_of(change, generations[change], status)
         late = listed("its action did not end in time, and may still be carried out", self._session.no_connection)
-        return [results.get(change) or Result(change, False, message=late) for change in stage]
+        results |= {change: Result(change, False, message=late) for change in waiting.values()}
+        return [result for change in stage if (result := results[change])]
 
-    def _submit(self, change: Change, why: str, deadline: float) -> str:
+    def _result_of(self, change: Change, generation: int, status: ScalingStatus) -> Result | None:
+        """The result of a change that was planned for `generation`; None: it is planned again."""
+        completed, superseded = status.outcome is ActionOutcome.COMPLETED, status.reason is Reason.SUPERSEDED
+        if completed or superseded:
+            self._passed[change.key] = generation
+        self._tries[change.key, change.name] += 1
+        if superseded and self._tries[change.key, change.name] < TRIES:
+            return None
+        return Result(change, restored=True) if completed else Result(change, False, status.reason, status.message)
+
+    def _submit(self, change: Change, generation: int, why: str, deadline: float) -> str:
         action = ScalingAction(
             action_id=f"{RESTORE_ID}{uuid.uuid4().hex}",
             node=change.key[0],
             workload_id=change.key[1],
             current=Limits.model_validate({change.name: change.before}),
             target=Limits.model_validate({change.name: change.target}),
+            base_generation=generation,
             on_shortage=OnShortage.WAIT,
             wait_s=CAPACITY_S,
             cause=Cause(type=CauseType.CLI, message=why),
