@@ -4,7 +4,15 @@ from pydantic import Field
 
 from schemas.diagnosis import Diagnoses
 from schemas.limits import Amount, Limits
-from schemas.message import Count, Message, Name, Text
+from schemas.message import Count, Frozen, Message, Name, Text
+
+
+class PullpiriPolicy(Frozen):
+    """A Policy by which Pullpiri removes a package when the CPU usage of its node exceeds a threshold."""
+
+    name: Text
+    workload_id: Name = Field(description="a container of that package")
+    cpu_percent: Count | None = Field(None, description="the threshold; absent: no listed file shows this Policy")
 
 
 class WorkloadDemand(Message):
@@ -40,6 +48,9 @@ class WorkloadDemand(Message):
         None, description="its CPU limit that is not allocated, millicores; absent: it asks for no loan"
     )
     not_borrowing: Text | None = Field(None, description="why a background job is treated as an ordinary one")
+    held_for: PullpiriPolicy | None = Field(
+        None, description="a background job stays at its CPU baseline, so as not to trigger this Policy"
+    )
     preallocated: Amount | None = Field(
         None, description="the part of its limits that is only preallocated, and yields to anybody; not in `extra`"
     )

@@ -5361,6 +5361,26 @@ components:
       - confirming
       - done
       type: string
+    PullpiriPolicy:
+      description: A Policy by which Pullpiri removes a package when the CPU usage of its node exceeds a threshold.
+      properties:
+        name:
+          maxLength: 4096
+          type: string
+          description: ''
+        workload_id:
+          description: a container of that package
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+        cpu_percent:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the threshold; absent: no listed file shows this Policy'
+      required:
+      - name
+      - workload_id
+      type: object
     RaiseVerdict:
       description: What the raises of an episode did.
       enum:
@@ -6882,6 +6902,10 @@ components:
           maxLength: 4096
           type: string
           description: why a background job is treated as an ordinary one
+        held_for:
+          description: a background job stays at its CPU baseline, so as not to trigger this Policy
+          allOf:
+          - $ref: '#/components/schemas/PullpiriPolicy'
         preallocated:
           description: the part of its limits that is only preallocated, and yields to anybody; not in `extra`
           allOf:

@@ -61,7 +61,8 @@ class OwnPolicy(Frozen):
         """The text that explains why the container with this name is not scaled or corrected."""
         if why := (self.unreadable or {}).get("piriscale.enabled"):
             return f"nobody scales or corrects {name}, since its label piriscale.enabled is unreadable: {why}"
-        return f"{name} has the label piriscale.enabled=false: nobody scales or corrects it"
+        place = " in its Pullpiri model" if self.from_model else ""
+        return f"{name} is switched off by the label piriscale.enabled=false{place}: nobody scales or corrects it"
 
     @property
     def untouchable(self) -> bool:

@@ -13,6 +13,7 @@ from components.common.component import Instant, Output
 from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.messaging.repeater import Repeater
+from components.common.pullpiri._thresholds import must_not_borrow
 from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
 from components.policy_manager.inputs.facts import Facts
@@ -226,6 +227,8 @@ class State:
             waits_for_extra=workload.waits_for_extra,
             may_borrow=workload.reported is not None and workload.reported.state.cpu_baseline is not None,
         )
+        if node.policy_at_risk and must_not_borrow(self.settings, policy) and workload.serves is None:
+            facts = replace(facts, held_for=node.policy_at_risk)
         yields = policy.background and why_not_yielding(workload, facts) is None
         return replace(facts, yields=True) if yields else facts
 

@@ -12,6 +12,7 @@ from broker.frames import matches
 from components.action_controller.controller import ActionController
 from components.action_controller.journal import Journal as Inbox
 from components.common.component import Call, Component, Instant, Output
+from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings
 from components.monitoring_server.server import MonitoringServer
 from components.node_agent.agent import NodeAgent
@@ -63,7 +64,7 @@ class Vehicle:
         self.work: dict[str, float] = {}
         """CPU seconds that a container takes before it does well."""
         sections["node_agent"] = {"node": NODE, **sections.get("node_agent", {})}
-        self.settings = settings = Settings.model_validate(sections)
+        self.settings = settings = with_models(Settings.model_validate(sections))
         numbers = itertools.count(1)
         self._ids = (f"id-{number}" for number in numbers)
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}

@@ -1,5 +1,15 @@
 """Models as a user of Pullpiri writes them: several documents in a file, few of which describe containers."""
 
+import json
+from contextlib import redirect_stdout
+from io import StringIO
+
+from components.tools.cli.commands import check
+from components.tools.overview.overview import Overview
+from schemas.enums import ConnectionState
+from schemas.limits import Amount, Limits
+from schemas.operations import ComponentStatus
+
 NAVIGATION = """\
 apiVersion: v1
 kind: Scenario
@@ -104,13 +114,13 @@ spec:
 """As Pullpiri's node agent writes it down."""
 
 
-def model(limits: str, *, name: str = "radio", container: str = "tuner", requests: str = "{}") -> str:
+def model(limits, *, name="radio", container="tuner", requests="{}", annotations=""):
     """A model of one container; limits and requests as maps on one line."""
     return f"""\
 apiVersion: v1
 kind: Model
 metadata:
-  name: {name}
+  name: {name}{annotations and f"{chr(10)}  annotations: {annotations}"}
 spec:
   containers:
     - name: {container}
@@ -119,3 +129,34 @@ spec:
         limits: {limits}
         requests: {requests}
 """
+
+
+def launch(car, model="radio", *, policy="", cpu_needed=0, **limits):
+    """Start the container `tuner` of a model, with the only labels that Pullpiri gives it."""
+    labels = {"model": model, "package": "driving", "scenario": "driving", "policy": policy}
+    labels = {f"io.pullpiri.annotations.{key}": value for key, value in labels.items()}
+    car.runtime.add(f"{model}_tuner", Limits(cpu_limit=200, memory_limit=256, **limits), labels=labels)
+    car.runtime.set_usage(f"{model}_tuner", Amount(cpu=cpu_needed, memory=100))
+    car.changed()
+
+
+def overview_of(car):
+    """What a command sees of a vehicle."""
+    overview = Overview()
+    ready = (
+        ComponentStatus(component=one.role, instance=one.instance, state=ConnectionState.READY)
+        for one in car.components
+    )
+    for message in (*ready, *car.retained.values()):
+        overview.update(message, car.now.epoch_ms, retained=True)
+    return overview
+
+
+def run_check(car, monkeypatch):
+    """The JSON of `piriscale check` for a vehicle's configuration and containers."""
+    written = car.settings.model_copy(update={"policy": ()})
+    monkeypatch.setattr(check, "load", lambda *_: written)
+    monkeypatch.setattr(check, "_containers", lambda _: car.runtime.containers(fresh=True))
+    with redirect_stdout(StringIO()) as printed:
+        check.check(None, as_json=True)
+    return json.loads(printed.getvalue())

@@ -11,7 +11,10 @@ import pytest
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
+from tests.fixtures.waiting import eventually
+from tests.pullpiri.garage import NAVIGATION, model
 from tests.system.bench import NODE, Bench, running
+from tests.system.test_ecu import BUSY
 
 MODEL = "ecu-busy-drive"
 LABELS = {
@@ -55,6 +58,30 @@ def test_its_model_is_scaled_by_hand_and_by_its_stress_metric(bench: Bench, box:
     assert not [b for b in bench.client.heard("deadletter/monitoring_server", since) if MODEL in b["topic"]]
 
 
+@pytest.mark.slow
+def test_a_job_borrows_only_without_a_cpu_threshold_and_check_reads_the_files(own_podman, own_box, tmp_path):
+    off = model('{cpu: "0.2"}', annotations='{piriscale.enabled: "false"}')
+    (file := tmp_path / "driving.yaml").write_text(f"{NAVIGATION}---\n{off}")
+    labels = LABELS | {
+        "io.pullpiri.annotations.model": "radio",
+        "io.pullpiri.annotations.policy": "driving_policy",
+    }
+    package = own_box("radio_tuner", cpus=0.2, memory_mib=64, labels=labels)
+    job = own_box("packer", *BUSY, cpus=0.1, memory_mib=64, labels={"piriscale.class": "background"})
+    with running({"podman_url": own_podman.url}, pullpiri={"models": (str(file),)}) as bench:
+        bench.client.await_message(f"scaling/loans/{NODE}", lambda body: body.get("background") == ["packer"])
+        for command in (["status"], ["check"], ["why", "packer"]):
+            shown = says(bench, *command)
+            assert "Pullpiri removes radio_tuner" in shown and "50 %" in shown and "piriscale.cpu-max" in shown
+        for command in (["check"], ["why", "radio_tuner"]):
+            assert f"switched off by the label piriscale.enabled=false in the model radio in {file}" in says(
+                bench, *command
+            )
+        assert job.quota_and_period == (10_000, 100_000)
+        own_podman.command("rm", "--force", "--time=0", package.name)
+        eventually(lambda: job.quota_and_period[0] > 10_000, "the job borrows", within_s=60)
+
+
 OURS, ITS = {"cpu_limit": 300, "memory_limit": 64}, {"cpu_limit": 450, "memory_limit": 80}
 
 
@@ -82,11 +109,11 @@ def scaled_by_us(bench: Bench, container: Box) -> None:
     assert final["outcome"] == "COMPLETED", final
 
 
-def says(bench: Bench, *words: str) -> None:
-    """A person says this to `piriscale`."""
+def says(bench: Bench, *words: str) -> str:
+    """Run `piriscale` with these arguments. Returns its output as one line."""
     program = "from components.tools.cli.main import main; main()"
     command = [sys.executable, "-c", program, *words, "-c", str(bench.configuration)]
-    subprocess.run(command, check=True, capture_output=True, timeout=60)
+    return " ".join(subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout.split())
 
 
 def test_beside_its_scaler_piriscale_is_the_owner_if_nobody_says_anything(bench: Bench, box: MakeBox) -> None:

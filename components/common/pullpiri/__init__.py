@@ -1,5 +1,7 @@
 """Beside Eclipse Pullpiri: `models` reads its models, `policies` takes their limits, `labels` their labels.
 
+`_policy_files` reads the CPU thresholds of its Policies, and `_thresholds` keeps background jobs below them.
+
 Pullpiri's file formats and names belong here. `schemas/` reads what Pullpiri sends over the bus.
 
 What Pullpiri does was read in eclipse-pullpiri/pullpiri at a831c66c, and its scaler at 30cc277d and 7136896e:

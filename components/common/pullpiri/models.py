@@ -11,6 +11,7 @@ import yaml
 
 from components.common.labels import own_policy
 from components.common.labels.scope import combine, scope_to_member
+from components.common.pullpiri._policy_files import cpu_thresholds, is_policy
 from components.common.pullpiri.misplaced import Misplaced, misplaced_in, models_of_package
 from components.common.pullpiri.places import FILE_BYTES_MAX as FILE_BYTES_MAX
 from components.common.pullpiri.places import ModelError as ModelError
@@ -62,7 +63,7 @@ def read_models(paths: Iterable[Path], tell: Tell = to_log) -> dict[str, Describ
     misplaced: dict[str, list[Misplaced]] = {}
     for path in paths:
         every = [(one, _is_model(one)) for file in _files(path) for one in documents(file, tell)]
-        if not any(is_model for _, is_model in every):
+        if not any(is_model or is_policy(one) for one, is_model in every):
             tell(f"{path}: there is no document of kind {' or '.join(KINDS)} in it, so it sets no limits")
         for document, is_model in every:
             for one in _labelled(document) if is_model else ():
@@ -73,6 +74,12 @@ def read_models(paths: Iterable[Path], tell: Tell = to_log) -> dict[str, Describ
                 misplaced.setdefault(model, []).append(protection)
     protections = {model: _by_member(map(_with_its_scope, each)) for model, each in misplaced.items()}
     return {name: _protected(one, protections.get(one.model, {})) for name, one in found.items()}
+
+
+def _read_cpu_thresholds(paths: Iterable[Path]) -> dict[str, int | None]:
+    """The thresholds of the Policies in these files and folders. `read_models` gives the warnings about them."""
+    files = (file for path in paths for file in _files(path))
+    return cpu_thresholds(one for file in files for one in documents(file, lambda _warning: None))
 
 
 def _misplaced_in_model(model: Place) -> Iterator[tuple[str, Misplaced]]:

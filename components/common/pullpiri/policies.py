@@ -4,6 +4,7 @@ import logging
 import math
 from typing import TYPE_CHECKING
 
+from components.common.pullpiri._thresholds import with_thresholds
 from components.common.pullpiri.labels import labels_by_name
 from components.common.settings import PolicySettings, Settings
 from schemas.labels import OwnPolicy
@@ -23,7 +24,7 @@ def with_models(settings: Settings) -> Settings:
     """
     if not settings.pullpiri.models:
         return settings
-    from components.common.pullpiri.models import read_models  # noqa: PLC0415 - loads YAML
+    from components.common.pullpiri.models import _read_cpu_thresholds, read_models  # noqa: PLC0415 - loads YAML
 
     warnings: dict[str, None] = {}  # each once, although a merged map is read for each container
     try:
@@ -33,12 +34,20 @@ def with_models(settings: Settings) -> Settings:
             _log.warning("%s", warning)
     _log.info("models of Pullpiri describe %d containers", len(found))
     modes = dict.fromkeys((None, *(policy.mode for policy in settings.policy)))
-    own = [
-        _filled(given, one, settings.pullpiri.max_factor)
+    written = [
+        (given, one)
         for in_mode in (settings.model_copy(update={"mode": mode}) for mode in modes)
         for one in found.values()
         if (given := in_mode.policy_of(one.workload, one.labels.name or one.model)).mode == in_mode.mode
     ]
+    own = [_filled(given, one, settings.pullpiri.max_factor) for given, one in written]
+    without_max = (_filled(given, one, None) for given, one in written)
+    derived = (
+        policy
+        for policy, plain in zip(own, without_max, strict=True)
+        if policy.max.cpu_limit != plain.max.cpu_limit
+    )
+    settings = with_thresholds(settings, _read_cpu_thresholds(settings.pullpiri.models), derived)
     labels = labels_by_name(found.values())
     return settings.model_copy(update={"policy": (*own, *settings.policy)}).labelled(labels, tuple(warnings))
 

@@ -143,6 +143,8 @@ class Settings(Section):
     _unreachable: tuple[str, ...] = ()
     _model_warnings: tuple[str, ...] = ()
     _model_labels: Mapping[str, OwnPolicy] = PrivateAttr(default_factory=dict)
+    _cpu_thresholds: Mapping[str, int | None] = PrivateAttr(default_factory=dict)
+    _derived_cpu_max: frozenset[tuple[str, str | None]] = frozenset()
 
     @model_validator(mode="after")
     def _page_is_no_way_around_certificates(self) -> "Settings":

@@ -111,7 +111,7 @@ def _limit(plan: Plan, share: int, step: float) -> int:
     facts, job, limit = plan.facts, plan.workload, plan.facts.limits[CPU_LIMIT]
     least, most = _bounds(facts)
     if facts.paused or facts.policy.observe:
-        return limit
+        return min(limit, most) if facts.held_for else limit
     if job.stopped and job.reported:  # its next run starts with its own weight, so it must not borrow
         return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
     may_change = limit <= least or facts.now - facts.record.borrowed_at >= tuning.LOAN_PERIOD_S

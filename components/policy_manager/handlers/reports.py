@@ -7,6 +7,7 @@ from components.common.labels.scope import without
 from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.signs import Signs, unseen_in
 from components.common.messaging.pauses import after
+from components.common.pullpiri._thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
 from components.policy_manager.inputs.reported import Reported
@@ -128,6 +129,11 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     """
     work.out += state.sizing.identify(snapshot)
     found = _store_reports(state, snapshot.node, snapshot.containers)
+    if node := state.nodes.get(snapshot.node):
+        at_risk = policy_at_risk(
+            state.settings, {one.workload_id: one.labels or {} for one in snapshot.containers}
+        )
+        node.policy_at_risk = at_risk or (node.policy_at_risk if snapshot.truncated else None)
     known = state.nodes[snapshot.node].workloads.values() if found else ()
     by_container = _owners(known, found)
     peaks = {

@@ -13,6 +13,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, Account, Episode,
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.cpu_estimate import Interval
 from components.policy_manager.measurement.usage import Usage
+from schemas.allocation import PullpiriPolicy
 from schemas.limits import CPU, KERNEL_CPU_SHARES
 from schemas.units import LARGEST_QUANTITY
 
@@ -78,6 +79,8 @@ class Facts:
     """Whether the workload is a background job that should have the lowest CPU weight now."""
     may_borrow: bool = False
     """Whether ResourceManager has verified the lowest weight, and allocates only the job's CPU baseline."""
+    held_for: PullpiriPolicy | None = None
+    """The Pullpiri Policy for whose sake this background job stays at its CPU baseline."""
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""
     fills_memory: bool = False

@@ -11,7 +11,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
 from schemas._capacity import allocation, margin, together, usable
-from schemas.allocation import WorkloadDemand
+from schemas.allocation import PullpiriPolicy, WorkloadDemand
 from schemas.limits import (
     CPU,
     KERNEL_CPU_SHARES,
@@ -50,6 +50,8 @@ class Node:
     """When the node's agent was last asked for the peak needs of lenders."""
     use_of_others: MovingMean | None = None
     """The mean CPU usage of all workloads that do not borrow. Background jobs can borrow only the rest."""
+    policy_at_risk: PullpiriPolicy | None = None
+    """The Policy by which Pullpiri would remove a package if background jobs made the node busy."""
     contended_at: dict[str, float] = field(default_factory=dict)
     """For each resource, when an automatic or manual action last asked for more of it."""
     demands: dict[str, WorkloadDemand] = field(default_factory=dict)

@@ -158,6 +158,7 @@ def demand_of(
         extra=amount_of(extra),
         borrowed=borrowed if facts.yields else None,
         not_borrowing=why_not_borrowing(plan.workload, facts),
+        held_for=facts.held_for if CPU_LIMIT in limits else None,
         observe=facts.policy.observe,
         message=_explanation(plan, changed),
         attention=attention[:TEXT_LENGTH_MAX] or None,

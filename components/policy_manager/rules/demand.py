@@ -177,6 +177,10 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         bounds.append(Ceiling(max(most, baseline), why, Bottleneck.HARDWARE))
     if name == CPU_LIMIT and facts.starved and not facts.service:
         bounds.append(Ceiling(baseline, "it is a background job on a busy node"))
+    if name == CPU_LIMIT and facts.held_for:
+        boost = policy.startup.cpu if policy.startup and facts.boosted else 0
+        most = max(baseline, policy.min.cpu_limit or 0, boost)
+        bounds.append(Ceiling(most, "it is a background job without a `max` beside a Pullpiri Policy"))
     if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
         most = threads * MILLICORES_PER_CPU
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"

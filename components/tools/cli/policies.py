@@ -54,7 +54,14 @@ def show_policies(
     for (node, name), state in states.items():
         own = state.policy
         if own is not None and own.untouchable:
-            rows.append((node, name, "–", "nobody: piriscale.enabled=false (label)"))
+            rows.append(
+                (
+                    node,
+                    name,
+                    "–",
+                    f"switched off: piriscale.enabled=false ({'model' if own.from_model else 'label'})",
+                )
+            )
             continue
         watched = first_match(settings.monitoring.thresholds, settings.mode, name, stable_name(own))
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)

@@ -5,17 +5,21 @@ from typing import Final
 
 from pydantic import BaseModel, Field
 
+from components.tools.episodes.deployed import BY_HAND
 from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills, is_about_cpu, with_kill_first
 from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
+from components.tools.overview.measures import Measures
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import Limits
 from schemas.metrics import OomCause
+from schemas.node import Deployment
 from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, RaiseVerdict, WorkloadHealth
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
+DEPLOYMENTS_MAX: Final = 16
 OUTLIER_SIGMAS: Final = 10
 """A value that misses its threshold by more standard deviations than this is never attributed to noise."""
 
@@ -121,6 +125,10 @@ class Episode(BaseModel):
     """The highest priority of the diagnosed neighbours that have extra."""
     lenders: list[str] = Field(default_factory=list)
     """The diagnosed neighbours that lend already."""
+    deployments: dict[str, Deployment] = Field(default_factory=dict)
+    """How the workload and its diagnosed neighbours were deployed, by name. Remedies depend on that."""
+    switched_off: bool = False
+    """Whether the label `piriscale.enabled` forbade any raise."""
     pause_ended: bool = Field(False, exclude=True)
     """Whether its scaling is known not to be paused now."""
     killed_under_mib: int | None = None
@@ -243,6 +251,20 @@ class Episode(BaseModel):
     def cause_is_measured(self) -> bool:
         """Whether a shortage or a kill was seen, and no verdict contradicts it."""
         return any(one.bottleneck is not Bottleneck.NONE for one in self.diagnoses[:1]) and not self.raised_in_vain
+
+    def deployment_of(self, workload: str) -> Deployment:
+        """How a workload of its node was deployed."""
+        return self.deployments.get(workload, BY_HAND)
+
+    def add_deployments(self, measures: Measures) -> None:
+        """Take what the node's newest snapshot says of the workload, and of those that a remedy may name."""
+        named = (name for finding in self.findings.values() for name in finding.diagnoses[0].workloads)
+        for name in (self.workload_id, *named):
+            found = measures.deployment_of((self.node, name))
+            if found and found.tool == BY_HAND.tool:
+                self.deployments.pop(name, None)
+            elif found and (name in self.deployments or len(self.deployments) < DEPLOYMENTS_MAX):
+                self.deployments[name] = found
 
     def covers(self, at_ms: int) -> bool:
         """Whether an OOM kill that was reported at this time belongs to the episode."""

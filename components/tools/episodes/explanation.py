@@ -4,11 +4,13 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.episode import Change, Episode, EpisodeState
 from components.tools.episodes.preallocation import switch_for, what_it_had
-from components.tools.episodes.remedies import Remedy, remedy_for
+from components.tools.episodes.remedies import remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
+from components.tools.overview.pullpiri import NO_NEXT_RUN
 from components.tools.overview.words import lasting, listed, measure
 from schemas.limits import MEMORY
 from schemas.metrics import OomCause
@@ -58,6 +60,8 @@ def cause_of(episode: Episode) -> str:
     """The decisive bottleneck in a few words."""
     if episode.oom_cause is OomCause.NODE:
         return "the node ran out of memory"
+    if episode.switched_off and not episode.killed:
+        return describe_switch(episode.deployment_of(episode.workload_id))
     diagnoses = episode.diagnoses
     words = name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
     if episode.raised_in_vain:
@@ -115,7 +119,12 @@ def lines_of(episode: Episode) -> Iterator[Line]:
 
 
 def advice_on(episode: Episode) -> Iterator[Line]:
-    """The remedy, and preallocation as a second one."""
+    """The remedy, and preallocation as a second one. Notes say what keeps a next run from getting more memory."""
+    deployment = episode.deployment_of(episode.workload_id)
+    if episode.killed and episode.switched_off:
+        yield "note", f"{describe_switch(deployment)}, so its memory is not raised"
+    if episode.killed and deployment.tool == "pullpiri":
+        yield "note", NO_NEXT_RUN
     yield from advise(remedy_for(episode))
     if switch := switch_for(episode):
         yield from advise(switch, "or")
@@ -144,7 +153,7 @@ def _causes(episode: Episode) -> Iterator[Line]:
     yield "cause", cause_of(episode)
     shown_elsewhere = (episode.kills_in_words, second and second.evidence)
     evidence = dict.fromkeys(for_people(one.evidence) for one in diagnoses if one.evidence not in shown_elsewhere)
-    if text := listed(*evidence) if diagnoses else episode.refusal:
+    if text := listed(*evidence) if diagnoses else "" if episode.switched_off else episode.refusal:
         yield "evidence", text
     if second is not None:
         yield "also", listed(name_bottleneck(second), for_people(second.evidence))
@@ -182,7 +191,7 @@ def document_of(episode: Episode) -> dict[str, Any]:
     """An episode for scripts."""
     hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured", "began_with"}
     diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in episode.diagnoses]
-    return episode.model_dump(mode="json", exclude_none=True, exclude=hidden) | {
+    return episode.model_dump(mode="json", exclude_none=True, exclude={*hidden, "deployments"}) | {
         "cause": diagnoses[0]["bottleneck"] if diagnoses else None,
         "diagnoses": diagnoses,
     }

@@ -1,17 +1,14 @@
 """What the kernel shows of a container now, and how to have a container without a metric watched."""
 
 import json
-from typing import Final
 
 from components.common.measurement.signs import DEFAULT_SIGNS
-from components.tools.episodes.remedies import Remedy
+from components.tools.episodes.deployed import BY_HAND, Remedy, give_label, switch_on
 from components.tools.overview.words import listed, within
 from schemas.labels import OwnPolicy
 from schemas.limits import MEMORY, ROOMS, Limits
 from schemas.metrics import ContainerUse
-from schemas.node import ContainerReport
-
-_SERVICE: Final = "--label piriscale.class=service"
+from schemas.node import ContainerReport, Deployment
 
 
 def evidence_of(use: ContainerUse) -> str:
@@ -59,28 +56,29 @@ def shared_memory(use: ContainerUse | ContainerReport | None) -> str:
     )
 
 
-def remedies_for_unwatched(name: str, own: OwnPolicy | None) -> tuple[Remedy, ...]:
+def remedies_for_unwatched(
+    name: str, own: OwnPolicy | None, deployment: Deployment = BY_HAND
+) -> tuple[Remedy, ...]:
     """How a running container with the labels `own` gets help when it is late, the best way first.
 
     A policy needs no restart of the container. But labels that are already there are best corrected in place.
     """
     if own is not None:
-        return (_fitting_label(own),)
+        return (_fitting_label(own, deployment),)
     policy = Remedy(
         'if somebody waits for it (otherwise write "background"), put this before the other policies of the '
         "configuration, and run `piriscale reload`; the container keeps running",
         f'[[policy]]\nworkload = {json.dumps(name)}\nclass = "service"',
     )
-    return policy, Remedy("create it again with", _SERVICE)
+    return policy, give_label(deployment, "class", "service", "it again")
 
 
-def _fitting_label(own: OwnPolicy) -> Remedy:
+def _fitting_label(own: OwnPolicy, deployment: Deployment) -> Remedy:
     if own.untouchable:
-        return Remedy("if it may be scaled, create it without piriscale.enabled, and with", _SERVICE)
+        return switch_on(deployment)
     if own.probe or own.prometheus:
-        return Remedy("its source lacks a threshold; create it with yours", "--label piriscale.latency-ms=300")
-    if own.workload_class:
-        return Remedy("it is a background job; if somebody waits for it, create it with", _SERVICE)
-    return Remedy(
-        "if it can wait, use piriscale.class=background; if somebody waits for it, create it with", _SERVICE
+        return give_label(deployment, "latency-ms", 300).after("its source lacks a threshold; choose yours, and")
+    service = give_label(deployment, "class", "service").after("if somebody waits for it,")
+    return service.after(
+        "it is a background job;" if own.workload_class else "if it can wait, use piriscale.class=background;"
     )

@@ -1,8 +1,9 @@
 """What `why` says about preallocation: the switch to a workload without it, and otherwise what it had."""
 
+from components.tools.episodes.deployed import Remedy
 from components.tools.episodes.episode import Episode
 from components.tools.episodes.kills import MEMORY_LIMIT
-from components.tools.episodes.remedies import Remedy
+from components.tools.episodes.remedies import label_for
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.limits import ROOMS
 from schemas.wording import for_people
@@ -29,15 +30,20 @@ def what_it_had(episode: Episode) -> str:
 def switch_for(episode: Episode) -> Remedy | None:
     """The advice to switch preallocation on, if it could have prevented the kill or the late first peak."""
     name = _short_limit(episode)
-    if name is None or name in episode.preallocation_target.numbers or name in episode.needs_no_switch:
+    if (
+        name is None
+        or name in episode.preallocation_target.numbers
+        or name in episode.needs_no_switch
+        or episode.switched_off
+    ):
         return None
-    text = "let piriscale raise its limits from the node's free capacity before a peak, with a policy key or"
+    text = "let piriscale raise its limits from the node's free capacity before a peak: set a policy key, or"
     if episode.killed:
-        return Remedy(text, "--label piriscale.preallocate=memory")
+        return label_for(episode, "preallocate", "memory").after(text)
     began_with, own = episode.began_with.number(name), episode.baseline.number(name)
     first_peak = began_with is not None and own is not None and began_with <= own
     if first_peak and episode.somebody_waited and episode.diagnoses[0].bottleneck in RELIEVED_BY_A_RAISE:
-        return Remedy(text, "--label piriscale.preallocate=true")
+        return label_for(episode, "preallocate", "true").after(text)
     return None
 
 

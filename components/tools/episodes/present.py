@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from components.common.component import Instant
 from components.common.messaging.presence import CONTROL_PLANE, away
+from components.tools.episodes.deployed import BY_HAND, Remedy, describe_switch, give_heap, give_label
 from components.tools.episodes.episode import Change, Episode
 from components.tools.episodes.explanation import (
     Line,
@@ -18,7 +19,7 @@ from components.tools.episodes.kernel import (
     remedies_for_unwatched,
     shared_memory,
 )
-from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE, Remedy
+from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
 from components.tools.episodes.tracker import Tracker
 from components.tools.overview.conditions import condition_of, describe_silent_sources, remarks_on
 from components.tools.overview.decisions import refusal_of
@@ -26,9 +27,10 @@ from components.tools.overview.diagnoses import some_of
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
+from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import describe_threshold, listed
 from schemas.allocation import WorkloadDemand
-from schemas.limits import ROOMS, Limits
+from schemas.limits import CPU, ROOMS, Limits
 from schemas.metrics import ContainerUse
 from schemas.performance import WatchedBy
 from schemas.wording import for_people
@@ -92,6 +94,8 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     """What no raise can cure in a running container, whether or not it is late."""
     state, use = overview.workloads.get(key), overview.measures.uses.get(key)
     notes = [missing_limits(state.actual) if state and overview.is_service(key) else "", shared_memory(use)]
+    if key in overview.demands and (policy := overview.demands[key].held_for):
+        notes.append(describe_risk(policy))
     return [("note", text) for text in notes if text]
 
 
@@ -100,7 +104,7 @@ def crash_answer(overview: Overview, key: Key) -> Answer | None:
     if (crash := heap_crash_of(overview, key)) is None:
         return None
     remedy, headline = (
-        Remedy(crash.advice, crash.paste),
+        give_heap(overview.measures.deployment_of(key) or BY_HAND, crash),
         f"{key[1]} on {key[0]} crashed with exit code {crash.exit_code}",
     )
     return Answer(key, headline, [("cause", crash.cause), *advise(remedy)], "HEAP", remedy)
@@ -138,6 +142,8 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     use = overview.measures.uses.get(key)
     sample = use if isinstance(use, ContainerUse) else None
     notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes, *notes_on_limits(overview, key)]
+    if (own := overview.workloads[key].policy) and own.untouchable:
+        notes.insert(0, ("note", describe_switch(overview.measures.deployment_of(key) or BY_HAND)))
     if not watched:
         return _without_metric(overview, key, sample, notes)
     thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
@@ -155,12 +161,20 @@ def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, n
     if watched_by == WatchedBy.KERNEL:
         metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
+    deployment = overview.measures.deployment_of(key) or BY_HAND
+    if (demand := overview.demands.get(key)) and demand.held_for:
+        twice = CPU.show(2 * (demand.baseline.cpu_limit or 0))
+        remedy = give_label(deployment, "cpu-max", twice).after("choose that maximum, and")
+        cause = listed(hindrance_of(sample) if sample else "", "it does not borrow beside a Pullpiri Policy")
+        return Answer(
+            key, f"{who} is a background job", [("cause", cause), *notes, *advise(remedy)], "NO_THRESHOLD", remedy
+        )
     if overview.is_background(key):
         reason = for_people(overview.demands[key].not_borrowing or "it borrows the CPU that others leave idle")
         lines = [("cause", listed(hindrance_of(sample) if sample else "", reason)), *notes]
         return Answer(key, f"{who} is a background job", lines, "NO_THRESHOLD")
     cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
-    remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy)
+    remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy, deployment)
     lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
     lines += (line for other in others for line in advise(other, "or"))
     return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)

@@ -1,7 +1,8 @@
 """The one thing that a person can do about each bottleneck."""
 
-from typing import Final, NamedTuple
+from typing import Final
 
+from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, switch_on
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.overview.codes import detail_of, overcommit_of
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
@@ -10,13 +11,6 @@ from schemas.metrics import OomCause
 from schemas.scaling import PRIORITY_MAX
 
 _BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
-
-
-class Remedy(NamedTuple):
-    """Advice in words, and the command, option or key to paste."""
-
-    text: str
-    paste: str
 
 
 NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
@@ -29,10 +23,12 @@ def remedy_for(episode: Episode) -> Remedy:
     Names come from topics, so they need no quoting.
     """
     node, name = episode.node, episode.workload_id
+    if episode.switched_off and not episode.killed:
+        return switch_on(episode.deployment_of(name))
     if not episode.diagnoses or episode.raised_needlessly:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
     if episode.killed_before_raise:
-        return Remedy("create it with more memory, at least", f"--memory={episode.limits.memory_limit}m")
+        return give_memory(episode.deployment_of(name), episode.limits.memory_limit)
     if episode.oom_cause is OomCause.NODE:
         text = f"limit the memory of all that runs on {node}; see what uses most"
         return Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
@@ -47,7 +43,7 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
         case Bottleneck.CPU_LIMIT | Bottleneck.MEMORY_LIMIT | Bottleneck.PAGE_CACHE | Bottleneck.DEPENDENCY:
             short = others[0] if others and diagnosis.bottleneck is Bottleneck.DEPENDENCY else None
             remedy = Remedy(
-                f"create {short or 'it'} with the limits that it needs", _recommend(node, short or name)
+                f"create {short or 'it'} with the limits that it needs", _recommend(episode, short or name)
             )
         case _ if job_and_rivals := _starved(name, diagnosis):
             remedy = _against_starving(episode, *job_and_rivals)
@@ -63,20 +59,24 @@ def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             remedy = _against_pause(episode)
         case Bottleneck.OBSERVING:
             remedy = Remedy(
-                "stop observing it, or create it with the limits that it needs", _recommend(node, name)
+                "stop observing it, or create it with the limits that it needs", _recommend(episode, name)
             )
         case _ if others:
-            remedy = Remedy(
-                f"if it calls {'them' if others[1:] else others[0]}, create it with",
-                f"--label piriscale.depends-on={','.join(others)}",
-            )
+            remedy = label_for(episode, "depends-on", ",".join(others))
+            remedy = remedy.after(f"if it calls {'them' if others[1:] else others[0]},")
         case _:
             remedy = Remedy("look into the application, and what it waits for", f"podman logs --tail 50 {name}")
     return remedy
 
 
-def _recommend(node: str, workload: str) -> str:
-    return f"piriscale recommend --node {node} --workload {workload} --format podman"
+def label_for(episode: Episode, key: str, value: object, other: str | None = None) -> Remedy:
+    """How the episode's workload, or an `other` one on its node, gets a label."""
+    return give_label(episode.deployment_of(other or episode.workload_id), key, value, other or "it")
+
+
+def _recommend(episode: Episode, workload: str) -> str:
+    spelling = format_of(episode.deployment_of(workload))
+    return f"piriscale recommend --node {episode.node} --workload {workload} --format {spelling}"
 
 
 def _against_processors(name: str, diagnosis: Diagnosis) -> Remedy:
@@ -91,14 +91,14 @@ def _against_processors(name: str, diagnosis: Diagnosis) -> Remedy:
 def _against_pause(episode: Episode) -> Remedy:
     node, name = episode.node, episode.workload_id
     if episode.pause_ended:
-        return Remedy("the pause has been ended; see the limits that it needs", _recommend(node, name))
+        return Remedy("the pause has been ended; see the limits that it needs", _recommend(episode, name))
     doubt = "" if episode.state is EpisodeState.OPEN else ", if it still holds"
     return Remedy(f"end the pause{doubt}", f"piriscale resume --node {node} --workload {name}")
 
 
 def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
     if other := next((one for one in holders if one not in episode.lenders), None):
-        return Remedy(f"let {other} lend what it does not use: create it with", "--label piriscale.lend=true")
+        return label_for(episode, "lend", "true", other).after(f"let {other} lend what it does not use:")
     text = f"{holders[0]} lends already; see who has more than they need"
     return Remedy(text, f"piriscale recommend --node {episode.node}")
 
@@ -113,15 +113,13 @@ def _starved(workload: str, diagnosis: Diagnosis) -> tuple[str, ...]:
 def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:
     if not starved_by:
         return Remedy(f"find the process on {episode.node} that starved {job}, and limit it", _BUSIEST_PROCESSES)
-    text = f"so that {job} is not starved, create {starved_by[0]} with a CPU limit (--cpus), or with"
-    return Remedy(text, "--label piriscale.class=background")
+    lead = f"so that {job} is not starved, give {starved_by[0]} a CPU limit, or"
+    return label_for(episode, "class", "background", starved_by[0]).after(lead)
 
 
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if detail_of(diagnosis) == Detail.IN_HEADROOM:
-        return Remedy(
-            "let it run in the headroom of the services: create it with", "--label piriscale.class=background"
-        )
+        return label_for(episode, "class", "background").after("let it run in the headroom of the services:")
     if factor := overcommit_of(diagnosis):
         return Remedy(
             "if the peaks come at different times, add to [resource_manager]", f"overcommit = {{ cpu = {factor} }}"
@@ -137,10 +135,8 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if rival is None:
         return _without_rival(episode, diagnosis.workloads)
     if rival < PRIORITY_MAX:
-        return Remedy(
-            f"if it matters more than {other}, create it with", f"--label piriscale.priority={rival + 1}"
-        )
-    return Remedy(f"if {other} can wait, create that with", "--label piriscale.priority=0")
+        return label_for(episode, "priority", rival + 1).after(f"if it matters more than {other},")
+    return label_for(episode, "priority", 0, other).after(f"if {other} can wait,")
 
 
 def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
@@ -156,8 +152,6 @@ def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             f"piriscale recommend --node {episode.node}",
         )
     if not twice:
-        return Remedy("raise its `max` to what it needs", _recommend(episode.node, episode.workload_id))
-    return Remedy(
-        "raise `max` where a [[policy]] sets it, or else create it with",
-        f"--label piriscale.{kind.option}-max={kind.show(twice)}",
-    )
+        return Remedy("raise its `max` to what it needs", _recommend(episode, episode.workload_id))
+    remedy = label_for(episode, f"{kind.option}-max", kind.show(twice))
+    return remedy.after("raise `max` where a [[policy]] sets it, or else")

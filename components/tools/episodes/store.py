@@ -25,6 +25,7 @@ _MIGRATIONS: Final = (
     "CREATE TABLE writer (running INTEGER PRIMARY KEY)",  # a row: newer entries may be in the write-ahead log
     "SELECT 1",  # an episode has keys for its OOM kills and its preallocation, and each has a default
     "SELECT 1",  # entries have codes beside their sentences; those without them are read by their sentences
+    # In the same version, an episode has keys for its deployments and its switch, and each has a default.
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

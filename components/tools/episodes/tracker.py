@@ -232,6 +232,8 @@ class Tracker:
             episode.since = message.since
             episode.late_ms = max(episode.late_ms, (message.ts or 0) - message.since)
         if begins:
+            episode.switched_off |= self.names.is_switched_off((episode.node, episode.workload_id))
+            episode.add_deployments(self.names)
             self._take_demand(workload)
         self._changed(episode, begins)
 
@@ -294,6 +296,7 @@ class Tracker:
         if diagnoses and diagnoses[0].workloads:
             named = (self._workloads.get((episode.node, name)) for name in diagnoses[0].workloads)
             rivals = [one.demand.priority for one in named if one and one.demand and one.demand.extra != Amount()]
+            episode.add_deployments(self.names)
             episode.rival_priority = max(rivals, default=None)
             episode.lenders = [name for name in diagnoses[0].workloads if self._lends((episode.node, name))]
         self._changed(episode, is_news)

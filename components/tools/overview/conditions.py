@@ -234,7 +234,10 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
     demand = overview.demands.get(key)
     diagnosis = demand.diagnoses[0] if demand and demand.diagnoses else None
-    if proposal := would_meet(demand) or proposal_of(episode):
+    if (own := overview.workloads[key].policy) is not None and own.untouchable:
+        why = f"switched off by the label piriscale.enabled=false{' in its model' * bool(own.from_model)}"
+        common = "switched off"
+    elif proposal := would_meet(demand) or proposal_of(episode):
         why, common = proposal, "only observed"
     elif diagnosis is not None and diagnosis.bottleneck not in RELIEVED_BY_A_RAISE and not recovers:
         why, common = name_bottleneck(diagnosis), name_bottleneck(diagnosis, with_workloads=False)

@@ -37,6 +37,10 @@ class HeapCrash(NamedTuple):
     cause: str
     advice: str
     paste: str
+    variable: str = ""
+    """The NAME=VALUE in `paste`; empty: no size can be advised."""
+    memory_limit: int | None = None
+    """The MiB in `paste`."""
 
 
 def heap_crash_of(overview: Overview, key: Key) -> HeapCrash | None:
@@ -58,5 +62,9 @@ def heap_crash_of(overview: Overview, key: Key) -> HeapCrash | None:
     if not mib:
         variable = runtime.option.partition("{")[0].rstrip("=")
         return HeapCrash(code, cause, f"{advice}, by {variable}; see its log", f"podman logs --tail 50 {key[1]}")
-    memory = f"--memory={round(mib / HEAP_SHARE)}m " if limit else ""
-    return HeapCrash(code, cause, advice, f"{memory}--env {runtime.option.format(mib=mib, bytes=mib * 2**20)}")
+    variable, memory = (
+        runtime.option.format(mib=mib, bytes=mib * 2**20),
+        round(mib / HEAP_SHARE) if limit else None,
+    )
+    paste = f"--memory={memory}m --env {variable}" if memory else f"--env {variable}"
+    return HeapCrash(code, cause, advice, paste, variable, memory)

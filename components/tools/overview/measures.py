@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from components.common.messaging.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
 from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
-from schemas.node import ContainerReport, Heap, NodeSnapshot, UnitReport
+from schemas.node import STATED_MAX, ContainerReport, Deployment, Heap, NodeSnapshot, UnitReport
 
 
 @dataclass
@@ -22,6 +22,8 @@ class _Node:
     frozen: frozenset[str] = frozenset()
     """The containers under `podman pause`."""
     units: dict[str, UnitReport] = field(default_factory=dict)
+    deployments: dict[str, Deployment] = field(default_factory=dict)
+    switched_off: frozenset[str] = frozenset()
     oom_killed: frozenset[str] = frozenset()
     """The stopped containers whose last run ended by an OOM kill."""
     heaps: dict[str, Heap] = field(default_factory=dict)
@@ -75,6 +77,14 @@ class Measures:
     def heap_of(self, key: Key) -> Heap | None:
         """A container's language runtime, if that fixes its largest heap at its start."""
         return self._nodes[key[0]].heaps.get(key[1]) if key[0] in self._nodes else None
+
+    def deployment_of(self, key: Key) -> Deployment | None:
+        """What created a container; None: not known."""
+        return self._nodes[key[0]].deployments.get(key[1]) if key[0] in self._nodes else None
+
+    def is_switched_off(self, key: Key) -> bool:
+        """Whether the agent knows that a container has the label piriscale.enabled=false."""
+        return key[0] in self._nodes and key[1] in self._nodes[key[0]].switched_off
 
     def is_frozen(self, key: Key) -> bool:
         """Whether a container is under `podman pause`."""
@@ -132,7 +142,16 @@ def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | N
     units = {one.workload_id: one.unit for one in snapshot.containers if one.unit}
     killed = frozenset(one.workload_id for one in snapshot.containers if one.oom_killed and not one.running)
     heaps = {one.workload_id: one.heap for one in snapshot.containers if one.heap}
-    return _Node(aliases, runs, codes, names, frozen, units, killed, heaps)
+    deployments = {one.workload_id: found for one in snapshot.containers if (found := _deployment(one))}
+    off = frozenset(one.workload_id for one in snapshot.containers if one.policy and one.policy.untouchable)
+    return _Node(aliases, runs, codes, names, frozen, units, deployments, off, killed, heaps)
+
+
+def _deployment(report: ContainerReport) -> Deployment | None:
+    """Agents up to 0.5.0 report no deployment, but they do report the label that names a Pullpiri model."""
+    if report.deployment is None and report.model:
+        return Deployment(tool="pullpiri", name=report.model[:STATED_MAX])
+    return report.deployment
 
 
 def _completed(sample: AppMetrics, earlier: AppMetrics | None) -> AppMetrics:

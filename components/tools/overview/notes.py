@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from components.common.labels import LABEL_OF
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
+from components.tools.overview.pullpiri import describe_risk
 from schemas.labels import OwnPolicy
 from schemas.limits import MEMORY, ROOMS
 from schemas.metrics import ContainerUse
@@ -35,6 +36,8 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         return
     if health is not None and health.starving:
         yield from _throttled(overview, key, state.policy or OwnPolicy())
+    if key in overview.demands and (policy := overview.demands[key].held_for):
+        yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if isinstance(use, ContainerUse) and use.fills_default_shm:
         text = (
             f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "

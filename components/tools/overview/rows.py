@@ -205,6 +205,8 @@ def _need(overview: Overview, key: Key) -> dict[str, str]:
 def _holds(overview: Overview, key: Key, share: Share) -> str:
     if overview.measures.is_frozen(key):
         return "frozen by podman"
+    if (own := overview.workloads[key].policy) is not None and own.untouchable:
+        return "switched off"
     return "paused" if overview.pause_of(key) else "only observed" if share.observed else ""
 
 

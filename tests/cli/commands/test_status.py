@@ -114,7 +114,7 @@ def test_who_says_what_holds_for_a_workload_is_shown() -> None:
         " factor 1.5 (label), cpu_min 500m (configuration), cpu_max 2000m (label), ",
         " patience 3 (configuration), restore_after_s 600 (configuration)",
         " startup_cpu 2000m (configuration)",
-        "nobody: piriscale.enabled=false (label)",
+        "switched off: piriscale.enabled=false (label)",
         "by default: cpu_percent 80, throttled_percent 10, ",
     ):
         assert told in table

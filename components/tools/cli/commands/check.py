@@ -14,18 +14,22 @@ from components.common._service import inferring_group, is_declared_service
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.labels.overridden import lifted
 from components.common.labels.scope import scope_to_member
+from components.common.pullpiri._thresholds import must_not_borrow, policy_at_risk
 from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings
 from components.common.settings.lookup import Entry, first_match, names_workload
-from components.node_agent.identity import group_of, labelled_policy
+from components.node_agent.identity import group_of, labelled_policy, pullpiris
 from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.deployment import model_files
 from components.node_agent.podman.api.rest import PodmanRest, default_url
 from components.node_agent.runtime import Container, ContainerRuntimeError, UnknownContainerError
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
 from components.tools.cli.screen import console, show_table
+from components.tools.episodes.deployed import BY_HAND, describe_switch
+from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import listed, natural
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, SETTINGS
@@ -94,6 +98,7 @@ def check(
             _applied(written, settings, name, labels[name], inferred.get(name, []))
             for name in sorted(labels, key=natural)
         ]
+        notes += _not_raised(settings, found, labels)
     except (ContainerRuntimeError, ValueError) as error:
         applied = None
         notes.append(f"the containers are not shown, because Podman did not list them: {error}")
@@ -112,7 +117,7 @@ def _containers(settings: Settings) -> Sequence[Container]:
         return populated(agent.simulated_containers, agent.capacity).containers(fresh=True)
     with closing(PodmanRest(agent.podman_url or default_url(), ANSWER_WITHIN_S)) as rest:
         rest.version()
-        catalog, found = Catalog(rest, settings.model_labels), []
+        catalog, found = Catalog(rest, settings.model_labels, model_files(settings)), []
         for container in catalog.listed(fresh=True):
             with suppress(UnknownContainerError):  # Podman's list lacks annotations and the labels of pods
                 found.append(container if catalog.inspected(container) else catalog.inspect(container.id))
@@ -144,6 +149,19 @@ def _inferred(
         if groups[name] and not (named or (own and own.untouchable)):
             members[groups[name]].append(name)
     return {name: members[groups[name]] for name in services}
+
+
+def _not_raised(
+    settings: Settings, containers: Sequence[Container], labels: Mapping[str, OwnPolicy | None]
+) -> Iterator[str]:
+    """Which containers are switched off, and which background jobs do not borrow beside a Pullpiri Policy."""
+    at_risk = policy_at_risk(settings, {one.name: pullpiris(one.labels) or {} for one in containers})
+    for one in sorted(containers, key=lambda one: natural(one.name)):
+        own, unlimited = labels[one.name], one.created_with is not None and one.created_with.cpu_limit is None
+        if own and own.untouchable:
+            yield f"{one.name}: {describe_switch(one.deployment or BY_HAND)}"
+        elif at_risk and not unlimited and must_not_borrow(settings, policy_for(settings, one.name, own)):
+            yield f"{one.name}: {describe_risk(at_risk)}"
 
 
 def _applied(

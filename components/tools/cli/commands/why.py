@@ -221,13 +221,12 @@ def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: 
     key = (episode.node, episode.workload_id)
     if overview is not None and key in overview.demands:
         episode.needs_no_switch = frozenset((overview.demands[key].preallocation_target or Limits()).numbers)
-    if (
-        overview is not None
-        and (state := overview.workloads.get(key))
-        and state.policy
-        and state.policy.untouchable
-    ):
-        episode.needs_no_switch = frozenset(ROOMS)
+    if overview is not None:
+        episode.add_deployments(overview.measures)
+        if (state := overview.workloads.get(key)) and state.policy and state.policy.untouchable:
+            episode.needs_no_switch = frozenset(ROOMS)
+            # The agent may lack the model that has this label. Only a switched-off workload is never diagnosed.
+            episode.switched_off |= not episode.findings and not episode.raised
     if settings is None:
         return
     pauses = kept_pauses(settings)
