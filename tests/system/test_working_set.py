@@ -110,6 +110,28 @@ def test_who_touches_each_page_once_gets_no_memory_however_late(own_podman, vehi
     assert advice(vehicle, "stream", lambda told: told["observed_s"])["recommended"]["memory_limit"] < 48
 
 
+RECORDER = """
+import itertools, os, time
+for number in itertools.count():
+    with open(f"/{number}", "wb", 0) as file:
+        for _ in range(800):
+            file.write(bytes(64 << 10))
+    if number:
+        os.unlink(f"/{number - 1}")
+    time.sleep(0.7)
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("preallocate", ["false", "true"])
+def test_a_recorder_that_deletes_its_old_files_is_advised_no_memory_for_them(own_podman, vehicle, preallocate):
+    python(
+        own_podman, "recorder", RECORDER, memory_mib=64, labels=WATCHED | {"piriscale.preallocate": preallocate}
+    )
+    told = advice(vehicle, "recorder", lambda told: told["observed_s"] >= 10)
+    assert told["recommended"]["memory_limit"] <= 20, told["message"]
+
+
 def test_a_service_that_was_observed_after_its_start_is_advised_a_limit_that_it_can_start_with(own_podman):
     port = free_port()
     script = "import socket, time\nwhile time.process_time() < 1: pass\ntime.sleep(2)\n"
