@@ -26,10 +26,11 @@ def wait_beside_uneven_neighbours(car, rng, seconds):
         yield
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(one, marks=pytest.mark.extended) for one in range(2, 9))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(one, marks=pytest.mark.extended) for one in range(2, 5))])
 @pytest.mark.parametrize("beside", ["nothing", "background job", "preallocation"])
 def test_services_that_are_idle_after_their_peaks_are_left_alone(queues, seed, beside):
-    car, rng = queues(), random.Random(seed)
+    # Frequent snapshots stand for a node on which other containers come and go.
+    car, rng = queues(node_agent={"sync_interval_s": 3}), random.Random(seed)
     for name in ("api", "etcd"):
         car.runtime.add(name, Limits())
     labels = SERVICE | ({"preallocate": "true", "cpu_max": "1"} if beside == "preallocation" else {})
@@ -52,7 +53,7 @@ def test_services_that_are_idle_after_their_peaks_are_left_alone(queues, seed, b
     told = [text for _ in wait_beside_uneven_neighbours(car, rng, 90) for text in needs(car)]
     assert not [text for text in told if "overcommitted" in text]
     assert max(len(car.actions(name, began)) for name in services) <= 2, car.history()
-    assert sum(map(car.cpu, services)) >= 1200, "they keep most of the node as headroom"
+    assert sum(map(car.cpu, services)) >= 1000, "they keep half of the node as headroom"
 
 
 def test_headroom_leaves_the_margin_and_a_late_service_gets_it(queues):

@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from components.tools.cli.commands.why import answer
+from schemas.allocation import WorkloadDemand
 from schemas.limits import Limits
 from tests.episodes.truth import Play
 from tests.integration.status import overview_of
@@ -84,6 +85,9 @@ def test_a_late_service_is_served_and_named_before_a_member_of_its_pod(play, oth
     car.wait(15)
     assert car.cpu("web") > 800 and not web.late_s(car.seconds - 5), car.history()
     assert why(car)[0]["cause"] == "its own CPU limit"
+    assert "DEPENDENCY" not in {
+        one.bottleneck for it in car.all(WorkloadDemand, "web") for one in it.diagnoses or ()
+    }
 
 
 def test_a_member_of_its_pod_is_still_raised_for_a_service_that_is_not_short(play):

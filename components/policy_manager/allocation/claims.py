@@ -7,6 +7,7 @@ from typing import Final
 from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation, used_preallocation
 from schemas.limits import ROOMS, Amount, Limits
@@ -26,12 +27,20 @@ def is_idle_lender(facts: Facts) -> bool:
     return facts.policy.lend and calm
 
 
+def comes_second(workload: Workload) -> bool:
+    """Whether a workload only shares a pod with a service that needs more CPU itself.
+
+    Nobody has said that the service calls it, so the service's own shortage is the likelier cause of a delay.
+    """
+    account = workload.serves.record.accounts.get(CPU_LIMIT) if workload.inferred and workload.serves else None
+    return account is not None and account.need > account.baseline
+
+
 def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: int, second: bool = False) -> Claim:
     """The claim on one resource, for the demand `wanted`.
 
     `peak` is the workload's highest usage in the last minute, if its agent has just reported that. `owed` is the
-    amount that other workloads lack of their baselines. A workload comes `second` if it only shares a pod with a
-    service that needs more CPU itself. Nobody has said that the service calls it, so it then claims CPU as a job.
+    amount that other workloads lack of their baselines. A workload that comes `second` claims CPU as a job.
     """
     limit, policy = facts.limits[name], facts.policy
     baseline = min(wanted, baseline_in_mode(facts, name))

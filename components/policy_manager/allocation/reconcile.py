@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from components.policy_manager.allocation import background, pinning, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
-from components.policy_manager.allocation.claims import claim, is_idle_lender
+from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.inputs.facts import Facts
@@ -264,12 +264,10 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
     )
     # If the baselines alone exceed the node, nobody lends: ResourceManager would refuse to return the capacity.
     returnable = sum(baseline.values()) <= capacity
-    short = {plan.workload for plan in wanted if plan.facts.account(name).need > baseline[plan]}
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
-        second = plan.workload.inferred and plan.workload.serves in short
-        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=second)
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=comes_second(plan.workload))
         found = replace(found, kept=max(found.kept, plan.workload.waits_for(name)))
         yield (
             replace(found, use=0, search=0, need=0, peak=0)

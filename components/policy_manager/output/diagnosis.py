@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from components.common.measurement.signs import DEFAULT_SIGNS
+from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
@@ -42,10 +43,9 @@ class Survey:
         """For each late caller, its dependencies that are short of a resource, with the evidence."""
         found: dict[str, dict[str, str]] = {}
         for workload in self.node.workloads.values():
-            if workload.caller and workload.record.episode and workload.record.episode.diagnoses:
-                found.setdefault(workload.caller.name, {})[workload.name] = workload.record.episode.diagnoses[
-                    0
-                ].evidence
+            episode = workload.record.episode
+            if workload.caller and episode and episode.diagnoses and not comes_second(workload):
+                found.setdefault(workload.caller.name, {})[workload.name] = episode.diagnoses[0].evidence
         return found
 
     @cached_property
