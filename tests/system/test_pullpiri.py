@@ -113,7 +113,9 @@ def says(bench: Bench, *words: str) -> str:
     """Run `piriscale` with these arguments. Returns its output as one line."""
     program = "from components.tools.cli.main import main; main()"
     command = [sys.executable, "-c", program, *words, "-c", str(bench.configuration)]
-    return " ".join(subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout.split())
+    done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return " ".join(done.stdout.split())
 
 
 def test_beside_its_scaler_piriscale_is_the_owner_if_nobody_says_anything(bench: Bench, box: MakeBox) -> None:
