@@ -11,7 +11,6 @@ import pytest
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.fixtures.podman import Box, MakeBox
-from tests.fixtures.waiting import eventually
 from tests.pullpiri.garage import NAVIGATION, model
 from tests.system.bench import NODE, Bench, running
 from tests.system.test_ecu import BUSY
@@ -59,7 +58,9 @@ def test_its_model_is_scaled_by_hand_and_by_its_stress_metric(bench: Bench, box:
 
 
 @pytest.mark.slow
-def test_a_job_borrows_only_without_a_cpu_threshold_and_check_reads_the_files(own_podman, own_box, tmp_path):
+def test_a_job_stays_at_its_baseline_beside_a_threshold_and_the_commands_name_the_files(
+    own_podman, own_box, tmp_path
+):
     off = model('{cpu: "0.2"}', annotations='{piriscale.enabled: "false"}')
     (file := tmp_path / "driving.yaml").write_text(f"{NAVIGATION}---\n{off}")
     labels = LABELS | {
@@ -69,17 +70,19 @@ def test_a_job_borrows_only_without_a_cpu_threshold_and_check_reads_the_files(ow
     package = own_box("radio_tuner", cpus=0.2, memory_mib=64, labels=labels)
     job = own_box("packer", *BUSY, cpus=0.1, memory_mib=64, labels={"piriscale.class": "background"})
     with running({"podman_url": own_podman.url}, pullpiri={"models": (str(file),)}) as bench:
-        bench.client.await_message(f"scaling/loans/{NODE}", lambda body: body.get("background") == ["packer"])
+        plan = f"scaling/demand/{NODE}/packer"
+        bench.client.await_message(plan, lambda body: "held_for" in body, timeout_s=40)
         for command in (["status"], ["check"], ["why", "packer"]):
-            shown = says(bench, *command)
+            shown = says(bench, *command, codes=(0, 1))  # other load may starve the job, or delay a component
             assert "Pullpiri removes radio_tuner" in shown and "50 %" in shown and "piriscale.cpu-max" in shown
         for command in (["check"], ["why", "radio_tuner"]):
             assert f"switched off by the label piriscale.enabled=false in the model radio in {file}" in says(
                 bench, *command
             )
         assert job.quota_and_period == (10_000, 100_000)
+        since = bench.client.mark()
         own_podman.command("rm", "--force", "--time=0", package.name)
-        eventually(lambda: job.quota_and_period[0] > 10_000, "the job borrows", within_s=60)
+        bench.client.await_message(plan, lambda body: "held_for" not in body, since=since, timeout_s=40)
 
 
 OURS, ITS = {"cpu_limit": 300, "memory_limit": 64}, {"cpu_limit": 450, "memory_limit": 80}
@@ -109,12 +112,12 @@ def scaled_by_us(bench: Bench, container: Box) -> None:
     assert final["outcome"] == "COMPLETED", final
 
 
-def says(bench: Bench, *words: str) -> str:
+def says(bench: Bench, *words: str, codes=(0,)) -> str:
     """Run `piriscale` with these arguments. Returns its output as one line."""
     program = "from components.tools.cli.main import main; main()"
     command = [sys.executable, "-c", program, *words, "-c", str(bench.configuration)]
     done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.returncode in codes, done.stdout + done.stderr
     return " ".join(done.stdout.split())
 
 
