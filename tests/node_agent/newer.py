@@ -25,6 +25,10 @@ class NewerPodman:
         self.version = version
         self.bodies: list[dict[str, Any]] = []
         self.stored: dict[str, Any] = {"CpuShares": 512, "PidsLimit": 2048}
+        self.host: dict[str, Any] = {"security": {"rootless": True}}
+        """What `info` says about the host."""
+        self.inspected: dict[str, Any] = {}
+        """What else `inspect` says about the container."""
         self.refuse_cpu = False
         """Fail at the CPU, after the memory was applied."""
         self.refuse_all = 0
@@ -136,12 +140,13 @@ class _Handler(BaseHTTPRequestHandler):
         if self.path.endswith("/_ping"):
             self._answer(200, {})
         elif self.path.endswith("/info"):
-            self._answer(200, {"version": {"Version": self._podman.version}})
+            self._answer(200, {"version": {"Version": self._podman.version}, "host": self._podman.host})
         elif "/containers/json" in self.path:
             self._answer(200, [{"Names": ["app"], "Id": ID, "State": "running", "Pid": PID}])
         elif "/containers/" in self.path:
             state = {"Status": "running", "Pid": PID, "StartedAt": "2026-01-02T03:04:05.678901234+09:00"}
-            self._answer(200, {"Name": "app", "Id": ID, "State": state, "HostConfig": self._podman.stored})
+            known = {"Name": "app", "Id": ID, "State": state, "HostConfig": self._podman.stored}
+            self._answer(200, known | self._podman.inspected)
         elif "/events?" in self.path:
             self._stream()
         else:

@@ -18,7 +18,7 @@ from typing import Final
 
 from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel, put_back
-from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues
 from components.node_agent.cgroup.processes import thread_names
 from components.node_agent.cgroup.reading import no_file
 from components.node_agent.cgroup.sockets import listening_ports
@@ -27,10 +27,11 @@ from components.node_agent.oom.kills import OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.events import EventWatcher
 from components.node_agent.podman.api.orphans import Orphans
+from components.node_agent.podman.api.preserving import FIRST_THAT_STORES, Preserver
 from components.node_agent.podman.api.rest import (
     PodmanRest,
     before,
-    full_set,
+    is_rootless,
     oci_runtime,
     resources_for,
     version_in,
@@ -61,8 +62,6 @@ from schemas.node import UnitReport
 _log = logging.getLogger(__name__)
 
 FIRST_WITH_UPDATE: Final = (4, 3)
-FIRST_THAT_STORES: Final = (5, 1)
-FIRST_THAT_MERGES: Final = (5, 4)
 START_POLL_S: Final = 0.01
 """How often to check whether a restarting container has started; it may crash a few milliseconds later."""
 SURVIVAL_S: Final = 0.3
@@ -96,6 +95,7 @@ class PodmanRuntime(ContainerRuntime):
         self._machine = Machine(self._kernel.cgroups, root)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
         self._catalog = Catalog(self._rest, model_labels, model_files)
+        self._preserver = Preserver(self._rest, self._catalog, root, timeout_s)
         listed = partial(self._catalog.listed, fresh=False)
         self._pods = PodWeights(self._kernel, listed, is_foreground, state_dir, timeout_s)
         self._proc = root / "proc"
@@ -123,7 +123,9 @@ class PodmanRuntime(ContainerRuntime):
     # An update.
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
-        """Refuse limits below those of a cgroup inside the container, and changes that could have no effect."""
+        """Refuse limits below those of a cgroup inside the container, and changes without effect or with harm."""
+        if refusal := self._preserver.refuse(container, changes):
+            return refusal
         if changes.cpu_shares and (
             refusal := self._kernel.refuse_weight(container) or self._pods.refuse(container)
         ):
@@ -147,7 +149,7 @@ class PodmanRuntime(ContainerRuntime):
         own = self._kernel.own_values(container)
         stores = self._rest.numbers >= FIRST_THAT_STORES
         shown = self._kernel.read(container).limits if stores else changes
-        body = self._complete_body(container, resources_for(changes, own), own)
+        body = self._preserver.complete(container, resources_for(changes, own), own)
         lowered = self._kernel.lower_first(container, changes, body)
         raised = self._kernel.write_ahead(container, changes, starts=_started_recently(container))
         if _started_recently(container):
@@ -171,19 +173,6 @@ class PodmanRuntime(ContainerRuntime):
             self._restore_stored_limits(container, changes, own, shown, refused)
         raise refused
 
-    def _complete_body(self, container: Container, body: Resources, own: OwnValues) -> Resources:
-        """Add the values that this Podman version needs in the body to leave other limits unchanged.
-
-        Since 5.1 Podman gives the runtime all it has stored, so a limit that others changed in the kernel would
-        fall back unless it is sent, too. 5.1 to 5.3 even forget what is not sent.
-        """
-        if self._rest.numbers < FIRST_THAT_STORES:
-            return body
-        if self._rest.numbers >= FIRST_THAT_MERGES:
-            return full_set(body, own, {})
-        inspected = self._rest.inspect(container.id)
-        return full_set(body, own, inspected.get("HostConfig") or {})
-
     def _restore_stored_limits(
         self, container: Container, changes: Limits, own: OwnValues, shown: Limits, cause: RuntimeRefusedError
     ) -> None:
@@ -195,7 +184,7 @@ class PodmanRuntime(ContainerRuntime):
             lost = changes.only(mismatches(changes, self._kernel.read(container).limits))
             if not lost.empty:
                 body = before(lost, own, shown, self._kernel.host())
-                body = self._complete_body(container, body, self._kernel.own_values(container))
+                body = self._preserver.complete(container, body, self._kernel.own_values(container))
                 self._rest.update(container.id, body)
                 lifted = (name for name in lost.by_name if (exact := CGROUP_KINDS[name].exact) and not exact(own))
                 self.lift(container, frozenset(lifted))
@@ -260,7 +249,7 @@ class PodmanRuntime(ContainerRuntime):
             version=text,
             total=self._kernel.host().total,
             cgroup_version=self._kernel.cgroups.version,
-            rootless=bool((host.get("security") or {}).get("rootless")),
+            rootless=is_rootless(host),
             unsupported=_unsupported(text, host.get("cgroupControllers") or []) | self._kernel.unsupported,
         )
 

@@ -19,6 +19,7 @@ from components.common.pullpiri.labels import of_model
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.heaps import program_of
 from components.node_agent.podman.api.deployment import deployment_of
+from components.node_agent.podman.api.devices import DeviceSetup
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.runtime import (
     Container,
@@ -188,6 +189,8 @@ class Catalog:
         """By id."""
         self._starts: dict[str, Container] = {}
         """The last inspected run of each container, by id."""
+        self._device_setups: dict[str, DeviceSetup] = {}
+        """By id, from the same inspections."""
         self._complete = False
         self._watchers = 0
         self._lock = threading.Lock()
@@ -218,6 +221,7 @@ class Catalog:
         with self._lock:
             self._containers = {container.id: container for container in containers}
             self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
+            self._device_setups = {key: one for key, one in self._device_setups.items() if key in self._starts}
             self._complete = changes == self._changes
         return containers
 
@@ -285,7 +289,16 @@ class Catalog:
             others = {key: one for key, one in self._containers.items() if one.name != container.name}
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
+            self._device_setups[container.id] = DeviceSetup.from_inspect(body)
         return container
+
+    def device_setup(self, container: Container) -> DeviceSetup:
+        """What Podman says about the devices of a run. Podman is asked only if that run was not inspected yet."""
+        with self._lock:
+            run, known = self._starts.get(container.id), self._device_setups.get(container.id)
+        if known is not None and run is not None and run.pid == container.pid:
+            return known
+        return DeviceSetup.from_inspect(self._rest.inspect(container.id))
 
     def renew_addresses(self, container_id: str) -> None:
         """A container has joined or left a network. Those with the same address may share its network."""

@@ -102,6 +102,11 @@ def oci_runtime(host: Mapping[str, Any]) -> tuple[str, tuple[int, ...]]:
     return Path(named[1] if named else str(runtime.get("name"))).name, version_in(output)
 
 
+def is_rootless(host: Mapping[str, Any]) -> bool:
+    """Whether Podman runs without root, by its report of its host."""
+    return bool((host.get("security") or {}).get("rootless"))
+
+
 def resources_for(changes: Limits, own: OwnValues) -> Resources:
     """The body that makes `changes` and keeps the container's CFS period and swap allowance."""
     return _merged(oci(value, own) for name, value in changes.by_name.items() if (oci := CGROUP_KINDS[name].oci))
@@ -213,7 +218,7 @@ class PodmanRest:
         """The service's version as numbers, from the last query."""
         return self._version if self._version is not None else version_in(self.version())
 
-    def update(self, container_id: str, resources: Resources) -> None:
+    def update(self, container_id: str, resources: Mapping[str, Any]) -> None:
         """Give a container these resources; returns when Podman confirms them. Never repeated.
 
         This is a bare request. podman-py's own `update` exists only since 5.5, and drops what it does not know.

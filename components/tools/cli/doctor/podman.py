@@ -16,9 +16,17 @@ from components.node_agent.cgroup.paths import NOT_MOUNTED, NOT_MOUNTED_REMEDY
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
 from components.node_agent.podman.api.catalog import from_list
 from components.node_agent.podman.api.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
-from components.node_agent.podman.api.rest import PodmanRest, default_url, oci_runtime, start_command, version_in
+from components.node_agent.podman.api.rest import (
+    PodmanRest,
+    default_url,
+    is_rootless,
+    oci_runtime,
+    start_command,
+    version_in,
+)
 from components.node_agent.runtime import ContainerRuntimeError, RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
+from components.tools.cli.doctor.devices import check_devices
 from components.tools.cli.doctor.kernel import missing_here
 from components.tools.cli.doctor.systemd import check_systemd
 
@@ -73,12 +81,13 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settin
                 return [wrong(text, "the agent waits for it; run doctor again when the machine is less busy")]
             containers = [from_list(row) for row in rest.containers()]
             of_systemd = list(check_systemd(containers, rest, policies or Settings()))
+            of_devices = list(check_devices(containers, rest))
     except (ContainerRuntimeError, ValueError) as error:
         return [wrong(str(error), f"restart it: {start_command(url)}")]
     running = {one.id: one.pid for one in containers if one.pid}
     found = [*_judge_version(version), *judge_host(host, cgroups, running=bool(running)), *judge_sight(running)]
     works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
-    return [*(found or [works]), *judge_ulimits(version), *of_systemd]
+    return [*(found or [works]), *judge_ulimits(version), *of_systemd, *of_devices]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:
@@ -108,7 +117,7 @@ def judge_host(host: dict[str, Any], cgroups: Cgroups, *, running: bool = False)
 
     `running`: containers run. Podman updates each with the runtime that created it, whatever the default is.
     """
-    rootless = bool((host.get("security") or {}).get("rootless"))
+    rootless = is_rootless(host)
     if not keeps_events(host):
         yield wrong(NO_EVENTS, NO_EVENTS_REMEDY)
     if cgroups.hybrid and oci_runtime(host)[0] == "crun":

@@ -1,0 +1,123 @@
+"""Completes the body of an update, so that Podman changes nothing but the limits that it names.
+
+| Podman | what an update would change unless it is repeated |
+|---|---|
+| before 5.1 | nothing |
+| since 5.1 | limits that others wrote to the kernel, and with crun the access to CDI devices |
+| 5.1 to 5.3 | all stored resources, including the access to any device |
+| since 5.8 | the stored ulimits |
+"""
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from components.common.component import Refusal
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.devices import DeviceSetup, RunSpec, without_repeats
+from components.node_agent.podman.api.rest import PodmanRest, full_set, is_rootless
+from components.node_agent.runtime import Container, RuntimeRefusedError
+from schemas.enums import Reason
+from schemas.limits import Limits
+
+FIRST_THAT_STORES: Final = (5, 1)
+FIRST_THAT_MERGES: Final = (5, 4)
+FIRST_THAT_REPLACES_ULIMITS: Final = (5, 8)
+RULES_MAX: Final = 4096
+"""An update stores at most this many device rules. Each start compiles them into a program of bounded size."""
+DEFAULT_ULIMITS: Final = [
+    {"type": name, "soft": 1_048_576, "hard": 1_048_576} for name in ("RLIMIT_NOFILE", "RLIMIT_NPROC")
+]
+"""Podman adds these at each start, and does not store them."""
+
+
+class WouldHarmError(RuntimeRefusedError):
+    """An update is not sent, because it would change more than its limits."""
+
+    reason = Reason.UNSUPPORTED
+
+
+class Preserver:
+    """Finds what each update must repeat. Thread-safe."""
+
+    def __init__(self, rest: PodmanRest, catalog: Catalog, root: Path, timeout_s: float) -> None:
+        """Podman's files are read below `root`."""
+        self._rest, self._catalog, self._root, self._timeout_s = rest, catalog, root, timeout_s
+
+    def refuse(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse changes that Podman cannot make without harm. Raises ContainerRuntimeError if it cannot tell."""
+        through_podman = any(CGROUP_KINDS[name].oci for name in changes.by_name)
+        try:
+            if through_podman and self._rest.numbers >= FIRST_THAT_STORES:
+                self._devices(container, self._spec(container))
+        except WouldHarmError as error:
+            return error.refusal
+        return None
+
+    def complete(self, container: Container, body: Resources, own: OwnValues) -> dict[str, Any]:
+        """`body`, with all that must be repeated. Raises WouldHarmError, or another ContainerRuntimeError."""
+        version = self._rest.numbers
+        if version < FIRST_THAT_STORES:
+            return body
+        spec = self._spec(container)
+        whole: dict[str, Any]
+        if version >= FIRST_THAT_MERGES:
+            whole = full_set(body, own, {})
+        elif spec is None:
+            whole = full_set(body, own, self._host_config(container))
+        else:
+            named = full_set(body, own, {})
+            whole = {**spec.resources, **{part: spec.resources.get(part, {}) | named[part] for part in named}}
+        if version >= FIRST_THAT_REPLACES_ULIMITS:
+            whole["r_limits"] = self._ulimits(container, spec)
+        return {**whole, **self._devices(container, spec)}
+
+    def _spec(self, container: Container) -> RunSpec | None:
+        """The specification of the container's run. None: it cannot be read, and no device rule depends on it."""
+        setup = self._catalog.device_setup(container)
+        try:
+            return setup.read_spec(self._root)
+        except (OSError, ValueError) as error:
+            if not self._would_lose_rules(setup, has_unstored=setup.may_add_rules):
+                return None
+            cause = error.strerror if isinstance(error, OSError) else error
+            raise WouldHarmError(
+                f"an update by this Podman could take away the access of {container.name} to devices, because "
+                f"its rules cannot be read from {setup.spec_path} ({cause}); {setup.remedy}"
+            ) from error
+
+    def _devices(self, container: Container, spec: RunSpec | None) -> dict[str, Any]:
+        """The part of the body that keeps the device rules of the run. It never has another rule."""
+        setup = self._catalog.device_setup(container)
+        if spec is None or not spec.rules or not self._would_lose_rules(setup, has_unstored=bool(spec.nodes)):
+            return {}
+        rules = spec.rules if setup.rules_are_fixed(self._host()) else without_repeats(spec.rules)
+        if len(rules) > RULES_MAX:
+            raise WouldHarmError(
+                f"{container.name} has {len(rules)} device rules, because Podman repeats those of CDI devices at "
+                "each start after an update; with more it might not start again, so re-create the container"
+            )
+        return {"devices": rules}
+
+    def _would_lose_rules(self, setup: DeviceSetup, *, has_unstored: bool) -> bool:
+        """Whether an update without device rules would change them. Rootless containers have no device filter."""
+        if self._rest.numbers < FIRST_THAT_MERGES:
+            loses = not setup.privileged  # a privileged container gets its rules anew at each start
+        else:
+            loses = has_unstored and setup.update_applies_rules(self._host())
+        return loses and not is_rootless(self._host())
+
+    def _ulimits(self, container: Container, spec: RunSpec | None) -> list[Mapping[str, Any]]:
+        if spec is None:
+            shown = self._host_config(container).get("Ulimits") or ()
+            spec = RunSpec(
+                {}, (), [{"type": one["Name"], "soft": one["Soft"], "hard": one["Hard"]} for one in shown]
+            )
+        return [limit for limit in spec.rlimits if limit not in DEFAULT_ULIMITS]
+
+    def _host_config(self, container: Container) -> Mapping[str, Any]:
+        return self._rest.inspect(container.id).get("HostConfig") or {}
+
+    def _host(self) -> Mapping[str, Any]:
+        return self._rest.info(self._timeout_s)[1]
