@@ -117,7 +117,7 @@ class Workflow:
         if free is not None:
             text += f"; available now: {free}"
         if task.awaits_headroom:
-            text += "; services would give up headroom for it"
+            text += "; services would give up unused CPU for it"
         elif reply.takes_preallocated:
             text += "; preallocated capacity would be taken back for it"
         task.desired, task.generation = task.action.target, reply.generation

@@ -1,13 +1,18 @@
 """The first screen answers: is anything late, who has the CPU, and what was done. The rest opens on request."""
 
+import re
+import time
+
 import pytest
 from playwright.sync_api import expect
 
 from schemas.enums import CauseType
+from schemas.limits import Amount, Limits
+from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
 from schemas.performance import PerfEffect, PerfState, WorkloadHealth
 from schemas.scaling import Cause
-from tests.cli.fleet import capacity
-from tests.dashboard.browser import PHONE, watched
+from tests.cli.fleet import capacity, well
+from tests.dashboard.browser import PHONE, WITHIN_MS, watched
 from tests.dashboard.served import serving
 from tests.overview.shared_node import (
     SLOW,
@@ -45,14 +50,17 @@ def test_three_answers_need_no_scrolling(browser, tmp_path, count, height):
             seen.resize({"width": 1280, "height": 720}, "light")
             latest = page.locator("#past-list button").first
             expect(latest).to_contain_text("CPU 1 → 2 · helped")
-            expect(page.locator("#past-list li", has_text="indexer")).to_contain_text("6 → 7 · as background work")
-            cpu = map(page.get_by_text, ("camera headroom 1.8", "indexer borrows 6"))
+            expect(page.locator("#past-list li", has_text="indexer")).to_contain_text("6 → 7 · borrowing")
+            cpu = map(page.get_by_text, ("camera +1.5", "indexer borrows 6"))
             for answer in (page.locator("#needs"), *cpu, latest):
                 expect(answer).to_be_in_viewport()
             page.screenshot(path=tmp_path / "page.png", full_page=True)
             assert page.evaluate("document.documentElement.scrollHeight") < height
             text = page.locator("main").inner_text()
             assert [text.count(word) for word in ("helped", "SYNCHRONIZED", "act-", "What if?")] == [1, 0, 0, 0]
+            assert not re.search(r"extra|spare|headroom|demand|\bneed\b|\bown\b|LEND", text, re.IGNORECASE)
+            names = page.locator("#node-list .capacity").nth(1).get_attribute("data-parts")
+            assert names.replace("\xa0", " ").startswith("camera 0.5 +1.5 · indexer 0.4")
             assert seen.faint == []
 
             latest.click()
@@ -91,3 +99,33 @@ def test_preallocation_an_oom_kill_and_notes_are_seen_at_a_desk_and_on_a_phone(b
             labels = heads.evaluate_all("(cells) => cells.map((one) => getComputedStyle(one, '::before').content)")
             assert [label.strip('" ') for label in labels] == ["CPU", "Memory"]
             assert seen.overflow <= 0
+
+
+NOTE_LABELS = """() => {
+  const draw = CanvasRenderingContext2D.prototype.fillText;
+  window.labels = {};
+  CanvasRenderingContext2D.prototype.fillText = function (text, x, y) {
+    if (this.textAlign === 'right') window.labels[text] = x - this.measureText(text).width;
+    draw.call(this, text, x, y);
+  };
+}"""
+"""Notes each label of a vertical axis, with the position of its left edge."""
+
+
+def test_the_axes_have_fitting_units_and_no_label_is_cut(browser):
+    small = ContainerUse(workload_id="web", usage=Amount(memory=40), limits=Limits(memory_limit=64))
+    with serving() as site:
+        site.say(*well("hpc-1"), holds("web", 200, 64))
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as seen:
+            page = seen.page
+            page.evaluate(NOTE_LABELS)
+            page.get_by_role("radio", name="Memory").check()
+            end = time.monotonic() + WITHIN_MS / 1000
+            while not {"10 s", "50 MiB"} <= (labels := page.evaluate("window.labels")).keys():
+                assert time.monotonic() < end, labels
+                site.say(
+                    AppMetrics(latency_ms=9000, **about("web")),
+                    ContainerMetrics(node="hpc-1", containers=(small,)),
+                )
+                page.wait_for_timeout(200)
+            assert min(labels.values()) >= 0, labels

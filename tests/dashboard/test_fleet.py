@@ -191,13 +191,13 @@ def test_a_shared_node_is_a_stacked_bar_and_a_workload_shows_its_share(browser: 
         with watched(browser, f"http://127.0.0.1:{site.port}/#workload=hpc-1%2Fcamera") as one:
             page = one.page
             bar = page.get_by_role("img", name="CPU of hpc-1")
-            extra = bar.get_by_title("camera +1.5 extra")
+            extra = bar.get_by_title("camera +1.5 raised")
             expect(extra).to_have_text("camera +1.5")
             expect(bar.locator(".part").last).to_have_text("free 3.45")
             page.wait_for_function("document.getAnimations().length === 0")
             assert extra.bounding_box()["width"] / bar.bounding_box()["width"] == pytest.approx(1.5 / 8, abs=0.01)
-            expect(page.locator("#detail-share")).to_contain_text(
-                f"Own limits0.5 CPU, 512 MiBExtra1.5 CPUDemand2 CPU, 512 MiB · {MARKUP}"
+            expect(page.locator("#detail-share")).to_have_text(
+                f"Baseline0.5 CPU, 512 MiBLimit2 CPU, 512 MiBWhy{MARKUP}"
             )
             expect(page.locator("#past-list")).to_contain_text("indexer · hpc-1 · CPU 1.6 → 1, for camera")
             expect(page.locator("#past-list .line").first).to_have_text(f"radar · hpc-1 · {shared_node.WOULD}")
@@ -207,7 +207,7 @@ def test_a_shared_node_is_a_stacked_bar_and_a_workload_shows_its_share(browser: 
             while "queue 12" not in page.locator("#chart-legend").text_content():
                 site.say(use("hpc-1", camera=900), AppMetrics(values={"queue": 12}, **shared_node.about("camera")))
                 page.wait_for_timeout(200)
-            for words in ("threshold 100", "own limit 0.5 CPU", "recommended 1.7 CPU"):
+            for words in ("threshold 100", "baseline 0.5 CPU", "recommended 1.7 CPU"):
                 expect(page.locator("#chart-legend")).to_contain_text(words)
             one.resize(PHONE, "dark")
             assert (one.faint, one.overflow) == ([], 0)

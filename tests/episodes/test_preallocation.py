@@ -58,10 +58,14 @@ def test_the_switch_is_named_after_a_kill_until_it_is_on(drive):
 @pytest.mark.parametrize(
     ("had", "reason", "words"),
     [
-        (256, None, "even 256 MiB was not enough; its own limit is 64 MiB"),
+        (256, None, "even 256 MiB was not enough; its baseline is 64 MiB"),
         (100, FULL, f"it had only 100 MiB instead of 256 MiB: {FULL}"),
-        (64, FULL, f"it had only its own 64 MiB instead of 256 MiB: {FULL}"),
-        (64, None, "it had only its own 64 MiB instead of 256 MiB: the preallocated limit was not in force yet"),
+        (64, FULL, f"it had only its baseline of 64 MiB instead of 256 MiB: {FULL}"),
+        (
+            64,
+            None,
+            "it had only its baseline of 64 MiB instead of 256 MiB: the preallocated limit was not in force yet",
+        ),
     ],
 )
 def test_with_preallocation_a_kill_says_what_it_had_and_why(drive, had, reason, words):
@@ -113,5 +117,5 @@ def test_on_the_model_a_service_that_got_none_is_told_why():
         reason = play.plan("web").not_preallocated
         web.load = 0.5
         play.wait(8)
-        assert f"it had only its own 0.2 CPU instead of 0.8 CPU: {for_people(reason)}" in told(play)
+        assert f"it had only its baseline of 0.2 CPU instead of 0.8 CPU: {for_people(reason)}" in told(play)
         assert "piriscale.preallocate" not in told(play)

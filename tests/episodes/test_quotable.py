@@ -188,4 +188,4 @@ def test_a_background_job_that_does_not_borrow_is_told_why():
     job = workload("job").model_copy(update={"policy": OwnPolicy(workload_class="background")})
     seen = picture([*well(NODE), job, demand(name="job", not_borrowing="xz starved it")])
     lines = dict(answer((NODE, "job"), seen, None).lines)
-    assert (lines["cause"], "yields" in lines["you can"]) == ("xz starved it", False)
+    assert (lines["cause"], "you can" in lines) == ("xz starved it", False)

@@ -193,7 +193,9 @@ def test_an_observed_job_with_a_loan_is_told_to_have_only_a_lower_weight(queues)
     car.until(lambda: car.cpu("xz") == 1800, 5)
     car.enter("watch")
     car.wait(3)
-    assert car.cpu("xz") == 1800 and car.plan("xz").attention.startswith("it has a lower CPU weight than its own")
+    assert car.cpu("xz") == 1800 and car.plan("xz").attention.startswith(
+        "it has a lower CPU weight than its baseline"
+    )
 
 
 def test_many_jobs_borrow_although_each_gains_little(queues):

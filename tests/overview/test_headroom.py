@@ -1,4 +1,4 @@
-"""Headroom and borrowed CPU are shown as such, and a workload has one plain state."""
+"""The default views show the baseline and what is borrowed, and a workload has one plain state."""
 
 import io
 
@@ -8,9 +8,11 @@ from rich.console import Console
 from components.common.settings import Settings
 from components.tools.cli.commands.status import Selection, show
 from components.tools.cli.watch.texts import cells, facts
+from components.tools.overview.decisions import name_of_cause
 from components.tools.overview.sharing import cpu_stacks_of
 from schemas.enums import ConnectionState, SyncState
 from schemas.performance import Indicator, PerfState, Watched, WorkloadHealth
+from schemas.scaling import Cause
 from tests.cli.fleet import picture, well
 from tests.overview.shared_node import NODE, SLOW, about, between_peaks, demand, health, holds
 from tests.overview.test_sharing import row
@@ -23,26 +25,27 @@ def status(messages, wide):
 
 
 @pytest.mark.parametrize("wide", [False, True])
-def test_status_names_both_and_says_why_a_job_does_not_borrow(wide):
+def test_status_keeps_the_control_law_for_wide_and_says_why_a_job_does_not_borrow(wide):
     text = status(between_peaks(), wide)
-    assert "headroom 1.8" in text and "borrowed 6.6" in text and "6.6 extra" not in text
+    assert "borrowed 6.6" in text and ("baseline 0.5 CPU" in text or wide)
+    assert [word in text.lower() for word in ("headroom 1.8", "extra", "demand")] == [wide] * 3
     refused = demand("indexer", 400, 0, 400, not_borrowing="camera depends on it")
     text = status([*between_peaks(), refused], wide)
     assert "does not borrow" in text and ("camera depends on it" in text) == wide
 
 
-def test_watch_names_both():
+def test_watch_shows_the_baseline_and_one_sentence():
     camera, indexer = (row(picture(between_peaks()), name) for name in ("camera", "indexer"))
-    assert "headroom 1.8" in cells(camera, 160)[-1].plain
-    assert "peak     2 CPU · ready" in facts(camera).plain
-    assert cells(indexer, 160)[-1].plain == "own 0.4 CPU, borrowed 6.6 CPU"
+    assert cells(camera, 160)[-1].plain == "baseline 0.5 CPU, raised to 2"
+    assert "why      it keeps the CPU of an earlier peak for the next one" in facts(camera).plain
+    assert cells(indexer, 160)[-1].plain == "baseline 0.4 CPU, borrowed 6.6 CPU"
 
 
-def test_headroom_is_allocated_and_unused_and_borrowed_cpu_is_the_reverse():
+def test_a_raise_is_allocated_even_if_unused_and_borrowed_cpu_is_the_reverse():
     allocated, used = cpu_stacks_of(picture(between_peaks()))[NODE].values()
     assert [one.text for one in allocated] == [
-        "camera 0.2",
-        "camera headroom 1.8",
+        "camera 0.5",
+        "camera +1.5",
         "indexer 0.4",
         "reserved 0.8",
         "free 4.8",
@@ -84,3 +87,8 @@ NOBODY_JUDGES = [
 )
 def test_a_workload_is_in_time_only_if_somebody_looked(name, messages, state):
     assert row(picture([*between_peaks(), *messages]), name).plain_state == state
+
+
+@pytest.mark.parametrize(("borrower", "word"), [(None, "BORROWING"), ("camera", "LENDING")])
+def test_borrowing_and_lending_have_one_type_on_the_wire_but_two_words(borrower, word):
+    assert name_of_cause(Cause(type="LEND", for_workload=borrower)) == word

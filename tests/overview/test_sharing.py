@@ -47,7 +47,7 @@ def test_status_shows_own_limits_extra_demand_and_why():
 
     assert lines[0] == "✓ all is well"
     assert "hpc-1 camera 100 0.5 CPU, 512 MiB 1.5 CPU 2 CPU, 512 MiB 2 CPU cured it" in lines
-    assert "the others have just their own limits" in lines
+    assert "the others have their baselines" in lines
     assert "hpc-1 camera latency_ms above 300 a sample every 10 s, reacts within about 30 s" in lines
 
 
@@ -62,8 +62,8 @@ def test_a_script_finds_the_demand_beside_the_state():
 def test_watch_shows_them_in_the_row_and_in_full():
     indexer = row(picture(shared()), "indexer")
 
-    assert cells(indexer, 160)[-1].plain == "own 0.4 CPU + 0.6 extra, demand 3.2"
-    assert "demand   3.2 CPU, 512 MiB · it is throttled; camera ranks higher" in facts(indexer).plain
+    assert cells(indexer, 160)[-1].plain == "baseline 0.4 CPU, raised to 1, asks for 3.2"
+    assert "why      it is throttled; camera ranks higher" in facts(indexer).plain
 
 
 def test_without_a_demand_a_workload_has_just_its_own_limits():
@@ -75,7 +75,7 @@ def test_without_a_demand_a_workload_has_just_its_own_limits():
 def test_a_lender_has_less_than_its_own():
     seen = picture([*shared(), holds("logger", 100), demand("logger", 500, 0, 500)])
 
-    assert row(seen, "logger").share.brief == "own 0.5 CPU, has 0.1, demand 0.5"
+    assert row(seen, "logger").share.brief == "baseline 0.5 CPU, lowered to 0.1, asks for 0.5"
 
 
 def test_a_node_is_one_stack_that_adds_up_to_all_it_has():

@@ -31,8 +31,8 @@ EVENT_TO_VERIFIED: Final = "event_to_verified"
 """The phase name for the total time from receiving a performance event to its completed action."""
 _WORKLOAD: Final = ("node", "workload")
 _PARTS: Final = {
-    "baseline": "A workload's own limit",
-    "extra": "What a workload has above its own limit, apart from what is preallocated",
+    "baseline": "A workload's baseline",
+    "extra": "What a workload has above its baseline, apart from what is preallocated",
     "preallocated": "The part of a workload's limit that is only preallocated, and can be reclaimed",
     "preallocation_missing": "What a workload's limit lacks to reach its preallocation target",
     "demand": "The limit that a workload would have on an empty node",

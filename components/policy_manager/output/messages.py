@@ -308,7 +308,7 @@ def _application_faults(plan: Plan) -> Iterable[str]:
         how = "within its preallocation" if growth.leak_from_mib else f"through {len(growth.limits) - 1} raises"
         yield (
             f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, {how}. "
-            "Mend the application, or give it more memory of its own"
+            "Mend the application, or create it with more memory"
         )
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
@@ -319,7 +319,7 @@ def _limits_not_applied(plan: Plan) -> Iterable[str]:
     limits = plan.facts.limits
     lower = {name for name in limits if plan.dry_run and limits[name] < baseline_in_mode(plan.facts, name)}
     if lower:
-        what = "a lower CPU weight than its own" if lower == {WEIGHT} else "less than its own limits"
+        what = "a lower CPU weight than its baseline" if lower == {WEIGHT} else "less than its baseline"
         yield f"it has {what}, and is only observed; `piriscale restore {plan.facts.name}` changes that"
     mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak
     if mode and most and peak and MEMORY_LIMIT in limits and plan.demands[MEMORY_LIMIT].limit > most:

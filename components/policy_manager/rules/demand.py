@@ -51,7 +51,7 @@ def _baseline(facts: Facts, name: str) -> Demand:
     account = facts.account(name)
     if account.cause in _TEMPORARY and account.given != account.baseline:
         return Demand(account.baseline, account.cause, _TEMPORARY[account.cause])
-    return Demand(account.baseline, CauseType.RESTORE, account.why or "these are its own limits")
+    return Demand(account.baseline, CauseType.RESTORE, account.why or "this is its baseline")
 
 
 def _needed(facts: Facts, name: str, found: Demand) -> Demand:
@@ -170,7 +170,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         bounds.append(Ceiling(max(most, baseline) if untouched else most, f"its maximum is {show(most)}"))
     elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:
         most = math.floor(baseline * policy.max_memory_factor)
-        why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its own memory (max_memory_factor)"
+        why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its baseline (max_memory_factor)"
         bounds.append(Ceiling(max(most, limit), why))
     if name in facts.possible:
         most, why = facts.possible[name]

@@ -20,9 +20,9 @@ def what_it_had(episode: Episode) -> str:
         return ""
     if had >= target:
         return (
-            f"preallocation was on, and even {kind.words(had)} was not enough; its own limit is {kind.words(own)}"
+            f"preallocation was on, and even {kind.words(had)} was not enough; its baseline is {kind.words(own)}"
         )
-    amount = f"its own {kind.words(had)}" if had <= own else kind.words(had)
+    amount = f"its baseline of {kind.words(had)}" if had <= own else kind.words(had)
     reason = for_people(episode.not_preallocated or "the preallocated limit was not in force yet")
     return f"preallocation was on, but it had only {amount} instead of {kind.words(target)}: {reason}"
 

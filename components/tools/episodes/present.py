@@ -36,7 +36,7 @@ from schemas.performance import WatchedBy
 from schemas.wording import for_people
 
 _WITHOUT_THRESHOLD: Final[dict[str | None, str]] = {
-    WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and no headroom",
+    WatchedBy.USE: "it is watched by its use alone, as a job, so it gets no weight and keeps no CPU for a peak",
     WatchedBy.CALLER: "it is helped as a service only while one that depends on it is late",
 }
 

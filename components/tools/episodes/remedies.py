@@ -119,7 +119,7 @@ def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:
 
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if detail_of(diagnosis) == Detail.IN_HEADROOM:
-        return label_for(episode, "class", "background").after("let it run in the headroom of the services:")
+        return label_for(episode, "class", "background").after("let it borrow the CPU that others leave idle:")
     if factor := overcommit_of(diagnosis):
         return Remedy(
             "if the peaks come at different times, add to [resource_manager]", f"overcommit = {{ cpu = {factor} }}"

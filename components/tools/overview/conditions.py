@@ -135,7 +135,7 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
         text = f"it crashed with exit code {code}, and was started again: see its log"
         yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
     if demand is not None and demand.attention:
-        yield Remark("demand", for_people(demand.attention), "its demand needs attention")
+        yield Remark("demand", for_people(demand.attention), "its limits need attention")
     for source in broken:
         gives = "gives no reliable" if source.kind == "probe" and source.value is not None else "gives no"
         text = f"its {source.kind} source {source.address} {gives} {source.metric}: {source.error}"

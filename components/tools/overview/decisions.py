@@ -36,7 +36,9 @@ def for_whom(change: str, cause: Cause | None) -> str:
 
 
 def name_of_cause(cause: Cause) -> str:
-    """The type of a cause, for people. On the wire a preallocation has the type RESTORE, which would mislead."""
+    """The type of a cause, for people. On the wire, preallocation is a RESTORE and borrowing is a LEND."""
+    if cause.type is CauseType.LEND:
+        return "LENDING" if cause.for_workload else "BORROWING"
     return "PREALLOCATION" if cause.preallocation else cause.type
 
 

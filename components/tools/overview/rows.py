@@ -104,7 +104,7 @@ class WorkloadRow:
     desired: str
     in_force: str
     share: Share
-    """Its own limits, its extra and its demand."""
+    """Its baseline, and what it has or asks for beyond that."""
     measured: str
     """Its own metrics that have a threshold, else its latency: "12 ms (threshold 300)"."""
     watched: str

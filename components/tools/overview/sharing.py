@@ -1,7 +1,7 @@
-"""How nodes are shared: each workload's own limits, its extra and its demand, and each node as one stack."""
+"""How nodes are shared: each workload's baseline and what it has beyond that, and each node as one stack."""
 
 from collections import defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
 from components.tools.overview.overview import Overview
@@ -23,16 +23,17 @@ class Share:
     """What a workload has and wants, in words."""
 
     own: str
+    """Its baseline. This name and the kind of slice are keys of the page's routes."""
     extra: str = "none"
     demand: str = ""
     why: str = ""
     """Why it has this demand, and why it gets less if it does."""
     brief: str = ""
-    """All that differs from its own limits: "own 0.5 CPU + 0.5 extra, demand 2"; empty: nothing."""
+    """All that differs from its baseline: "baseline 0.5 CPU, raised to 1, asks for 2"; empty: nothing."""
     priority: int | None = None
     observed: bool = False
     cpu_note: str = ""
-    """What a part of its CPU limit is: "headroom 0.6 CPU" or "borrowed 1.2 CPU"."""
+    """For a background job: "borrowed 1.2 CPU", or "does not borrow"."""
     peak_need: str = ""
     """With the state of the law: "0.7 CPU · ready"."""
     not_borrowing: str = ""
@@ -41,13 +42,18 @@ class Share:
     """What it got by preallocation, or that it got none: "preallocated 0.3 CPU, 192 MiB"; empty: it is off."""
     preallocation: str = ""
     """The same in full, with the target and the reason why it has less."""
+    baselines: dict[str, str] = field(default_factory=dict)
+    """For each kind in `ROOMS` that is raised or lowered: its baseline, "0.5 CPU"."""
+    headroom: str = ""
+    summary: str = "it has its baseline"
+    """Why it has the limits that it has, in one sentence."""
 
 
 @dataclass(frozen=True)
 class Slice:
     """A part of a node's CPU or memory."""
 
-    kind: Literal["own", "extra", "other", "reserved", "free", "headroom", "borrowed", "preallocated"]
+    kind: Literal["own", "extra", "other", "reserved", "free", "borrowed", "preallocated"]
     workload: str | None
     amount: int
     """Millicores or MiB."""
@@ -55,7 +61,7 @@ class Slice:
 
 
 def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
-    """Without a demand, the limits in force are the workload's own, and all that it wants."""
+    """Without a demand, the limits in force are the workload's baseline, and all that it wants."""
     if demand is None:
         return Share(describe_actual(actual), demand=describe_actual(actual))
     extras = {name: value for name, kind in ROOMS.items() if (value := kind.room(demand.extra))}
@@ -74,6 +80,9 @@ def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
         for_people(demand.not_borrowing or ""),
         describe_preallocation(demand),
         explain_preallocation(demand),
+        {name: ROOMS[name].words(demand.baseline.number(name)) for name in ROOMS if _change(name, demand, actual)},
+        CPU.words(demand.headroom) if demand.headroom else "",
+        _summary(demand, actual),
     )
 
 
@@ -84,23 +93,39 @@ def _borrowed(kind: Kind, demand: WorkloadDemand) -> int:
 def _cpu_note(demand: WorkloadDemand) -> str:
     if demand.not_borrowing:
         return "does not borrow"
-    parts = {"headroom": demand.headroom, "borrowed": demand.borrowed}
-    return ", ".join(f"{word} {CPU.words(millicores)}" for word, millicores in parts.items() if millicores)
+    return f"borrowed {CPU.words(demand.borrowed)}" if demand.borrowed else ""
+
+
+def _summary(demand: WorkloadDemand, actual: Limits | None) -> str:
+    if reason := demand.not_borrowing or demand.message:
+        return for_people(reason)
+    if demand.headroom and demand.extra.cpu:
+        return "it keeps the CPU of an earlier peak for the next one"
+    if any(_change(name, demand, actual) for name in ROOMS):
+        return "its limits were changed earlier, and have not returned to its baseline yet"
+    return "its limits were raised in advance, by preallocation" if demand.preallocated else Share.summary
+
+
+def _change(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
+    """Such as "raised to 2"; empty: the limit is at its baseline, apart from preallocation and borrowing."""
+    kind, baseline, held = KINDS[name], demand.baseline.number(name), actual.number(name) if actual else None
+    if baseline is not None and (extra := kind.room(demand.extra)):
+        return f"raised to {kind.plain(baseline + extra)}"
+    lowered = baseline is not None and held is not None and kind.exceeds(baseline, held)
+    return f"lowered to {kind.plain(held)}" if lowered else ""
 
 
 def _brief(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
-    kind, own, wanted = KINDS[name], demand.baseline.number(name), demand.demand.number(name)
-    extra, held = kind.room(demand.extra), actual.number(name) if actual else None
-    if own is None:
-        return f"demand {kind.words(wanted)}"
+    """The demand is named only if it is not met."""
+    kind, baseline, wanted = KINDS[name], demand.baseline.number(name), demand.demand.number(name)
+    if baseline is None:
+        return f"asks for {kind.words(wanted)}"
     if _borrowed(kind, demand):
-        return f"own {kind.words(own)}, {_cpu_note(demand)}"
-    below = held is not None and held < own and not kind.same(own, held)
-    if not (extra or below or wanted not in (None, own)):
-        return ""
-    has = f" + {kind.plain(extra)} extra" if extra else f", has {kind.plain(held)}" if below else ""
-    has += f", {_cpu_note(demand)}" if kind is CPU and demand.headroom else ""
-    return f"own {kind.words(own)}{has}, demand {kind.plain(wanted or own)}"
+        return f"baseline {kind.words(baseline)}, {_cpu_note(demand)}"
+    limit = demand.baseline.merged(demand.given).merged(actual or Limits()).number(name) or baseline
+    unmet = f"asks for {kind.plain(wanted)}" if wanted and kind.exceeds(wanted, limit) else ""
+    parts = [part for part in (_change(name, demand, actual), unmet) if part]
+    return ", ".join((f"baseline {kind.words(baseline)}", *parts)) if parts else ""
 
 
 class _Held(NamedTuple):
@@ -108,13 +133,7 @@ class _Held(NamedTuple):
 
     own: int
     extra: int
-    headroom: int = 0
-    preallocated: int = 0
-
-    def with_headroom(self, headroom: int) -> "_Held":
-        """Headroom is taken out of the extra first."""
-        rest = max(0, self.own + self.extra - headroom)
-        return _Held(min(self.own, rest), max(0, rest - self.own), self.own + self.extra - rest, self.preallocated)
+    preallocated: int
 
 
 def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
@@ -127,11 +146,8 @@ def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
 
 
 def cpu_stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
-    """Each node's CPU twice: as it is allocated, with headroom, and as it is used, with what is borrowed."""
+    """Each node's CPU twice: as it is allocated, and as it is used, with what is borrowed."""
     held = _held(overview, "cpu_limit")
-    for (node, name), demand in overview.demands.items():
-        if demand.headroom and name in held[node]:
-            held[node][name] = held[node][name].with_headroom(demand.headroom)
     uses: defaultdict[str, dict[str, int]] = defaultdict(dict)
     for node, name in overview.workloads:
         if use := overview.measures.uses.get((node, name)):
@@ -190,11 +206,10 @@ def _stack(kind: Kind, node: NodeCapacity, held: dict[str, _Held]) -> list[Slice
     counted = min(1.0, allocated / (limits or 1))  # a pod's members count as the pod's limit at most
     slices = []
     for name in sorted(shown, key=natural):
-        own, extra, headroom, ahead = held[name]
+        own, extra, ahead = held[name]
         slices += [
             Slice("own", name, round(own * counted), f"{name} {kind.plain(own)}"),
             Slice("extra", name, round(extra * counted), f"{name} +{kind.plain(extra)}"),
-            Slice("headroom", name, round(headroom * counted), f"{name} headroom {kind.plain(headroom)}"),
             Slice("preallocated", name, round(ahead * counted), f"{name} preallocated {kind.plain(ahead)}"),
         ]
     other = max(0, allocated - limits)  # smaller workloads, those without a limit, and reservations

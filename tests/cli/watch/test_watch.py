@@ -79,7 +79,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
         pane.press("Enter")
         pane.wait("● live sim-2 · hpc-1")
         pane.wait("memory ")
-        pane.wait("extra    none")
+        pane.wait("why      it has its baseline")
 
         pane.press("s")
         pane.wait("Limits of sim-2 on hpc-1")
@@ -292,6 +292,6 @@ def test_without_a_broker_it_says_so_and_leaves_the_terminal_alone(tmp_path: Pat
 def test_a_bare_name_opens_that_workload(system: Configuration) -> None:
     with watching(system, workload="sim-2") as pane:
         pane.wait("● live sim-2 · hpc-1")
-        pane.wait("extra    none")
+        pane.wait("why      it has its baseline")
         pane.press("Escape")
         pane.wait("· 3 workloads")

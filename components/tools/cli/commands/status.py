@@ -206,14 +206,13 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
     rows: list[Sequence[str | Text]] = []
     for key in keys:
         row = workload_row(overview, key, now)
-        rooms = [cell for name, part in row.rooms.items() for cell in (part.text, row.need.get(name, ""))]
+        rooms, baselines = (part.text for part in row.rooms.values()), ", ".join(row.share.baselines.values())
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
-        note = dotted(row.share.cpu_note, row.share.preallocated, note)
+        note = dotted(baselines and f"baseline {baselines}", row.share.cpu_note, row.share.preallocated, note)
         rows.append(
             (row.node * several, row.workload, Text(row.plain_state, STYLE_OF_LEVEL[row.level]), *rooms, note)
         )
-    heads = [head for room in ROOM_HEADS for head in (room, "NEED")]
-    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *heads, "NOTE"), rows)
+    show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *ROOM_HEADS, "NOTE"), rows)
 
 
 def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
@@ -279,19 +278,17 @@ def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
                     *key,
                     str(one.priority),
                     one.own,
-                    dotted(one.extra, one.cpu_note),
+                    dotted(one.extra, one.headroom and f"headroom {one.headroom}", one.cpu_note),
                     describe(need) if need and not need.empty else "",
                     one.demand,
                     one.preallocation,
                     one.why,
                 )
             )
-    heads = ("NODE", "WORKLOAD", "PRIORITY", "OWN LIMITS", "EXTRA", "NEED", "DEMAND", "PREALLOCATED", "WHY")
-    show_table(
-        screen, "sharing", heads, rows, none="each has just its own limits: no extra, and no demand for more"
-    )
+    heads = ("NODE", "WORKLOAD", "PRIORITY", "BASELINE", "EXTRA", "NEED", "DEMAND", "PREALLOCATED", "WHY")
+    show_table(screen, "sharing", heads, rows, none="each has its baseline, and asks for no more")
     if 0 < len(rows) < len(keys):
-        screen.print("  the others have just their own limits", style="dim")
+        screen.print("  the others have their baselines", style="dim")
 
 
 def _watched(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:

@@ -63,16 +63,14 @@ def middle(name: str, width: int) -> str:
 
 
 def facts(row: WorkloadRow) -> Text:
-    """All that is known of one workload's limits, a line each."""
+    """One workload's limits and their reason, a line each."""
     share = row.share
     lines = {ROOMS[name].noun: part.text for name, part in row.rooms.items()} | {
-        "in force": row.in_force,
+        "baseline": share.own,
+        "limit": dotted(row.in_force, share.cpu_note),
         "desired": row.desired,
-        "own": share.own,
-        "extra": dotted(share.extra, share.cpu_note, share.not_borrowing),
+        "why": share.summary,
         "prealloc": share.preallocation,
-        "peak": share.peak_need,
-        "demand": dotted(share.demand, share.why),
         "watched": row.watched,
         "advice": row.recommended and f"create it with {row.recommended}",
     }

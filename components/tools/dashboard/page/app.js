@@ -56,20 +56,31 @@ function drawDetail() {
     h('span', { class: 'muted' }, [`on ${row.node}`, row.share.cpu_note, row.share.preallocated, row.holds].filter(Boolean).join(' · ')),
     h('span', { class: 'why', 'data-level': row.level }, row.trouble || (['held back', 'OOM-killed'].includes(row.plain_state) ? row.note : '')),
   );
-  const { own, extra, demand, why } = row.share;
+  drawLimits(row);
+  follow(row.node, row.workload, row.chart);
+  formFor(row.node, row.workload);
+}
+
+/** The baseline, the limit and one sentence. The figures of the control law are folded away. */
+function drawLimits(row) {
+  const { share } = row;
+  drawTerms('detail-share', [['Baseline', share.own], ['Limit', row.in_force], ['Why', share.summary]]);
   const need = rooms().filter((room) => row.need[room.name]).map((room) => `${row.need[room.name]} ${room.noun}`);
-  const lines = [['Last change', row.since && `${ago(row.since)} ago`], ['In force', row.in_force], ['Desired', row.desired],
-    ['Own limits', own], ['Extra', extra], ['Preallocated', row.share.preallocation],
-    ['Need', need.join(', ')], ['Peak need', row.share.peak_need],
-    ['Demand', [demand, why].filter(Boolean).join(' · ')],
-    ['Watched', row.watched], ['Recommended', row.recommended], ['Notes', row.note]].filter(([, text]) => text);
+  drawTerms('detail-rest', [
+    ['Last change', row.since && `${ago(row.since)} ago`], ['Priority', String(share.priority ?? '')],
+    ['Desired', ![row.in_force, '–'].includes(row.desired) && row.desired], ['Preallocated', share.preallocation],
+    ['Need', need.join(', ')], ['Peak need', share.peak_need], ['Headroom', share.headroom],
+    ['Demand', share.demand !== row.in_force && share.demand],
+    ['Watched', row.watched], ['Recommended', row.recommended], ['Notes', row.note],
+  ]);
+}
+
+function drawTerms(id, lines) {
   const make = ([term]) => {
     const text = h('dd');
     return { text, element: h('div', {}, h('dt', {}, term), text) };
   };
-  keyed(byId('detail-share'), lines, ([term]) => term, make, (made, [, text]) => setText(made.text, text));
-  follow(row.node, row.workload, row.chart);
-  formFor(row.node, row.workload);
+  keyed(byId(id), lines.filter(([, text]) => text), ([term]) => term, make, (made, [, text]) => setText(made.text, text));
 }
 
 /** Without a choice: one that was OOM-killed, or is degraded, or measures itself, or the first. */

@@ -7,13 +7,15 @@ import { clock } from './words.js';
 const POINTS_MAX = 600;
 const EVERY_MS = 1000;
 const HEIGHTS = [130, 124];
+const AXIS_WIDTH = 76; // for the longest label, such as "0.025 CPU"
 const AXIS_FONT = '12px system-ui, "DejaVu Sans", sans-serif';
 const MEASURES = [['latency_ms', 'latency', ' ms'], ['throughput', 'throughput', '/s'], ['fps', 'frames', '/s']];
 
 let wanted = null; // {node, workload}
 let roomChosen = false; // whether somebody chose the limit that is shown for this workload
 let data = null;
-let table = null; // times, measure, threshold, use, limit, own limit, recommended limit
+let table = null; // times, measure, threshold, use, limit, baseline, recommended limit
+let limitUnit = null; // name and size of the unit of use and limits in the table
 let plots = [];
 let plotted = '';
 let timer = 0;
@@ -113,12 +115,12 @@ function draw() {
     return drawLegend();
   }
   const silent = !table[1].some(Number.isFinite);
-  const wantedPlot = `${silent} ${measure[0]} ${kind.name} ${wanted.node}/${wanted.workload}`;
+  const wantedPlot = `${silent} ${measure[0]} ${kind.name} ${limitUnit[0]} ${wanted.node}/${wanted.workload}`;
   const parts = [[table[0], table[1], table[2]], [table[0], ...table.slice(3)]];
   if (plotted !== wantedPlot) {
     clear();
     byId('chart').replaceChildren(silent ? h('p', { class: 'waiting' }, 'no latency comes from its application') : '');
-    plots = parts.map((part, at) => new window.uPlot(options(at, measure, kind), part, byId('chart')));
+    plots = parts.map((part, at) => new window.uPlot(options(at, measure), part, byId('chart')));
     plotted = wantedPlot;
   } else plots.forEach((plot, at) => plot.setData(parts[at]));
   set(byId('moment'), 'max', table[0].length - 1);
@@ -126,11 +128,12 @@ function draw() {
   return drawLegend();
 }
 
-/** One time axis for samples that came at different times. Use and limit are in the kind's largest unit. */
+/** One time axis for samples that came at different times. Use and limits get the largest unit that they reach. */
 function columns(name, kind) {
   const seconds = (times) => times.map((ms) => ms / 1000);
   const { measured, used } = data;
-  const [[, size]] = kind.units;
+  limitUnit = unitFor(kind, Math.max(0, ...used[kind.use], ...used[kind.name], data.own[kind.name] ?? 0, data.recommended[kind.name] ?? 0));
+  const [, size] = limitUnit;
   const scaled = (values) => values.map((value) => (value === null ? null : value / size));
   const [x, value, use, limit] = window.uPlot.join([
     measured.at.length ? [seconds(measured.at), measured[name]] : [[], []],
@@ -140,7 +143,16 @@ function columns(name, kind) {
   return [x, value, flat(thresholdOf(name)), use, limit, scaled(flat(data.own[kind.name])), scaled(flat(data.recommended[kind.name]))];
 }
 
-function options(at, [, label, unit], kind) {
+const unitFor = ({ units }, amount) => units.find(([, size]) => amount >= size) ?? units.at(-1);
+const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 }).format;
+
+/** Short labels for an axis: "10 s" instead of "10000 ms", and "2.5M/s". */
+function ticks(values, unit) {
+  if (unit === ' ms' && values.at(-1) >= 1000) return ticks(values.map((one) => one / 1000), ' s');
+  return values.map((one) => `${one >= 10000 ? compact(one) : Number(one.toPrecision(4))}${unit}`);
+}
+
+function options(at, [, label, unit]) {
   const style = getComputedStyle(document.documentElement);
   const colour = (name) => style.getPropertyValue(`--${name}`).trim();
   const axis = { stroke: colour('muted'), font: AXIS_FONT, ticks: { show: false }, grid: { stroke: colour('chart-grid'), width: 1 } };
@@ -154,11 +166,11 @@ function options(at, [, label, unit], kind) {
     scales: { x: { time: true }, y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.3 : 1] } },
     axes: [
       { ...axis, space: 80, size: at ? 26 : 4, values: at ? '{HH}:{mm}:{ss}' : (_plot, times) => times.map(() => '') },
-      { ...axis, size: 60, values: (_plot, values) => values.map((one) => `${one}${at ? ` ${kind.units[0][0]}` : unit}`) },
+      { ...axis, size: AXIS_WIDTH, values: (_plot, values) => ticks(values, at ? ` ${limitUnit[0]}` : unit) },
     ],
     series: at
       ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false }),
-        line('own limit', 'muted', { width: 1, dash: [2, 3] }), line('recommended', 'chart-advice', { dash: [6, 4] })]
+        line('baseline', 'muted', { width: 1, dash: [2, 3] }), line('recommended', 'chart-advice', { dash: [6, 4] })]
       : [{}, line(label, 'chart-measure'), line('threshold', 'bad', { width: 1, dash: [5, 5] })],
     hooks: { draw: [(plot) => drawMarks(plot, colour, at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
   };
@@ -216,9 +228,8 @@ function drawLegend() {
   const amount = (one) => {
     if (one === undefined) return '–';
     if (one === null) return 'none'; // only a limit can be that
-    const { units } = resource();
-    const exact = one * units[0][1];
-    const [name, size] = units.find(([, least]) => exact >= least) ?? units.at(-1);
+    const exact = one * limitUnit[1];
+    const [name, size] = unitFor(resource(), exact);
     return `${Number((exact / size).toFixed(2))} ${name}`;
   };
   const measured = (one) => (one === undefined ? '–' : `${Number(one.toPrecision(4))}${unit}`);
@@ -226,7 +237,7 @@ function drawLegend() {
     ['measure', label, measured(value(1))], ['threshold', 'threshold', measured(value(2))],
     ['use-line', 'use', amount(value(3))], ['limit', 'limit', amount(value(4))],
   ];
-  for (const [key, word, column] of [['own', 'own limit', 5], ['advice', 'recommended', 6]]) {
+  for (const [key, word, column] of [['own', 'baseline', 5], ['advice', 'recommended', 6]]) {
     if (value(column) !== undefined) items.push([key, word, amount(value(column))]);
   }
   byId('chart-legend').replaceChildren(...items.map(([key, word, text]) => h('li', { class: key }, `${word} `, h('b', {}, text))));

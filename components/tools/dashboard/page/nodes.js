@@ -55,10 +55,20 @@ function fill(track, slices, label) {
     set(one.element, 'title', titleOf(slice));
     setText(one.text, slice.text);
   });
+  set(track.parentElement, 'data-parts', namesOf(slices) || null);
   set(track, 'aria-label', [label, ...slices.map(titleOf)].join('; '));
 }
 
-const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.text} extra` : slice.text);
+const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.text} raised` : slice.text);
+
+/** Most parts are too narrow for a name, so a line below the bar names the workloads from left to right. */
+function namesOf(slices) {
+  const parts = new Map();
+  for (const { workload, text } of slices.filter((slice) => slice.workload)) {
+    parts.set(workload, parts.has(workload) ? parts.get(workload) + text.slice(workload.length) : text);
+  }
+  return [...parts.values()].map((text) => text.replaceAll(' ', '\u00a0')).join(' · ');
+}
 
 function makeSlice(slice) {
   const text = h('span');

@@ -6,7 +6,7 @@ import { ago, middle } from './words.js';
 
 const LISTED_MAX = 50;
 const CAUSES = { PERF: '', CLI: 'by hand', EXTERNAL: 'by request', RECONCILE: 'to restore what is desired',
-  RESTORE: 'taken back', LEND: 'lent', RETURN: 'has its own back', STARTUP_BOOST: 'while it starts',
+  RESTORE: 'taken back', LEND: 'lending', RETURN: 'lending ends', STARTUP_BOOST: 'while it starts',
   MODE: 'by the mode of the vehicle' };
 
 let chosen = null;
@@ -63,7 +63,7 @@ function updatePast(made, row) {
   const cause = row.preallocation || (row.for_workload && row.cause === 'RESTORE') ? '' : (CAUSES[row.cause] ?? row.cause);
   const parts = row.observed
     ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]
-    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'as background work' : cause];
+    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'borrowing' : cause];
   set(made.button, 'title', row.because || null);
   setText(made.text, ` · ${parts.filter(Boolean).join(' · ')}`);
   set(made.since, 'data-since', timeOf(row));

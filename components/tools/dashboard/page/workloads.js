@@ -100,7 +100,6 @@ function make(row) {
   const parts = {
     pill: h('span', { class: 'pill' }),
     measured: h('span', { class: 'note' }),
-    cpuNote: h('span', { class: 'note' }),
     preallocated: h('span', { class: 'note' }),
     meters: rooms().map(meter),
     button: h('button', name, row.workload),
@@ -110,14 +109,14 @@ function make(row) {
     'tr', { role: 'row' },
     cell('Workload', parts.button, h('span', { class: 'sub', title: row.node }, middle(row.node, 26))),
     cell('State', parts.pill, parts.measured, parts.preallocated),
-    ...parts.meters.map(({ room, text, bar }) => cell(room.title, text, bar, room.name === CPU ? parts.cpuNote : null)),
+    ...parts.meters.map(({ room, text, bar, note }) => cell(room.title, text, bar, note)),
   );
   return { ...parts, element };
 }
 
 function meter(room) {
   const fill = h('span');
-  return { room, text: h('span'), fill, bar: h('span', { class: 'meter', 'aria-hidden': 'true' }, fill) };
+  return { room, text: h('span'), note: h('span', { class: 'note' }), fill, bar: h('span', { class: 'meter', 'aria-hidden': 'true' }, fill) };
 }
 
 function update(made, row) {
@@ -128,8 +127,9 @@ function update(made, row) {
   set(made.pill, 'title', row.trouble || null);
   setText(made.measured, row.holds || row.measured);
   setText(made.preallocated, row.share.preallocated);
-  setText(made.cpuNote, row.share.cpu_note);
-  for (const { room, text, fill, bar } of made.meters) {
+  for (const { room, text, note, fill, bar } of made.meters) {
+    const baseline = row.share.baselines[room.name];
+    setText(note, baseline ? `baseline ${baseline}` : (room.name === CPU ? row.share.cpu_note : ''));
     const part = row.rooms[room.name];
     setText(text, part.text);
     fill.style.width = `${100 * Math.min(1, part.share)}%`;
