@@ -104,6 +104,8 @@ services:
       - /sys/fs/cgroup:/sys/fs/cgroup
       - /etc/machine-id:/etc/machine-id:ro   # tells this machine from another one of the same node name
       - node-agent:/var/lib/node-agent
+      # With root's Podman, to scale containers that have devices, and any container under Podman 5.1 to 5.3:
+      # - /var/lib/containers/storage/overlay-containers:/var/lib/containers/storage/overlay-containers:ro
 
   # In the host's network, because only the host reaches all containers. So it finds the broker at the published port,
   # and its own metrics stay on the host's loopback.
