@@ -21,6 +21,7 @@ READER = f"dd if=/dev/urandom of=/f bs=1M count={HELD_MIB}; while true; do /bin/
 SHARED = f"dd if=/dev/zero of=/dev/shm/f bs=1M count={HELD_MIB}; /bin/busybox sleep 1000"
 RECORDER = """\
 until [ -e /begin ]; do /bin/busybox sleep 0.1; done
+/bin/busybox dd if=/dev/zero of=/index bs=64k count=32
 for i in 1 2 3 4 5; do
     /bin/busybox dd if=/dev/zero of=/$i bs=64k count={blocks}; /bin/busybox rm -f /$((i - {kept}))
     /bin/busybox sleep 0.3
