@@ -211,7 +211,7 @@ def _kill_answer(key: Key, overview: Overview | None, kill: WorkloadHealth, sett
     _note_remedies_taken(episode, overview, settings)
     text = for_people(kill.attention) if kill.attention and not kill.oom_cause else episode.kills_in_words
     desired = overview.workloads[key].desired if overview and key in overview.workloads else None
-    done = [("done", raised)] if (raised := next_run(episode, desired and desired.memory_limit)) else []
+    done = [("done", raised)] if desired and (raised := next_run(episode, desired.memory_limit)) else []
     lines = [("killed", text), ("cause", cause_of(episode)), *done, *advice_on(episode)]
     return Answer(key, headline(episode), lines, document_of(episode)["cause"], remedy_for(episode))
 
