@@ -141,6 +141,7 @@ def test_an_update_to_the_exact_target_is_the_owners_if_resource_manager_saw_it(
     car.add("web", 200, 64, **{"class": "service"})
     car.wait(3)
     update(car, memory_limit=256)
+    car.wait(1)
     car.enter("on")
     car.wait(8)
 
