@@ -24,6 +24,7 @@ from tests.simulation.carried import Carried
 from tests.simulation.episodes import Episodes
 from tests.simulation.fences import Fences
 from tests.simulation.grants import Grants
+from tests.simulation.owners import Owners
 from tests.simulation.processes import Process
 from tests.simulation.retained import Retained
 from tests.simulation.spoken import Spoken
@@ -71,6 +72,7 @@ class Monitor:
         self.retained = Retained(system)
         self.fences = Fences()
         self.episodes = Episodes()
+        self.owners = Owners(system)
         self._before: tuple[dict[Key, WorkloadRecord], dict[str, ActionRow]] = ({}, {})
         self._returned: set[Key] = set()
         """Workloads that have their desired limits again since this turn."""
@@ -123,6 +125,7 @@ class Monitor:
         for text in self.system.background.unbacked(self.ledger):
             self.fail("2 (only a job that yields borrows)", text)
         self.grants.take(step)
+        self.owners.take(step)
         while self._returned:
             for text in overfull(self.ledger, self.system.settings, self._returned.pop()):
                 self.fail("1 (who returns fits)", text)

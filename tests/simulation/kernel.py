@@ -75,6 +75,7 @@ class Kernel(ContainerRuntime):
         truth = Truth(name, f"{self.node}-{name}-{self._ids}", image, limits, limits, usage=usage)
         self.containers_by_name[name] = truth
         self.births[truth.id] = limits
+        self._monitor.owners.may_wish(truth, limits)
         truth.started_at = int(self.world.now * 1000) + 1
         self._told()
         return truth
@@ -93,6 +94,7 @@ class Kernel(ContainerRuntime):
         truth.names.add(name)
         self.former_names[new] |= {name, *self.former_names[name]}
         truth.name = new
+        self._monitor.owners.may_wish(truth, truth.limits)  # under a new name, it may count as new
         self.containers_by_name[new] = truth
         self.given |= {(new, limit, value) for whose, limit, value in self.given if whose == name}
         self._told()
@@ -111,6 +113,7 @@ class Kernel(ContainerRuntime):
         if truth is not None:
             truth.running = True
             truth.limits, truth.ours, truth.by_hand = truth.born_with, {}, set()
+            self._monitor.owners.may_wish(truth, truth.born_with)
             most = truth.limits.memory_limit
             if most is not None and truth.usage.memory > most:  # its memory begins anew, and never exceeds a limit
                 self.use(truth, Amount(cpu=truth.usage.cpu, memory=most))
@@ -128,6 +131,7 @@ class Kernel(ContainerRuntime):
             truth.limits = truth.limits.merged(changes)
             truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.by_name}
             truth.by_hand |= changes.by_name.keys()
+            self._monitor.owners.may_wish(truth, changes)
             self.given |= {(name, limit, value) for limit, value in changes.by_name.items()}
             self._monitor.kernel_changed(self.node, truth)
 
@@ -291,6 +295,10 @@ class Kernel(ContainerRuntime):
                     truth.by_hand.discard(name)
                 else:
                     truth.by_hand.add(name)
+            if generation is None:
+                self._monitor.owners.may_wish(truth, applied)
+            elif write.order.action_id.startswith("act-"):
+                self._monitor.owners.raised(self, truth, applied)
             self.world.note("kernel {}: {} now has {}", self.node, truth.name, truth.limits)
             self._monitor.kernel_changed(self.node, truth)
 

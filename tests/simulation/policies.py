@@ -105,7 +105,7 @@ class Policies:
             most, least = (bounds.get(end, Limits()).cpu_limit for end in ("max", "min"))
             if cpu > (most or cpu) or 0 < (least or 0) - cpu <= free:
                 yield f"21: {node}/{name} has {cpu}m in the mode {self.mode}"
-            plan = self._plan(node, name)
+            plan = self.plan_of(node, name)
             lacks = plan is not None and (plan.demand.cpu_limit or 0) > cpu + free
             cpu = min(cpu, record.borrows_above or cpu)
             if plan is not None and plan.preallocated is not None:
@@ -128,7 +128,13 @@ class Policies:
             if kind.exceeds(kind.room(capacity.allocated), kind.room(capacity.grantable)):
                 yield f"23: {plan.node}/{plan.workload_id} holds preallocation that does not fit: {capacity}"
 
-    def _plan(self, node, name):
+    def allows_less(self, node, kind, lacks):
+        """Whether a mode may keep a limit below its baseline, or a loan or a past mode has left no room for it."""
+        no_room = (self.lends or self.has_modes) and kind.room(self._system.room(node)) < lacks
+        return no_room or "max" in MODES.get(self.mode, {})
+
+    def plan_of(self, node, name):
+        """A workload's retained plan; None: it has none."""
         kept = self._system.broker.retained.get(f"scaling/demand/{node}/{name}")
         plan = once(kept[1].topic, kept[1].payload) if kept else None
         return plan if isinstance(plan, WorkloadDemand) else None

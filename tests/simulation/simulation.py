@@ -94,6 +94,7 @@ def _run(system: System, scene: Scene | None) -> None:
     system.start()
     if scene is None:
         faults.plan()
+        system.monitor.owners.until = faults.until
         system.policies.plan(faults.until)
         system.background.plan(faults.until)
         system.world.run(faults.until)

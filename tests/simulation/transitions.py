@@ -56,7 +56,7 @@ class Transitions:
         self._ran: dict[Key, float] = {}
         """Until when ResourceManager took each for running."""
         self._lacking: set[Key] = set()
-        """The workloads of which ResourceManager last heard that they find their node full."""
+        """The workloads whose last plan that ResourceManager received has an unmet demand."""
         self._absences = Absences()
         self._over: dict[str, int] = {}
         """By action: the attempt whose reservation has ended, without a verdict."""
@@ -116,7 +116,7 @@ class Transitions:
 
     def _note_demand(self, item: object) -> None:
         if isinstance(item, WorkloadDemand):
-            full = any(one.bottleneck == "NODE_FULL" for one in item.diagnoses or ())
+            full = item.unmet or any(one.bottleneck == "NODE_FULL" for one in item.diagnoses or ())
             (self._lacking.add if full else self._lacking.discard)((item.node, item.workload_id))
         elif isinstance(item, Cleared) and item.message is WorkloadDemand:
             self._lacking.discard((item.values["node"], item.values["workload_id"]))

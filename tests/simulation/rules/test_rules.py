@@ -29,6 +29,13 @@ class Rule(NamedTuple):
 
 
 RULES = {
+    "owners-revision": Rule(
+        "an account outlives the baseline that it was made for",
+        "policy_manager/ownership/accounts.py",
+        "_follows",
+        "account.revision == baseline.revision\n    of_policy",
+        "True\n    of_policy",
+    ),
     "base-generation": Rule(
         "what was decided on an old generation is granted",
         "resource_manager/actions/admission.py",
@@ -101,8 +108,8 @@ RULES = {
     ),
     "other-image-other-workload": Rule(
         "limits of one image are given to another",
-        "resource_manager/reports/containers.py",
-        "_release_if_redeployed",
+        "resource_manager/ownership/creation.py",
+        "release_if_recreated",
         "other_image and container.runtime_id != record.runtime_id",
         "False",
     ),
