@@ -68,6 +68,8 @@ class ResourceManagerDriver(Driver):
         self.boot_id = 100
         self.machine: str | None = None
         self.seq = 0
+        self.purpose: dict[str, bool] = {}
+        """What ActionController says about its actions; a release up to 0.5.0 says nothing."""
         self.restarts = False
         """Whether ResourceManager is killed and started anew before each request."""
         self._open()
@@ -191,6 +193,7 @@ class ResourceManagerDriver(Driver):
             workload_id=workload,
             operation=operation,
             target=target or Limits(),
+            **self.purpose,
         )
         self.deliver(request)
         reply = self.only(DesiredReply)

@@ -112,7 +112,7 @@ class Owners:
                     continue
                 if plan is not None and kind.exceeds(least, plan.baseline.number(limit) or least):
                     yield f"24: the owner gave {node}/{name} {limit} {least}, but its plan is {plan}"
-                allowed = system.policies.allows_less(node, kind, least - has)
+                allowed = system.policies.allows_less(node, name, kind, least - has)
                 if limit in truth.ours and kind.exceeds(least, has) and not allowed:
                     yield f"24: the owner gave {node}/{name} {limit} {least}, but it is left with {has}"
 

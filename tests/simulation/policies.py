@@ -128,10 +128,13 @@ class Policies:
             if kind.exceeds(kind.room(capacity.allocated), kind.room(capacity.grantable)):
                 yield f"23: {plan.node}/{plan.workload_id} holds preallocation that does not fit: {capacity}"
 
-    def allows_less(self, node, kind, lacks):
-        """Whether a mode may keep a limit below its baseline, or a loan or a past mode has left no room for it."""
-        no_room = (self.lends or self.has_modes) and kind.room(self._system.room(node)) < lacks
-        return no_room or "max" in MODES.get(self.mode, {})
+    def allows_less(self, node, name, kind, lacks):
+        """Whether a loan or a mode may keep a limit below its baseline, or a past mode has left no room for it."""
+        kept = self._system.broker.retained.get(f"scaling/loans/{node}")
+        loans = once(kept[1].topic, kept[1].payload).loans if kept and self.lends else ()
+        lends = any(loan.lender == name and kind.room(loan.lent) for loan in loans)
+        no_room = self.has_modes and kind.room(self._system.room(node)) < lacks
+        return lends or no_room or "max" in MODES.get(self.mode, {})
 
     def plan_of(self, node, name):
         """A workload's retained plan; None: it has none."""

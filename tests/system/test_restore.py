@@ -100,6 +100,23 @@ def test_a_temporary_run_gives_back_loans_and_preallocation_but_leaves_a_limit_s
     assert "job on hpc-1: CPU " in up.err
 
 
+def test_a_container_that_is_recreated_with_its_preallocated_memory_keeps_it(own_podman, tmp_path):
+    settings = configured(tmp_path, own_podman)
+    web = start(own_podman, "web", cpus=0.1, memory_mib=64, labels={"piriscale.preallocate": "memory"})
+    with settings.child("up", "--log-level", "warning") as up:
+        until(lambda: web.memory == 256 * MIB, "memory is preallocated")
+        until(lambda: (workload(settings, "web").get("demand") or {}).get("preallocated"), "the plan shows it")
+
+        own_podman.remove("web")
+        web = start(own_podman, "web", cpus=0.1, memory_mib=256)
+
+        # PolicyManager deletes its plan only when it has nothing left to take back.
+        until(lambda: not workload(settings, "web").get("demand"), "the plan has ended")
+        assert web.memory == 256 * MIB
+        assert "nothing to restore" in settings.cli("restore", "web").stdout
+        assert up.end() == 0
+
+
 @pytest.mark.alone
 def test_a_second_ctrl_c_does_not_wait_for_a_podman_that_hangs(own_podman, tmp_path):
     settings = configured(tmp_path, own_podman)
