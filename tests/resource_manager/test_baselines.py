@@ -94,6 +94,7 @@ def test_a_failed_manual_action_changes_no_baseline(bench):
         "actual": CREATED.merged(Limits(cpu_limit=3000)),
     }
     bench.report(generation=generation, **half)
+    bench.advance(0.25)
     bench.reconciled(bench.only(Reconcile), actual=CREATED)
 
     assert (bench.state().desired, cpu(bench)) == (None, before)

@@ -107,11 +107,15 @@ def test_a_container_that_is_recreated_with_its_preallocated_memory_keeps_it(own
         until(lambda: web.memory == 256 * MIB, "memory is preallocated")
         until(lambda: (workload(settings, "web").get("demand") or {}).get("preallocated"), "the plan shows it")
 
-        own_podman.remove("web")
+        own_podman.command("rm", "--force", "--time", "0", "web")
         web = start(own_podman, "web", cpus=0.1, memory_mib=256)
 
-        # PolicyManager deletes its plan only when it has nothing left to take back.
-        until(lambda: not workload(settings, "web").get("demand"), "the plan has ended")
+        def is_unmanaged_and_unplanned():
+            """PolicyManager deletes its plan only when it has nothing left to take back."""
+            state = workload(settings, "web")
+            return state.get("actual") and not (state.get("desired") or state.get("demand"))
+
+        until(is_unmanaged_and_unplanned, "the new container is known, and the plan has ended")
         assert web.memory == 256 * MIB
         assert "nothing to restore" in settings.cli("restore", "web").stdout
         assert up.end() == 0
