@@ -74,7 +74,7 @@ def test_a_starved_job_is_not_said_to_be_at_its_maximum(queues):
     found = answer((NODE, "job"), picture([*well(NODE), *car.retained.values()]), None)
     text = " ".join(found.document()["text"])
     assert "other load stopped its borrowing: xz" in text
-    assert "create xz with a CPU limit" in text
+    assert "give xz a CPU limit" in text
     assert "maximum" not in text and "cpu-max" not in text
 
 

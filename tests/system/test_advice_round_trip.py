@@ -13,8 +13,9 @@ import pytest
 
 from components.common.pullpiri.models import read_models
 from tests.compose.quadlet import quadlet, units_of
+from tests.fixtures.waiting import eventually
 from tests.fixtures.workshop import REQUESTS_PER_S, SERVICES, Workshop
-from tests.system.bench import eventually, running
+from tests.system.bench import running
 from tests.system.test_why import cli
 
 pytestmark = [pytest.mark.extended, pytest.mark.alone]
