@@ -10,7 +10,7 @@ from schemas.message import Count, Frozen, Message, Name, Text
 class PullpiriPolicy(Frozen):
     """A Policy by which Pullpiri removes a package when the CPU usage of its node exceeds a threshold."""
 
-    name: Text
+    name: Text = Field(description="the name of the Policy")
     workload_id: Name = Field(description="a container of that package")
     cpu_percent: Count | None = Field(None, description="the threshold; absent: no listed file shows this Policy")
 

@@ -5365,9 +5365,9 @@ components:
       description: A Policy by which Pullpiri removes a package when the CPU usage of its node exceeds a threshold.
       properties:
         name:
+          description: the name of the Policy
           maxLength: 4096
           type: string
-          description: ''
         workload_id:
           description: a container of that package
           pattern: ^[A-Za-z0-9._-]{1,128}$

@@ -186,7 +186,7 @@ def test_status_fits_a_screen_with_real_use_need_and_for_whom_one_waits():
     assert len(lines) == 15, lines
     assert lines[1].endswith("the node is full: it waits for cam")
     assert "hpc-1 7.92 of 8 3 4.2 4 of 16 GiB" in lines[5]
-    assert "web late 2 of 2 2.6 " in lines[-3]
+    assert lines[-3] == "web late 2 of 2 237 of 512 MiB needs 2.6 CPU"
     assert lines[-2].endswith("only observed")
     assert "observe false" not in "".join(printed(seen))
 

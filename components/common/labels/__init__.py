@@ -22,6 +22,7 @@ LABELS_MAX: Final = 16
 """The most labels of Pullpiri, and the most unknown labels of ours, that are reported."""
 LENGTH_MAX: Final = 256
 WHY_MAX: Final = 200
+_QUOTED_MAX: Final = 48
 KEYS_REMEMBERED: Final = 1024
 HTTP_PORT: Final = DEFAULT_PORTS["http"]
 PORT_MAX: Final = 65_535
@@ -62,10 +63,16 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
         if isinstance(least, int) and isinstance(most, int) and least > most:
             unreadable[f"{key}-min"] = f"above {OURS}{key}-max"
     values |= {name: _CAUTIOUS.get(name) for name in unreadable}
-    unknown = [repr(key)[1:-1] for key, (name, _) in ours if not name][:LABELS_MAX]  # escaped for terminals
-    told = {OURS + name: why[:WHY_MAX] for name, why in unreadable.items()} | dict.fromkeys(unknown, _UNKNOWN)
+    unknown = [_escaped(key) for key, (name, _) in ours if not name][:LABELS_MAX]
+    told = {OURS + name: why[:WHY_MAX] for name, why in unreadable.items()}
+    told |= {key: f"unknown label {key[:_QUOTED_MAX]}; {_KNOWN}" for key in unknown}
     fields = {_FIELDS[name]: value for name, value in values.items()}
     return OwnPolicy.model_validate(fields | {"unreadable": told or None, "warnings": warnings or None})
+
+
+def _escaped(key: str) -> str:
+    """A key that is safe to print on a terminal."""
+    return repr(key)[1:-1]
 
 
 def _read_all(
@@ -81,13 +88,13 @@ def _read_all(
             try:
                 value = _value(name, text)
                 if values.setdefault(name, value) != value:
-                    unreadable[name] = f"{key!r} gives it a second value"
+                    unreadable[name] = f"{_escaped(key)} gives {OURS}{name} a second value"
                 elif name in _WARNINGS and (warning := _WARNINGS[name](text)):
                     warnings[OURS + name] = warning
             except ValueError as error:
                 unreadable[name] = str(error)
         elif name:
-            unreadable[name] = f"{key!r} is no label; is this one meant?"
+            unreadable[name] = f"unknown label {_escaped(key)}; did you mean {OURS}{name}?"
     return values, unreadable, warnings
 
 
@@ -222,4 +229,4 @@ _OTHER_WORDS: Final = {
     "cpu-limit": "cpu-max",
 }
 """Words that people try for a label that protects a container."""
-_UNKNOWN: Final = f"no such label; after {OURS} there are {', '.join(_READ)}"
+_KNOWN: Final = f"after {OURS} there are {', '.join(_READ)}"

@@ -17,7 +17,7 @@ from components.tools.overview.notes import LARGER_SHM, notes_on
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
 from components.tools.overview.relief import Relief
-from components.tools.overview.words import describe_indicators, dotted, joined, lasting
+from components.tools.overview.words import describe_indicators, describe_unreadable, dotted, joined, lasting
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, Amount, mismatches
@@ -184,7 +184,7 @@ def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
     held = " and ".join(KINDS[name].noun for name in sorted(own.held))
     so = "; nobody scales it" if own.untouchable else f"; its {held} limit is not changed" if held else ""
     for label, why in (own.unreadable or {}).items():
-        yield Remark(f"label {label}", f"its label {label} cannot be read: {why}{so}", "a label cannot be read")
+        yield Remark(f"label {label}", describe_unreadable(label, why) + so, "a label cannot be read")
     for label, why in (own.warnings or {}).items():
         yield Remark(f"label {label}", f"its label {label}: {why}", "a label may be a mistake")
 

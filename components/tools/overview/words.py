@@ -42,6 +42,11 @@ def within(usage: Amount, limits: Limits | None) -> Amount:
     return usage if most is None or usage.cpu <= most else usage.model_copy(update={"cpu": most})
 
 
+def describe_unreadable(label: str, why: str) -> str:
+    """What is wrong with a label. A reason that names the label needs no introduction."""
+    return why if label in why else f"its label {label} cannot be read: {why}"
+
+
 def describe_strain(strain: Strain) -> str | None:
     """How its limits slow a container: "throttled 34 %, CPU pressure 12 %"; None: hardly at all."""
     shares = (

@@ -122,6 +122,34 @@ def test_check_shows_the_dependencies_that_it_infers_from_a_pod_and_how_to_end_t
     assert "piriscale.class=background" in told.stdout and "--in-pod=false" in told.stdout
 
 
+def test_check_names_mistaken_labels_thresholds_of_labels_and_limits_beyond_the_node(tmp_path, own_podman):
+    own_podman.run("web", labels={"piriscale.latency-ms": "150", "piriscale.memory-min": "2Gi"}, cpus=0.95)
+    node = f'node_agent = {{ podman_url = "{own_podman.url}", capacity = {{ cpu = "1", memory = "1Gi" }} }}'
+    settings = written(tmp_path, node)
+    assert settings.cli("check", "--strict").exit_code == 0
+    own_podman.run("typo", labels={"piriscale.clas": "service"}, cpus=1.5)
+    own_podman.run("job", labels={"piriscale.class": "batch"})
+
+    result, strict = settings.cli("check"), settings.cli("check", "--strict", "--json")
+
+    assert (result.exit_code, strict.exit_code) == (0, 1)
+    assert json.loads(strict.stdout)["warnings"] == ["the labels of job, typo have mistakes"]
+    assert re.search(r"web +default +latency_ms 150 \(label\)", result.stdout)
+    assert {
+        "note: typo: unknown label piriscale.clas; did you mean piriscale.class?",
+        """note: job: its label piriscale.class cannot be read: 'batch' is neither "service" nor "background\"""",
+        "note: typo: its limit of 1.5 CPU is more than the node's 1 CPU",
+        "note: web: its minimum of 2 GiB is more than the node's 1 GiB",
+    } <= set(result.stdout.splitlines())
+    assert "add up to 2.45 CPU, but only 0.9 CPU may be allocated" in result.stdout
+    assert result.stdout.endswith("is valid, but the labels of job, typo have mistakes\n")
+
+
+def test_strict_does_not_pass_labels_that_it_could_not_read(tmp_path):
+    result = written(tmp_path, f'node_agent.podman_url = "unix://{tmp_path}/none.sock"').cli("check", "--strict")
+    assert (result.exit_code, "the labels could not be checked" in result.stdout) == (1, True)
+
+
 def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_path):
     settings = configuration(tmp_path)
     settings.path.write_text(settings.path.read_text(encoding="utf-8") + SHADOWED, encoding="utf-8")

@@ -68,7 +68,7 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
         ("piriscale.priority", "1.5", "not a whole number from 0 to 100"),
         ("piriscale.name", "my nav", "not a name"),
         *(("piriscale.depends-on", text, "with commas between") for text in ("", "a b", "a;b", "[a, b]")),
-        ("piriscale.colour", "2", "no such label; after piriscale. there are enabled, "),
+        ("piriscale.colour", "2", "unknown label piriscale.colour; after piriscale. there are enabled, "),
     ],
 )
 def test_one_that_cannot_be_read_is_told_and_says_nothing(label: str, text: str, why: str) -> None:

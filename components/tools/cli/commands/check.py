@@ -27,16 +27,19 @@ from components.node_agent.runtime import Container, ContainerRuntimeError, Unkn
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
+from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.deployed import BY_HAND, describe_switch
+from components.tools.overview.diagnoses import some_of
 from components.tools.overview.pullpiri import describe_risk
-from components.tools.overview.words import listed, natural
+from components.tools.overview.words import describe_unreadable, natural
 from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, SETTINGS
+from schemas.limits import KINDS, SETTINGS, Amount
 
 ANSWER_WITHIN_S: Final = 6.0
 """How long Podman may take for each question."""
 _NO_LABELS: Final = {"from_model", "unreadable", "warnings"}
+_THRESHOLD_LABELS: Final = {"latency_ms", "fps_min", "throughput_min"}
 _UNITS: Final = {"startup_cpu": KINDS["cpu_limit"].unit} | {
     f"{setting.key}_{end}": KINDS[name].unit for name, setting in SETTINGS.items() for end in ("min", "max")
 }
@@ -66,6 +69,10 @@ class Applied:
     remarks: list[str]
     inferred_dependencies: list[str]
     """For a service, the members of its pod or model that are raised for it although `depends_on` lacks them."""
+    label_thresholds: dict[str, float]
+    """The thresholds that come from its labels, because no entry of the file sets them."""
+    label_mistakes: int
+    """How many of its labels are unknown, cannot be read, or probably mean something else."""
 
 
 def check(
@@ -75,6 +82,8 @@ def check(
         Path | None, typer.Option("--config", "-c", metavar="FILE", help="Configuration (TOML).")
     ] = None,
     as_json: Json = False,
+    *,
+    strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 for a mistake in a label, too.")] = False,
 ) -> int:
     """Check a configuration, and show what applies to each container.
 
@@ -91,17 +100,21 @@ def check(
     warnings = [*settings.unreachable, *settings.warnings]
     notes = [note for note in settings.notes if note not in warnings]
     try:
-        found = _containers(settings)
+        found, total = _containers(settings), size_of_node(settings)
         labels = _labels_by_name(found)
         inferred = _inferred(settings, found, labels)
         applied = [
-            _applied(written, settings, name, labels[name], inferred.get(name, []))
-            for name in sorted(labels, key=natural)
+            _applied(written, settings, one, labels[one.name], inferred.get(one.name, []), total)
+            for one in sorted(found, key=lambda one: natural(one.name))
         ]
         notes += _not_raised(settings, found, labels)
+        policies = {name: policy_for(settings, name, own) for name, own in labels.items()}
+        notes += beyond_capacity(found, policies, settings, total)
     except (ContainerRuntimeError, ValueError) as error:
         applied = None
         notes.append(f"the containers are not shown, because Podman did not list them: {error}")
+    if strict:
+        warnings += filter(None, [_on_labels(applied)])
     if as_json:
         containers = {} if applied is None else {"containers": [asdict(one) for one in applied]}
         print(json.dumps({"warnings": warnings, "notes": notes} | containers))
@@ -165,18 +178,48 @@ def _not_raised(
 
 
 def _applied(
-    written: Settings, settings: Settings, name: str, own: OwnPolicy | None, inferred: list[str]
+    written: Settings,
+    settings: Settings,
+    container: Container,
+    own: OwnPolicy | None,
+    inferred: list[str],
+    total: Amount,
 ) -> Applied:
     """`written` has only the entries of the file. `settings` also has the policies made from Pullpiri's models."""
+    name = container.name
+    oversized = beyond_node(container, policy_for(settings, name, own), total)
     return Applied(
         workload_id=name,
         policy=_match(written.policy, written.mode, name, own),
         thresholds=_match(written.monitoring.thresholds, written.mode, name, own),
         labels=dict(_as_written(own)) if own else {},
         watched=thresholds_for(settings, name, own) is not None and not (own and own.untouchable),
-        remarks=list(_remarks(settings, name, own)) if own else [],
+        remarks=[*(_remarks(settings, name, own) if own else ()), *oversized],
         inferred_dependencies=inferred,
+        label_thresholds=_label_thresholds(settings, name, own),
+        label_mistakes=len({*(own.unreadable or ()), *(own.warnings or ())}) if own else 0,
     )
+
+
+def _label_thresholds(settings: Settings, name: str, own: OwnPolicy | None) -> dict[str, float]:
+    if own is None or own.untouchable:
+        return {}
+    configured = settings.thresholds_of(name, stable_name(own))
+    labelled = own.model_dump(include=_THRESHOLD_LABELS, exclude_none=True)
+    return {key: value for key, value in labelled.items() if getattr(configured, key, None) is None}
+
+
+def _on_labels(applied: list[Applied] | None) -> str:
+    """The warning of `--strict`; empty: all labels were read, and none has a mistake."""
+    if applied is None:
+        return "the labels could not be checked"
+    faulty = [one.workload_id for one in applied if one.label_mistakes]
+    return f"the labels of {some_of(faulty)} have mistakes" if faulty else ""
+
+
+def _thresholds(one: Applied) -> str:
+    of_labels = (f"{key} {value:g} (label)" for key, value in one.label_thresholds.items())
+    return ", ".join([*([str(one.thresholds)] if one.thresholds else []), *of_labels]) or "none"
 
 
 def _match(entries: tuple[Entry, ...], mode: str | None, name: str, own: OwnPolicy | None) -> Match | None:
@@ -201,8 +244,8 @@ def _as_written(own: OwnPolicy) -> Iterator[tuple[str, str]]:
 
 
 def _remarks(settings: Settings, name: str, own: OwnPolicy) -> Iterator[str]:
-    yield from (f"the label {label} cannot be read: {why}" for label, why in (own.unreadable or {}).items())
-    yield from (f"the label {label}: {why}" for label, why in (own.warnings or {}).items())
+    yield from (describe_unreadable(label, why) for label, why in (own.unreadable or {}).items())
+    yield from (f"its label {label}: {why}" for label, why in (own.warnings or {}).items())
     yield from lifted(settings, name, own)
 
 
@@ -223,7 +266,7 @@ def _report(
             (
                 one.workload_id,
                 str(one.policy or "default"),
-                str(one.thresholds or "none"),
+                _thresholds(one),
                 "yes" if one.watched else "no",
                 " ".join(f"{label}={value}" for label, value in one.labels.items()),
             )
@@ -231,7 +274,7 @@ def _report(
         ]
         heads = ("WORKLOAD", "POLICY", "THRESHOLDS", "WATCHED", "LABELS")
         show_table(screen, "", heads, rows, none="there are no containers on this machine")
-        notes = [*notes, *(f"{one.workload_id}: {listed(*one.remarks)}" for one in applied if one.remarks)]
+        notes = [*notes, *(f"{one.workload_id}: {remark}" for one in applied for remark in one.remarks)]
         notes += map(_on_inferred, (one for one in applied if one.inferred_dependencies))
         if rows and settings.mode:
             notes.append(f"the table shows the entries that apply in the mode {settings.mode}")
@@ -240,6 +283,9 @@ def _report(
     for warning in warnings:
         lines.print(f"warning: {warning}", style="yellow")
     verdict = f"{file} is valid" if file else "no file was named, so the default configuration was checked"
+    mistakes = _on_labels(applied) if applied else ""
     if warnings:
         verdict += f", but has {len(warnings)} warning{'s' * (len(warnings) > 1)}"
-    lines.print(verdict, style="bold yellow" if warnings else "bold green")
+    elif mistakes:
+        verdict += f", but {mistakes}"
+    lines.print(verdict, style="bold yellow" if warnings or mistakes else "bold green")

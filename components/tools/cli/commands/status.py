@@ -208,11 +208,24 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
         row = workload_row(overview, key, now)
         rooms, baselines = (part.text for part in row.rooms.values()), ", ".join(row.share.baselines.values())
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
-        note = dotted(baselines and f"baseline {baselines}", row.share.cpu_note, row.share.preallocated, note)
+        note = dotted(
+            baselines and f"baseline {baselines}",
+            _unmet_need(overview, key),
+            row.share.cpu_note,
+            row.share.preallocated,
+            note,
+        )
         rows.append(
             (row.node * several, row.workload, Text(row.plain_state, STYLE_OF_LEVEL[row.level]), *rooms, note)
         )
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *ROOM_HEADS, "NOTE"), rows)
+
+
+def _unmet_need(overview: Overview, key: Key) -> str:
+    """A need is shown only if it explains a shortage: "needs 2.6 CPU"."""
+    need, actual = overview.demands[key].need if key in overview.demands else None, overview.workloads[key].actual
+    unmet = need.at_least(actual).unlike(actual) if need and actual else None
+    return f"needs {describe(unmet)}" if unmet and not unmet.empty else ""
 
 
 def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
