@@ -81,3 +81,15 @@ def test_memory_that_a_job_needs_may_take_the_margin(queues):
         car.need("job", memory=memory)
         car.wait(0.5)
     assert car.memory("job") == 7373 - 7000
+
+
+def test_no_workload_is_blamed_when_the_ceiling_falls(queues):
+    car = queues(node_agent={"sync_interval_s": 3})
+    add_unlimited(car, needs=0)
+    car.add_job(priority="50")
+    car.add("bystander", 100)
+    car.wait(8)
+    car.runtime.set_usage("xz", Amount(cpu=600))
+    car.until(lambda: car.cpu("job") <= 1100, 10)
+    cause = car.actions("job")[-1].cause
+    assert (cause.for_workload, cause.message) == (None, "the node is full")

@@ -166,7 +166,7 @@ def _share(
     for plan in rising:
         free -= max(0, needed[plan.facts.name] - has[plan])
         _move(plan, name, needed[plan.facts.name], waits=free < 0)
-    shortfall = _shortfall(node, name, free, rising, waiting)
+    shortfall = _shortfall(node, name, free, rising, waiting, now)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
         if share < claims[plan].highest:
@@ -220,12 +220,15 @@ def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) 
 
 
 def _shortfall(
-    node: Node, name: str, free: int, rising: Sequence[Plan], waiting: Sequence[tuple[str, int]]
+    node: Node, name: str, free: int, rising: Sequence[Plan], waiting: Sequence[tuple[str, int]], now: float
 ) -> _Shortfall:
+    newest = node.workloads.get(node.newest or "")
+    # If no container has just started, the capacity goes to the containers without a limit.
+    by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
         overdrawn=free < 0,
-        gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else node.newest,
+        gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else None if by_usage else node.newest,
         for_lender=any(plan.facts.account(name).lent_to for plan in rising),
     )
 
@@ -302,7 +305,7 @@ def _move(
     elif share < min(facts.limits[name], wanted.limit):
         gainer = gainer if gainer != facts.name else None
         kind = CauseType.LEND if share < baseline_in_mode(facts, name) else CauseType.RESTORE
-        why = f"{gainer} needs the capacity" if gainer else "the node is overcommitted"
+        why = f"{gainer} needs the capacity" if gainer else "the node is full"
         cause = Cause(
             type=CauseType.RETURN if for_lender and kind is CauseType.RESTORE else kind,
             for_workload=gainer,
