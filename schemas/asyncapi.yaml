@@ -256,6 +256,42 @@ channels:
     parameters:
       node:
         $ref: '#/components/parameters/node'
+  permitRequest:
+    address: resources/permit/{node}
+    description: QoS 0, not retained.
+    messages:
+      PermitRequest:
+        $ref: '#/components/messages/PermitRequest'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+  permit:
+    address: node/{node}/permit
+    description: QoS 1, not retained.
+    messages:
+      Permit:
+        $ref: '#/components/messages/Permit'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+  permitStatus:
+    address: node/{node}/permit/status
+    description: QoS 1, retained.
+    messages:
+      PermitStatus:
+        $ref: '#/components/messages/PermitStatus'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+  instantChange:
+    address: node/{node}/instant
+    description: QoS 1, not retained.
+    messages:
+      InstantChange:
+        $ref: '#/components/messages/InstantChange'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
   updateRequest:
     address: node/{node}/update
     description: QoS 1, not retained.
@@ -703,6 +739,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  policy_manager.receive.PermitStatus:
+    action: receive
+    channel:
+      $ref: '#/channels/permitStatus'
+    messages:
+    - $ref: '#/channels/permitStatus/messages/PermitStatus'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   policy_manager.receive.StatusReply:
     action: receive
     channel:
@@ -858,6 +907,19 @@ operations:
       mqtt:
         qos: 1
         retain: true
+        bindingVersion: 0.2.0
+  policy_manager.send.PermitRequest:
+    action: send
+    channel:
+      $ref: '#/channels/permitRequest'
+    messages:
+    - $ref: '#/channels/permitRequest/messages/PermitRequest'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
         bindingVersion: 0.2.0
   policy_manager.send.StatusRequest:
     action: send
@@ -1237,6 +1299,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  resource_manager.receive.PermitRequest:
+    action: receive
+    channel:
+      $ref: '#/channels/permitRequest'
+    messages:
+    - $ref: '#/channels/permitRequest/messages/PermitRequest'
+    tags:
+    - name: resource_manager
+    bindings:
+      mqtt:
+        qos: 0
+        retain: false
+        bindingVersion: 0.2.0
   resource_manager.receive.StatusReply:
     action: receive
     channel:
@@ -1380,6 +1455,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  resource_manager.send.Permit:
+    action: send
+    channel:
+      $ref: '#/channels/permit'
+    messages:
+    - $ref: '#/channels/permit/messages/Permit'
+    tags:
+    - name: resource_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
+        bindingVersion: 0.2.0
   resource_manager.send.StatusRequest:
     action: send
     channel:
@@ -1422,6 +1510,19 @@ operations:
     bindings:
       mqtt:
         qos: 0
+        retain: false
+        bindingVersion: 0.2.0
+  node_agent.receive.Permit:
+    action: receive
+    channel:
+      $ref: '#/channels/permit'
+    messages:
+    - $ref: '#/channels/permit/messages/Permit'
+    tags:
+    - name: node_agent
+    bindings:
+      mqtt:
+        qos: 1
         retain: false
         bindingVersion: 0.2.0
   node_agent.receive.UpdateRequest:
@@ -1497,6 +1598,32 @@ operations:
     bindings:
       mqtt:
         qos: 0
+        retain: false
+        bindingVersion: 0.2.0
+  node_agent.send.PermitStatus:
+    action: send
+    channel:
+      $ref: '#/channels/permitStatus'
+    messages:
+    - $ref: '#/channels/permitStatus/messages/PermitStatus'
+    tags:
+    - name: node_agent
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  node_agent.send.InstantChange:
+    action: send
+    channel:
+      $ref: '#/channels/instantChange'
+    messages:
+    - $ref: '#/channels/instantChange/messages/InstantChange'
+    tags:
+    - name: node_agent
+    bindings:
+      mqtt:
+        qos: 1
         retain: false
         bindingVersion: 0.2.0
   node_agent.send.UpdateReply:
@@ -1902,6 +2029,32 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  cli.receive.PermitStatus:
+    action: receive
+    channel:
+      $ref: '#/channels/permitStatus'
+    messages:
+    - $ref: '#/channels/permitStatus/messages/PermitStatus'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  cli.receive.InstantChange:
+    action: receive
+    channel:
+      $ref: '#/channels/instantChange'
+    messages:
+    - $ref: '#/channels/instantChange/messages/InstantChange'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
+        bindingVersion: 0.2.0
   cli.receive.StatusReply:
     action: receive
     channel:
@@ -2179,6 +2332,32 @@ operations:
       mqtt:
         qos: 1
         retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.PermitStatus:
+    action: receive
+    channel:
+      $ref: '#/channels/permitStatus'
+    messages:
+    - $ref: '#/channels/permitStatus/messages/PermitStatus'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.InstantChange:
+    action: receive
+    channel:
+      $ref: '#/channels/instantChange'
+    messages:
+    - $ref: '#/channels/instantChange/messages/InstantChange'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
         bindingVersion: 0.2.0
   anyone.receive.UpdateReply:
     action: receive
@@ -2745,6 +2924,109 @@ components:
       x-messagepack-hex: 8aa17601a26964a66d73672d3334a27473cf0000019e70448822a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa6f627365727665645f73cd0e10a763757272656e7481a96370755f6c696d6974cd03e8ab7265636f6d6d656e64656481a96370755f6c696d6974cd05dca76d657373616765a0
       description: Deleting the topic makes PolicyManager begin anew. It confirms that with a message without recommended
         limits.
+    PermitRequest:
+      name: PermitRequest
+      summary: The workloads that may be raised instantly. It is repeated, and each repetition renews the permit.
+      payload:
+        $ref: '#/components/schemas/PermitRequest'
+      examples:
+      - summary: resources/permit/hpc-1
+        payload:
+          v: 1
+          id: msg-40
+          ts: 1780000000040
+          source: policy_manager/main
+          node: hpc-1
+          workloads:
+          - workload_id: navigation
+            runtime_id: 3f9c1b7e
+            most:
+              cpu_limit: 2000
+              memory_limit: 2048
+            least_cpu: 1000
+            memory_factor: 2.0
+      x-messagepack-hex: 86a17601a26964a66d73672d3430a27473cf0000019e70448828a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea46e6f6465a56870632d31a9776f726b6c6f6164739185ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964a83366396331623765a46d6f737482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0800a96c656173745f637075cd03e8ad6d656d6f72795f666163746f72cb4000000000000000
+    Permit:
+      name: Permit
+      summary: The part of a request that ResourceManager grants, and the capacity within which the agent must stay.
+      payload:
+        $ref: '#/components/schemas/Permit'
+      examples:
+      - summary: node/hpc-1/permit
+        payload:
+          v: 1
+          id: msg-41
+          ts: 1780000000041
+          source: resource_manager/main
+          node: hpc-1
+          boot_id: 1779000000
+          generation: 1780000000041
+          valid_ms: 60000
+          seq: 41
+          ceiling:
+            cpu: 7000
+            memory: 14000
+          grantable:
+            cpu: 7200
+            memory: 14746
+          borrowers: {}
+          workloads:
+          - workload_id: navigation
+            runtime_id: 3f9c1b7e
+            most:
+              cpu_limit: 2000
+              memory_limit: 2048
+            least_cpu: 1000
+            memory_factor: 2.0
+      x-messagepack-hex: 8da17601a26964a66d73672d3431a27473cf0000019e70448829a6736f75726365b57265736f757263655f6d616e616765722f6d61696ea46e6f6465a56870632d31a7626f6f745f6964ce6a0962c0aa67656e65726174696f6ecf0000019e70448829a876616c69645f6d73cdea60a373657129a76365696c696e6782a3637075cd1b58a66d656d6f7279cd36b0a96772616e7461626c6582a3637075cd1c20a66d656d6f7279cd399aa9626f72726f7765727380a9776f726b6c6f6164739185ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964a83366396331623765a46d6f737482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0800a96c656173745f637075cd03e8ad6d656d6f72795f666163746f72cb4000000000000000
+    PermitStatus:
+      name: PermitStatus
+      summary: The part of its permit that an agent applies now. It answers a permit, and follows each change.
+      payload:
+        $ref: '#/components/schemas/PermitStatus'
+      examples:
+      - summary: node/hpc-1/permit/status
+        payload:
+          v: 1
+          id: msg-42
+          ts: 1780000000042
+          source: node_agent/hpc-1
+          node: hpc-1
+          boot_id: 1779000000
+          generation: 1780000000041
+          workloads:
+          - workload_id: navigation
+            runtime_id: 3f9c1b7e
+            most:
+              cpu_limit: 2000
+              memory_limit: 2048
+            least_cpu: 1000
+            memory_factor: 2.0
+          unwatched: {}
+          expired: false
+      x-messagepack-hex: 8aa17601a26964a66d73672d3432a27473cf0000019e7044882aa6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a7626f6f745f6964ce6a0962c0aa67656e65726174696f6ecf0000019e70448829a9776f726b6c6f6164739185ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964a83366396331623765a46d6f737482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0800a96c656173745f637075cd03e8ad6d656d6f72795f666163746f72cb4000000000000000a9756e7761746368656480a765787069726564c2
+    InstantChange:
+      name: InstantChange
+      summary: A limit that the agent has changed within its permit. A reconcile then records and verifies it.
+      payload:
+        $ref: '#/components/schemas/InstantChange'
+      examples:
+      - summary: node/hpc-1/instant
+        payload:
+          v: 1
+          id: msg-43
+          ts: 1780000000043
+          source: node_agent/hpc-1
+          node: hpc-1
+          workload_id: navigation
+          runtime_id: 3f9c1b7e
+          before:
+            memory_limit: 512
+          after:
+            memory_limit: 1024
+          used_memory: 455
+          growth_mib_s: 900
+      x-messagepack-hex: 8ba17601a26964a66d73672d3433a27473cf0000019e7044882ba6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964a83366396331623765a66265666f726581ac6d656d6f72795f6c696d6974cd0200a5616674657281ac6d656d6f72795f6c696d6974cd0400ab757365645f6d656d6f7279cd01c7ac67726f7774685f6d69625f73cd0384
     ValidateRequest:
       name: ValidateRequest
       summary: Ask whether a node has capacity for these limits (ValidateResourceUpdate). `reserve` also reserves it.
@@ -3401,6 +3683,10 @@ components:
         written:
           type: boolean
           description: 'false: nothing of this generation was or will be written; absent: not known'
+        instant:
+          description: the part of `actual` that is an unrecorded instant change
+          allOf:
+          - $ref: '#/components/schemas/Limits'
       type: object
       required:
       - id
@@ -3597,6 +3883,10 @@ components:
         preallocation:
           type: boolean
           description: 'true: the action only hands out or takes back preallocated capacity; its type is RESTORE'
+        instant_from:
+          description: 'set if a RECONCILE records instant changes: the values that these limits had before'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
       type: object
     CauseType:
       description: Who or what asked for a scaling action.
@@ -3763,6 +4053,10 @@ components:
           description: its processes are frozen, as by `podman pause`
         actual:
           description: 'limits that the kernel enforces; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        instant:
+          description: the part of `actual` that is an unrecorded instant change
           allOf:
           - $ref: '#/components/schemas/Limits'
         usage:
@@ -4335,6 +4629,114 @@ components:
       - value
       - threshold
       type: object
+    InstantBounds:
+      description: How far the agent may change the limits of one container by itself.
+      properties:
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        runtime_id:
+          description: the container; a re-created one needs a new permit
+          maxLength: 256
+          type: string
+        most:
+          description: it may raise these limits up to these values; an absent limit stays
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        least_cpu:
+          description: 'it may lower unused CPU to this for another container; absent: not at all'
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
+        cpu_factor:
+          maximum: 100
+          minimum: 1
+          type: number
+          description: 'one CPU raise; absent: to a whole CPU, then by 2'
+        memory_factor:
+          default: 2.0
+          description: one memory raise multiplies the limit by this
+          maximum: 100
+          minimum: 1
+          type: number
+      required:
+      - workload_id
+      - runtime_id
+      - most
+      type: object
+    InstantChange:
+      description: A limit that the agent has changed within its permit. A reconcile then records and verifies it.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        runtime_id:
+          default: ''
+          maxLength: 256
+          type: string
+          description: full container id
+        before:
+          description: the limit before the change
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        after:
+          description: the limit that was written
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        for_workload:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: set if unused CPU was taken for this workload
+        used_memory:
+          description: the memory that could not be reclaimed, MiB
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
+        growth_mib_s:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: how fast that memory grew, MiB per second
+        used_cpu:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the recent usage of a lowered container, millicores
+        throttled_ms:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: for how long the CPU limit had just held it back
+      type: object
+      required:
+      - workload_id
+      - before
+      - after
     LastFailure:
       description: The last failed action of a workload.
       properties:
@@ -4899,6 +5301,9 @@ components:
             - cpu
             - memory
             type: string
+        instant:
+          type: boolean
+          description: 'false: only the ordinary chain raises its limits'
         from_model:
           type: boolean
           description: 'true: the labels of its Pullpiri model are included'
@@ -5350,6 +5755,181 @@ components:
       required:
       - episode_id
       - since
+    Permit:
+      description: The part of a request that ResourceManager grants, and the capacity within which the agent must stay.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        boot_id:
+          description: the boot of the agent for which it is valid
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        generation:
+          description: grows with each change; a renewal keeps it
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        valid_ms:
+          description: it expires this long after its arrival
+          maximum: 3600000
+          minimum: 0
+          type: integer
+        seq:
+          description: the agent's newest snapshot that `ceiling` takes into account
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        ceiling:
+          description: an instant raise keeps the sum of the running containers' limits below
+          allOf:
+          - $ref: '#/components/schemas/Amount'
+        grantable:
+          description: an ordinary raise that an instant one has overtaken keeps it below
+          allOf:
+          - $ref: '#/components/schemas/Amount'
+        borrowers:
+          default: {}
+          description: background jobs whose CPU limit counts only up to these millicores
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maximum: 9007199254740992
+              minimum: 0
+              type: integer
+          type: object
+        workloads:
+          default: []
+          description: each workload with its bounds
+          items:
+            $ref: '#/components/schemas/InstantBounds'
+          maxItems: 500
+          type: array
+      type: object
+      required:
+      - boot_id
+      - generation
+      - valid_ms
+      - seq
+      - ceiling
+      - grantable
+    PermitRequest:
+      description: The workloads that may be raised instantly. It is repeated, and each repetition renews the permit.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        workloads:
+          default: []
+          description: each workload with its bounds
+          items:
+            $ref: '#/components/schemas/InstantBounds'
+          maxItems: 500
+          type: array
+      type: object
+    PermitStatus:
+      description: The part of its permit that an agent applies now. It answers a permit, and follows each change.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        boot_id:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: which run of the agent or component; grows with each start
+        generation:
+          description: of the newest permit that the agent has accepted
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        workloads:
+          default: []
+          description: the containers that are watched; empty after expiry
+          items:
+            $ref: '#/components/schemas/InstantBounds'
+          maxItems: 500
+          type: array
+        unwatched:
+          default: {}
+          description: permitted workloads with a limit that the agent cannot raise by itself, and why
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maxLength: 4096
+              type: string
+          type: object
+        expired:
+          default: false
+          description: the permit was not renewed in time
+          type: boolean
+        problem:
+          maxLength: 4096
+          type: string
+          description: 'why the watcher does not work; absent: it does'
+      type: object
+      required:
+      - boot_id
+      - generation
     Phase:
       description: Step of a scaling action.
       enum:
@@ -5553,6 +6133,10 @@ components:
             type: string
           type: array
           description: 'names in `desired` whose value stands for no limit; absent: none'
+        instant_from:
+          description: 'set if it records instant changes: the values that these limits had before'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
       type: object
       required:
       - action_id
@@ -5673,6 +6257,10 @@ components:
           minimum: 0
           type: integer
           description: 'set while a background job may borrow: no more CPU is allocated to it, millicores'
+        instant:
+          description: the desired limits whose last change was an instant one
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         not_borrowing:
           maxLength: 4096
           type: string
@@ -5785,6 +6373,7 @@ components:
             for_workload: null
             message: null
             preallocation: null
+            instant_from: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -5914,6 +6503,7 @@ components:
             for_workload: null
             message: null
             preallocation: null
+            instant_from: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -6018,6 +6608,7 @@ components:
             for_workload: null
             message: null
             preallocation: null
+            instant_from: null
           description: who or what asked for it
           allOf:
           - $ref: '#/components/schemas/Cause'
@@ -6422,6 +7013,10 @@ components:
         written:
           type: boolean
           description: 'false: nothing of this generation was or will be written; absent: not known'
+        instant:
+          description: the part of `actual` that is an unrecorded instant change
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         status:
           default:
             actual_cpu_limit: null

@@ -51,6 +51,7 @@ class OwnPolicy(Frozen):
     preallocate: Preallocate | None = Field(
         None, description="true, cpu or memory: these limits are raised before they are needed"
     )
+    instant: bool | None = Field(None, description="false: only the ordinary chain raises its limits")
     from_model: bool | None = Field(None, description="true: the labels of its Pullpiri model are included")
     unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(

@@ -76,6 +76,7 @@ class UpdateReply(Reply):
     seq: Count = 0
     fence: Fence | None = None
     written: bool | None = None
+    instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")
     status: UpdateStatus = UpdateStatus()
 
 
@@ -164,6 +165,7 @@ class ContainerReport(Frozen):
     restarting: bool | None = Field(None, description="it is between two runs, and restarts by itself")
     paused: bool | None = Field(None, description="its processes are frozen, as by `podman pause`")
     actual: RepeatedLimits | None = None
+    instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")
     usage: Amount = Amount()
     peak: Amount | None = Field(
         None, description="its peak use in the last minute, CPU per 0.1 s; only for containers that may lend"

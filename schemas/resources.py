@@ -130,6 +130,7 @@ class ActualReport(Request):
     seq: Count = 0
     fence: Fence | None = None
     written: bool | None = None
+    instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")
 
 
 class ActualReply(Reply):
@@ -158,6 +159,9 @@ class Reconcile(Message):
     actual: Limits | None = Field(None, description="the limits that were found in force; absent: not known")
     unlimited: tuple[str, ...] | None = Field(
         None, description="names in `desired` whose value stands for no limit; absent: none"
+    )
+    instant_from: Limits | None = Field(
+        None, description="set if it records instant changes: the values that these limits had before"
     )
 
 
@@ -209,6 +213,7 @@ class ResourceState(Message):
     cpu_baseline: Count | None = Field(
         None, description="set while a background job may borrow: no more CPU is allocated to it, millicores"
     )
+    instant: Limits | None = Field(None, description="the desired limits whose last change was an instant one")
     not_borrowing: Text | None = Field(None, description="why a background job may not borrow")
     baselines: dict[Name, Baseline] | None = Field(
         None,

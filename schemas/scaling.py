@@ -35,6 +35,9 @@ class Cause(Frozen):
         None,
         description="true: the action only hands out or takes back preallocated capacity; its type is RESTORE",
     )
+    instant_from: Limits | None = Field(
+        None, description="set if a RECONCILE records instant changes: the values that these limits had before"
+    )
 
 
 class ScalingAction(Order):

@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Final, Literal
 
 from schemas.allocation import WorkloadDemand
+from schemas.instant import InstantChange, Permit, PermitRequest, PermitStatus
 from schemas.message import Message, is_name
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest, UpdateReply, UpdateRequest
@@ -164,6 +165,11 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic(
         "resources/capacity/{node}", NodeCapacity, {_RM}, {_PM, _AC, _CLI, _ANY}, retained=True, deleters={_CLI}
     ),
+    # With QoS 0, the broker queues no outdated requests, and older access rules drop them without an error.
+    Topic("resources/permit/{node}", PermitRequest, {_PM}, {_RM}, qos=0),
+    Topic("node/{node}/permit", Permit, {_RM}, {_NA}),
+    Topic("node/{node}/permit/status", PermitStatus, {_NA}, {_PM, _CLI, _ANY}, retained=True, deleters={_CLI}),
+    Topic("node/{node}/instant", InstantChange, {_NA}, {_CLI, _ANY}),
     Topic("node/{node}/update", UpdateRequest, {_AC, _ANY}, {_NA}),
     Topic("node/{node}/update/reply", UpdateReply, {_NA}, {_AC, _ANY}),
     Topic("node/{node}/status/get", StatusRequest, {_RM, _PM, _CLI, _ANY}, {_NA}),

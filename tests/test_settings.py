@@ -85,6 +85,7 @@ reclaim = false
 max_memory_factor = 2
 observe = true
 preallocate = "memory"
+instant = false
 
 [[source]]
 workload = "nav_map"
@@ -94,6 +95,7 @@ probe = "http://127.0.0.1:8080/"
 database = "/data/policy.sqlite3"
 observe = true
 preallocate = true
+instant = false
 
 [resource_manager]
 database = "/data/resources.sqlite3"

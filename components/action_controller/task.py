@@ -184,7 +184,7 @@ def task_of_reconcile(reconcile: Reconcile, now: Instant) -> Task:
         workload_id=reconcile.workload_id,
         current=reconcile.actual,
         target=reconcile.desired,
-        cause=Cause(type=CauseType.RECONCILE),
+        cause=Cause(type=CauseType.RECONCILE, instant_from=reconcile.instant_from),
     )
     return Task(
         action,

@@ -48,7 +48,7 @@ ANSWER_GRACE_S: Final = 1.0
 """How long after an update's deadline its answer may still come."""
 RECHECK_S: Final = 5.0
 """How often an action that waits for capacity retries by itself, in case a capacity message is lost."""
-_OBSERVED: Final = ("actual", "boot_id", "seq", "fence", "written")
+_OBSERVED: Final = ("actual", "boot_id", "seq", "fence", "written", "instant")
 """The fields of an agent's answer that the report passes on."""
 
 

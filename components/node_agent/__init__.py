@@ -16,10 +16,15 @@ from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
 from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import runs_in_foreground, scales_unit
+from components.node_agent.instant.pool import SharedPool
+from components.node_agent.instant.supervisor import Supervisor
 from components.node_agent.moved import MOVED_MODULES
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.updating.store import FileStore, machine_id
+from components.watcher.cgroup import CgroupFiles
+from components.watcher.files import SharedFiles
+from components.watcher.pool import Pool
 from schemas.metrics import NodeMetrics
 from schemas.moved import forward_modules
 
@@ -36,8 +41,11 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     state_dir = mine.state_dir or state_directory() / f"agent-{mine.node}"
     store = FileStore(state_dir)
     runtime, node_use = _runtime(with_model_labels(settings), state_dir)
+    pool = _pool(state_dir, post) if mine.runtime != "simulated" else None
 
     def release() -> None:
+        if pool is not None:
+            pool.close()
         runtime.close()
         store.close()
 
@@ -53,7 +61,14 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         store_boot=store.store_boot,
         check_store=store.check,
         machine=machine_id(),
+        pool=pool,
     )
+
+
+def _pool(state_dir: Path, post: Callable[[object], None]) -> SharedPool:
+    files = SharedFiles(str(state_dir))
+    pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]))
+    return SharedPool(pool, Supervisor(state_dir, post), time.monotonic, in_use=files.exists)
 
 
 def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:

@@ -2,14 +2,18 @@
 
 import itertools
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
+from broker.bus import Subscription
 from components.common.component import CallFailed, Component, Instant, Output
 from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.common.settings.policy import PolicySettings
 from components.node_agent.identity import labelled_policy
+from components.node_agent.instant.permits import Permits
+from components.node_agent.instant.pool import SharedPool
+from components.node_agent.instant.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter
 from components.node_agent.observing.sampling import Bursts, Sampler
@@ -23,15 +27,16 @@ from components.node_agent.updating.write_queue import ACTIVE_MAX, Settling
 from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
+from schemas.instant import Permit
 from schemas.metrics import NodeMetrics
 from schemas.node import StatusRequest, UpdateRequest
 from schemas.resources import credible
-from schemas.topics import Role
+from schemas.topics import Role, topic_of
 
 RESTART_AFTER_S: Final = 10.0
 """The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
-OTHER_CALLS: Final = 7
-"""Concurrent calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, one status or more."""
+OTHER_CALLS: Final = 8
+"""Concurrent calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, permit, status."""
 
 
 class NodeAgent(Component):
@@ -56,12 +61,13 @@ class NodeAgent(Component):
         store_boot: Callable[[int], bool] = lambda _boot_id: False,
         machine: str | None = None,
         check_store: Callable[[], str | None] = lambda: None,
+        pool: SharedPool | None = None,
     ) -> None:
         """`node_use` measures the node's usage. `clock` gives calls the seconds of `Instant.monotonic`.
 
         `watch` subscribes to changes in the runtime. `release` closes what the agent uses.
         `store_boot` makes the next boot_id larger than the given one, and returns whether that was stored.
-        `check_store` returns why no intent can be stored.
+        `check_store` returns why no intent can be stored. Without a `pool`, the agent ignores permits.
         """
         mine = settings.node_agent
         self.instance = mine.node
@@ -80,8 +86,10 @@ class NodeAgent(Component):
         """By container id and name. There may be thousands of policies to search."""
 
         stamp = itertools.count(1).__next__
-        observer = Observer(runtime, stamp, clock)
-        procedure = UpdateProcedure(runtime, intents, stamp, margin_mib=mine.memory_margin_mib, clock=clock)
+        observer = Observer(runtime, stamp, clock, pool.instant_parts) if pool else Observer(runtime, stamp, clock)
+        procedure = UpdateProcedure(
+            runtime, intents, stamp, margin_mib=mine.memory_margin_mib, clock=clock, pool=pool
+        )
         settling = Settling(runtime, intents, mine.settle_s)
         self._commands = Commands(
             mine.node, boot_id, procedure, settling, changed=self._changed, settled=self._settled
@@ -112,6 +120,18 @@ class NodeAgent(Component):
             RuntimeFound: self._runtime_found,
             RuntimeLost: self._runtime_lost,
         }
+        self._permits = Permits(mine.node, boot_id, runtime, pool, self._changed) if pool else None
+        if self._permits is not None:
+            self.handlers[Permit] = self._permits.on_permit
+            self.handlers[WatcherChanged] = self._permits.on_change
+            self.handlers[WatcherHealth] = self._permits.on_health
+
+    def subscriptions(self) -> Sequence[Subscription]:
+        """The permit is optional, because the access rules of releases before 0.6.0 deny it."""
+        permit = topic_of(Permit).filter(**self.only)
+        return [
+            Subscription(one.filter, one.qos, optional=one.filter == permit) for one in super().subscriptions()
+        ]
 
     @property
     def problem(self) -> str | None:
@@ -128,7 +148,8 @@ class NodeAgent(Component):
         """When the next sample or snapshot is due; None while updates are under way."""
         if not self._commands.turns.idle:
             return None
-        return min(self._sampler.due_at, self._bursts.due_at, self._snapshots.due_at)
+        parts = (self._sampler, self._bursts, self._snapshots, self._permits)
+        return min(part.due_at for part in parts if part is not None)
 
     def start(self, now: Instant) -> list[Output]:
         """Start watching. Ask for the node's size first, then its containers: room is judged by the size."""
@@ -139,7 +160,8 @@ class NodeAgent(Component):
 
     def connected(self, now: Instant) -> list[Output]:
         """Publish the retained messages again."""
-        return [message for message in (self._info.last, self._snapshots.last) if message is not None]
+        retained = (self._info.last, self._snapshots.last, self._permits.status if self._permits else None)
+        return [message for message in retained if message is not None]
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to a request, to the result of a call, or to news from the runtime."""
@@ -149,8 +171,8 @@ class NodeAgent(Component):
 
     def tick(self, now: Instant) -> list[Output]:
         """Handle deadlines, settling, and periodic reports."""
-        parts = (self._commands, self._snapshots, self._info, self._sampler, self._bursts)
-        return [output for part in parts for output in part.tick(now)]
+        parts = (self._commands, self._snapshots, self._info, self._sampler, self._bursts, self._permits)
+        return [output for part in parts if part is not None for output in part.tick(now)]
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Answer a request whose handling keeps failing."""
@@ -204,7 +226,7 @@ class NodeAgent(Component):
     # Callbacks of the parts: they request an observation, or pass one on.
 
     def _changed(self, now: Instant) -> list[Output]:
-        """An update has written."""
+        """An update or the watcher has written."""
         return self._snapshots.want(SnapshotTrigger.UPDATE, now, fresh=False)
 
     def _settled(self, now: Instant) -> list[Output]:
@@ -219,7 +241,7 @@ class NodeAgent(Component):
             self._sampler.learn(seen, now)
             there = self._policies.keys() & {(one.id, one.name) for one in seen.containers}
             self._policies = {key: self._policies[key] for key in there}
-        return self._info.seen_total(seen.total, now)
+        return [*self._info.seen_total(seen.total, now), *(self._permits.seen(seen, now) if self._permits else ())]
 
     def _seen(self, seen: Observation, now: Instant) -> list[Output]:
         """Containers were observed for metrics."""

@@ -10,6 +10,7 @@ from types import MappingProxyType
 from typing import ClassVar, Final, NamedTuple, Protocol
 
 from components.common.component import Refusal
+from components.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
@@ -368,6 +369,14 @@ class ContainerRuntime(Protocol):
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
         """Refuse limits that something inside or around the container forbids, or keeps from having an effect."""
+        return None
+
+    def place(self, container: Container) -> Place:
+        """Where the watcher finds the container's files. Raises NotRunningError, or QueryFailedError."""
+        return Place(version=2, cpu=[], memory=[], cpu_time="", period_us=DEFAULT_PERIOD_US)
+
+    def why_not_instant(self, container: Container, name: str, most: int) -> str | None:
+        """Why the watcher must not raise this limit, or no update could follow. Raises ContainerRuntimeError."""
         return None
 
     def update(self, container: Container, changes: Limits) -> None:

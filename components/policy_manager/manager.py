@@ -7,12 +7,13 @@ from typing import Any, Final
 
 from prometheus_client import Metric
 
+from broker.bus import Subscription
 from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
 from components.common.messaging.pauses import after
 from components.common.settings import Settings
-from components.policy_manager.handlers import events, reports
+from components.policy_manager.handlers import events, permits, reports
 from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
 from components.policy_manager.output.exposition import present
 from components.policy_manager.output.messages import identity_of, outcome_of
@@ -21,13 +22,14 @@ from components.policy_manager.storage.journal import Journal
 from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import EventOutcome, Reason
+from schemas.instant import PermitStatus
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot, StatusReply
 from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMode
 from schemas.sizing import Recommendation
-from schemas.topics import Role
+from schemas.topics import Role, topic_of
 
 STATE_GRACE_S: Final = 2.0
 """How long to wait for workload states: the retained states after connecting, or the state that an event needs."""
@@ -52,6 +54,7 @@ _HANDLERS: Final[dict[type, _Handler]] = {
     ContainerMetrics: reports.on_samples,
     NodeSnapshot: reports.on_snapshot,
     StatusReply: reports.on_agent_reply,
+    PermitStatus: permits.on_status,
     WorkloadDemand: reports.on_demand,
     NodeLoans: reports.on_loans,
     ScalingControl: reports.on_control,
@@ -86,6 +89,13 @@ class PolicyManager(Durable):
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
         # PolicyManager subscribes to its own recommendations only to see their deletion, which resets them.
         self.handlers[Recommendation] = lambda _own, _now: []
+
+    def subscriptions(self) -> list[Subscription]:
+        """The status of permits is optional, because the access rules of releases before 0.6.0 deny it."""
+        status = topic_of(PermitStatus).filter()
+        return [
+            Subscription(one.filter, one.qos, optional=one.filter == status) for one in super().subscriptions()
+        ]
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
@@ -129,7 +139,8 @@ class PolicyManager(Durable):
             return work.out
         published = [*retained(node, plans, now.epoch_ms)] if node and informed else []
         self.state.sizing.follow(node.demands.values() if node else ())
-        return [*work.out, *published]
+        asked = permits.update(self.state, node, work.at, now.monotonic) if node and informed else ()
+        return [*work.out, *published, *asked]
 
     def due(self, now: Instant) -> Iterator[Output]:
         """Reconcile the nodes whose inputs changed.
@@ -142,6 +153,8 @@ class PolicyManager(Durable):
             self._sampled.clear()
             if now.monotonic >= self._informed_at + CHORE_S:  # by then a first plan has found the baselines
                 yield from self.state.sizing.tick(now)
+            for node in self.state.nodes.values():
+                yield from permits.repeat(node, now.monotonic)
             self._write_pending(now)
         elif self.problem is not None:
             return

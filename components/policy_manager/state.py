@@ -30,7 +30,7 @@ from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
 from components.policy_manager.storage.journal import Change, Decided, Journal, Key
 from components.policy_manager.storage.migrations import LegacyRecord
-from schemas.enums import EventOutcome, Reason
+from schemas.enums import EventOutcome, Reason, WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.performance import PerfOutcome
 from schemas.scaling import DECIDER, ScalingAction, signed
@@ -173,9 +173,14 @@ class State:
         changes: dict[str, object] = {"observe": True} if for_all.observe else {}
         if for_all.preallocate and "preallocate" not in policy.model_fields_set:
             changes["preallocate"] = for_all.preallocate
+        if not for_all.instant and "instant" not in policy.model_fields_set:
+            changes["instant"] = False
         workload.labels, workload.policy = labels, policy.model_copy(update=changes) if changes else policy
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
+        workload.watches_memory = thresholds is not None and thresholds.memory_percent not in (None, "off")
+        has_metric = thresholds is not None and bool(thresholds.app_thresholds)
+        workload.judged_by_throttling = policy.workload_class is WorkloadClass.SERVICE and not has_metric
         workload.watched = thresholds is not None
         workload.declared_service = is_declared_service(self.settings, workload.name, labels)
         workload.latency_ms = thresholds.latency_ms if thresholds else None
@@ -208,6 +213,8 @@ class State:
             program=workload.program,
             serves=workload.is_service,
             preallocates=workload.preallocates,
+            instant=frozenset(node.instant_limits(workload)),
+            pool_is_low=node.pool_is_low,
             fills_memory=workload.fills_memory(at),
             default_weight=node.default_weight,
             policy=policy,

@@ -17,7 +17,14 @@ from components.common.settings import Settings
 from components.resource_manager import completion
 from components.resource_manager.actions import admission, drift, recording, verification
 from components.resource_manager.records import replace
-from components.resource_manager.reports import absent_containers, borrowing, containers, presence, retained
+from components.resource_manager.reports import (
+    absent_containers,
+    borrowing,
+    containers,
+    permits,
+    presence,
+    retained,
+)
 from components.resource_manager.reports.notes import Notes
 from components.resource_manager.store.ledger import Ledger, tables_of
 from components.resource_manager.store.unit_of_work import UnitOfWork
@@ -25,6 +32,7 @@ from components.resource_manager.store.volatile import DRIFT_CAUSES, Live
 from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
+from schemas.instant import PermitRequest
 from schemas.limits import KINDS, ROOMS, Limits
 from schemas.message import Wire
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
@@ -86,6 +94,7 @@ class ResourceManager(Durable):
         self._register_step(ComponentStatus, presence.on_agent_status)
         self._register_step(ResourceState, retained.on_state)
         self._register_step(WorkloadDemand, _on_demand)
+        self._register_step(PermitRequest, permits.on_request)
         self._register_step(VehicleMode, self._on_mode)
         self._register_step(Cleared, self._on_cleared)
         self._register_step(BadRequest, _refuse)
@@ -102,10 +111,10 @@ class ResourceManager(Durable):
         self.handlers[kind] = handle
 
     def subscriptions(self) -> list[Subscription]:
-        """The demand is optional: the access rules of 0.2.0 deny it, and only holds and borrowing need it."""
-        demand = topic_of(WorkloadDemand).filter()
+        """Older access rules deny the demand and the request for a permit. Scaling works without both."""
+        optional = {topic_of(WorkloadDemand).filter(), topic_of(PermitRequest).filter()}
         return [
-            Subscription(one.filter, one.qos, optional=one.filter == demand) for one in super().subscriptions()
+            Subscription(one.filter, one.qos, optional=one.filter in optional) for one in super().subscriptions()
         ]
 
     def misread(self, now: Instant) -> str | None:
@@ -181,6 +190,7 @@ class ResourceManager(Durable):
             containers.judge_ended(work)
             borrowing.review(work)
             out = work.finish()
+            permits.review(work)
             self.ledger.commit(work.notices)
         except BaseException as error:
             self.ledger.undo()

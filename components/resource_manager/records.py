@@ -101,6 +101,14 @@ def transition(state: SyncState, event: SyncEvent) -> SyncState:
     return after
 
 
+def equal_part(limits: Limits | None, other: Limits | None) -> Limits | None:
+    """The limits that have the same value in `other`; None: there are none."""
+    if limits is None or other is None:
+        return None
+    part = limits.only(limits.by_name.keys() - limits.unlike(other).by_name.keys())
+    return None if part.empty else part
+
+
 @dataclass(frozen=True)
 class NodeRecord:
     """One node, as its agent reported it."""
@@ -175,6 +183,8 @@ class WorkloadRecord:
     """Limits of `desired` that stand for "unlimited": written as the node's total, counted by measured use."""
     restoring: frozenset[str] = frozenset()
     """Limits that are in `desired` only to roll back a failed action. Afterwards they are released."""
+    instant: Limits | None = None
+    """The last instant change of each limit that became desired. A later action may have replaced it."""
     synchronized: Limits | None = None
     """The last desired state that was confirmed."""
     confirmed_generation: int = 0
@@ -184,6 +194,8 @@ class WorkloadRecord:
     actual: Limits | None = None
     """The last known limits. They count as allocated even while `actual_known` is false."""
     actual_known: bool = False
+    unrecorded: Limits | None = None
+    """The part of `actual` that the agent has set within its permit, and that Podman was not told of yet."""
     stamp: Stamp = NEVER
     usage: Amount = _NOTHING
     parents: tuple[Parent, ...] = ()
@@ -287,6 +299,7 @@ class WorkloadRecord:
             "oom_killed": self.oom_killed,
             "cpu_baseline": self.borrows_above,
             "not_borrowing": self.not_borrowing,
+            "instant": equal_part(self.instant, self.desired),
             "baselines": self.baselines or None,
         }
 

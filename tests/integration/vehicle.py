@@ -31,6 +31,7 @@ from schemas.operations import ComponentStatus
 from schemas.performance import PerfOutcome
 from schemas.scaling import Cause, ScalingAction, ScalingStatus, VehicleMode
 from schemas.topics import Role
+from tests.fixtures.instant import InlineWatcher
 from tests.fixtures.simulated import FaultyRuntime
 from tests.fixtures.store import MemoryStore
 
@@ -48,6 +49,8 @@ class Vehicle:
     runtime_class = FaultyRuntime
     update_s = 0.0
     """How long an update is on its way to the kernel."""
+    has_watcher = False
+    """Without one, the agent ignores permits, as one does that cannot write to the cgroups."""
 
     def __init__(self, total: Amount, journal=None, **sections: Any) -> None:
         """With the path `journal`, PolicyManager can be killed."""
@@ -70,6 +73,8 @@ class Vehicle:
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}
         self.runtime = self.runtime_class(total, sleep=self._sleep, **clock)
         agent: dict[str, Any] = {"node_use": self.runtime.node_use, "clock": lambda: self.seconds}
+        self.watcher = InlineWatcher(self.runtime, clock["clock"]) if self.has_watcher else None
+        agent["pool"] = self.watcher and self.watcher.pool
         self.components = [
             ResourceManager(Ledger(None, EPOCH_S), settings, self.now),
             ActionController(Inbox(None), settings.action_controller),
@@ -130,7 +135,7 @@ class Vehicle:
 
     def all(self, kind, name=None):
         """The messages of a type so far."""
-        return [one for _, one in self.said if isinstance(one, kind) and name in (None, one.workload_id)]
+        return [one for _, one in self.said if isinstance(one, kind) and (name is None or name == one.workload_id)]
 
     def changes(self, name, limit="cpu_limit"):
         """The values that completed actions gave to a limit."""
@@ -192,6 +197,8 @@ class Vehicle:
                         self.publish(AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms))
             while self._updates and self._updates[0][0] <= self.seconds:
                 self._carry(None, [self._updates.popleft()[1]])
+            for change in self.watcher.look() if self.watcher else ():
+                self._carry(self.components[-1], self.components[-1].handle(change, self.now))
             for component in self.components:
                 self._carry(component, component.tick(self.now))
             yield

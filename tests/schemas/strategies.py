@@ -2,6 +2,7 @@
 
 import types
 from enum import Enum
+from functools import cache
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from hypothesis import strategies as st
@@ -28,6 +29,7 @@ def any_message() -> st.SearchStrategy[Any]:
     return st.sampled_from(MESSAGE_TYPES).flatmap(messages)
 
 
+@cache
 def _model(model: type[BaseModel]) -> st.SearchStrategy[Any]:
     fields = {
         name: _field(name, info) for name, info in model.model_fields.items() if info.annotation != Wire | None
@@ -79,7 +81,7 @@ def _plain(kind: Any, bounds: dict[str, Any]) -> st.SearchStrategy[Any]:
         return st.integers(low, bounds.get("le", _LARGEST))
     if kind is float:
         low = bounds.get("ge", bounds.get("gt"))
-        return st.floats(low, bounds.get("le"), allow_nan=False, allow_infinity=False)
+        return st.floats(low, bounds.get("le"), exclude_min="gt" in bounds, allow_nan=False, allow_infinity=False)
     if kind is str:
         return _text(bounds)
     if issubclass(kind, Enum):

@@ -62,6 +62,13 @@ resources/reconcile                 RM          AC
 resources/state/a/nav               RM,ADM      PM,RM
 resources/state/b/nav               RM,ADM      PM,RM
 resources/capacity/a                RM,ADM      AC,PM
+resources/permit/a                  PM          RM
+node/a/permit                       RM          A
+node/b/permit                       RM          B
+node/a/permit/status                A,ADM       PM
+node/b/permit/status                B,ADM       PM
+node/a/instant                      A           -
+node/b/instant                      B           -
 node/a/update                       AC          A
 node/b/update                       AC          B
 node/a/update/reply                 A           AC

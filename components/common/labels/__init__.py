@@ -31,7 +31,14 @@ _SWITCHES: Final = {
     **dict.fromkeys(("true", "yes", "y", "on", "1"), True),
     **dict.fromkeys(("false", "no", "n", "off", "0"), False),
 }
-_CAUTIOUS: Final = {"enabled": False, "observe": True, "reclaim": False, "scale-unit": False, "preallocate": False}
+_CAUTIOUS: Final = {
+    "enabled": False,
+    "observe": True,
+    "reclaim": False,
+    "scale-unit": False,
+    "preallocate": False,
+    "instant": False,
+}
 """What an unreadable switch counts as: the value that changes least. For a bound, see `OwnPolicy.held`."""
 _BOUNDS: Final = {
     f"{setting.key}-{end}": name
@@ -210,6 +217,7 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "scale-unit": _switch,
     "class": _workload_class,
     "preallocate": _preallocate,
+    "instant": _switch,
 }
 """Each label without its prefix, with the function that reads its value."""
 _FIELDS: Final = {name: name.replace("-", "_") for name in _READ} | {"class": "workload_class"}

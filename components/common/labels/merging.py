@@ -19,6 +19,7 @@ _POLICY_LABELS: Final = {
     "scale_unit",
     "workload_class",
     "preallocate",
+    "instant",
 }
 _OF_BACKGROUND: Final = {"priority": 0, "scale_unit": True}
 """What the class implies, unless it is set. Under its unit's CPU limit a job could borrow nothing."""

@@ -83,6 +83,8 @@ class PolicyManagerSettings(Section):
     """Whether every workload is only observed, as with `piriscale up --observe`."""
     preallocate: WrittenPreallocate = False
     """The value for each watched workload that has none of its own, as with `piriscale up --preallocate`."""
+    instant: bool = True
+    """Whether instant raises are on, for each workload that has no value of its own."""
 
 
 class OvercommitSettings(Section):

@@ -83,6 +83,8 @@ class PolicySettings(Section):
     """Whether somebody waits for it, or it borrows idle CPU at the lowest weight; None: its thresholds tell."""
     preallocate: WrittenPreallocate = False
     """The limits that are raised from the node's free capacity before they are needed."""
+    instant: bool = True
+    """Whether the agent may raise its limits by itself at the moment of need, within a permit."""
 
     @property
     def background(self) -> bool:

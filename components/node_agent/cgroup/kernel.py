@@ -16,6 +16,7 @@ from components.node_agent.cgroup.enclosure import Enclosure
 from components.node_agent.cgroup.formats import V1, V2, Format, number
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
 from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
+from components.node_agent.cgroup.places import place_of, why_not_writable
 from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundings
 from components.node_agent.cgroup.support import missing_features
@@ -39,6 +40,7 @@ from components.node_agent.runtime import (
     QuickReading,
     RuntimeRefusedError,
 )
+from components.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
@@ -268,6 +270,22 @@ class Kernel:
     def pod_cgroup_at(self, path: str) -> PodCgroup:
         """The cgroup of a pod, by its path from the top of the hierarchy."""
         return PodCgroup(self._form, self.cgroups.root_directory("cpu") or "", path)
+
+    def place(self, container: Container) -> Place:
+        """Where the watcher finds the container's files."""
+        seen = self.read(container, exact=False)
+        return place_of(self.cgroups.of(container), seen.period_us, with_unit=self._has_scaled_unit(container))
+
+    def why_not_writable(self, container: Container, name: str) -> str | None:
+        """Why a direct write of this limit is impossible, or would have no effect."""
+        placement, with_unit = self.cgroups.of(container), self._has_scaled_unit(container)
+        try:
+            return why_not_writable(self._form, placement, name, with_unit=with_unit)
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def _has_scaled_unit(self, container: Container) -> bool:
+        return self.unit(container) is not None and self._scales_unit(container)
 
     # Writing.
 

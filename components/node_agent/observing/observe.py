@@ -17,7 +17,7 @@ from components.node_agent.runtime import (
     QueryFailedError,
 )
 from schemas.labels import OwnPolicy
-from schemas.limits import Amount
+from schemas.limits import Amount, Limits
 from schemas.node import Heap, UnitReport
 
 
@@ -28,6 +28,8 @@ class ContainerSample:
     container: Container
     reading: Enforced | None = None
     unit: UnitReport | None = None
+    instant: Limits | None = None
+    """The limits in `reading` that are unrecorded instant changes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +68,8 @@ class Observer:
     stamp: Callable[[], int]
     """Numbers observations. It is called right before the kernel is read, and always increases."""
     clock: Callable[[], float]
+    instant_parts: Callable[[Mapping[str, Limits]], Mapping[str, Limits]] = lambda _read: {}
+    """Finds the unrecorded instant changes among the limits that were just read, by container id."""
 
     def __post_init__(self) -> None:
         self._members = Members(self.runtime.listening_ports)
@@ -126,5 +130,8 @@ class Observer:
             except ContainerRuntimeError as error:
                 problem, sample = str(error), ContainerSample(container)
             samples.append(sample)
+        read_limits = {one.container.id: one.reading.limits for one in samples if units and one.reading}
+        if instant := self.instant_parts(read_limits):
+            samples = [replace(one, instant=instant.get(one.container.id)) for one in samples]
         total, labels, heaps = self.runtime.host().total, self._members.policies, self._heaps.found
         return Observation(seq, at, tuple(samples), total, problem, member_labels=labels, heaps=heaps), stale

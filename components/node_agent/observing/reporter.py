@@ -113,7 +113,7 @@ class Reporter:
         memory = max(reading.memory_needed, reading.working_set_bytes // BYTES_PER_MIB)
         peak = None if most is None else Amount(cpu=most, memory=memory)
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
-        return report.model_copy(update=read | {"cpu_place": reading.cpu_place})
+        return report.model_copy(update=read | {"cpu_place": reading.cpu_place, "instant": sample.instant})
 
     def uses(
         self, seen: Observation, epoch_ms: int, cpu_peaks: Mapping[str, int]

@@ -55,6 +55,7 @@ from components.node_agent.runtime import (
     RuntimeTimeoutError,
     UnknownContainerError,
 )
+from components.watcher.plan import Place
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits, mismatches
 from schemas.node import UnitReport
@@ -131,6 +132,17 @@ class PodmanRuntime(ContainerRuntime):
         ):
             return refusal
         return self._kernel.refuse_changes(container, changes) or self._units.refuse(container, changes)
+
+    def place(self, container: Container) -> Place:
+        """Where the watcher finds the container's files."""
+        return self._kernel.place(container)
+
+    def why_not_instant(self, container: Container, name: str, most: int) -> str | None:
+        """Systemd undoes a direct write later. So it is made only where an update through Podman can follow."""
+        if why := self._kernel.why_not_writable(container, name):
+            return why
+        refusal = self.refuse_changes(container, Limits.model_validate({name: most}))
+        return refusal.message if refusal else None
 
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""

@@ -262,6 +262,7 @@ class Commands:
             runtime_id="" if container is None else container.id,
             generation=request.generation,
             actual=actual,
+            instant=result.instant,
             boot_id=self._boot_id,
             seq=result.seq,
             fence=self.fence_of(name),

@@ -11,7 +11,9 @@ from components.common.component import Refusal
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, SCALE_UNIT
 from components.node_agent.cgroup.units import WEIGHT
 from components.node_agent.identity import labelled_policy
+from components.node_agent.instant.pool import Claim, SharedPool
 from components.node_agent.runtime import (
+    NO_LIMITS,
     Container,
     ContainerRuntime,
     ContainerRuntimeError,
@@ -58,6 +60,8 @@ class Updated:
     """None: not found."""
     actual: Limits | None = None
     """What is in force; None: not known."""
+    instant: Limits | None = None
+    """The part of `actual` that is an unrecorded instant change."""
     seq: int = 0
     """The stamp of the kernel read that `actual` comes from; 0: none."""
     wrote: bool = False
@@ -83,8 +87,10 @@ class UpdateProcedure:
         *,
         margin_mib: int,
         clock: Callable[[], float],
+        pool: SharedPool | None = None,
     ) -> None:
-        """`stamp` numbers reads of the kernel, see `Observer`."""
+        """`stamp` numbers reads of the kernel, see `Observer`. Without a `pool`, there are no instant raises."""
+        self._pool = pool
         self._runtime = runtime
         self._intents = intents
         self._stamp = stamp
@@ -156,46 +162,84 @@ class UpdateProcedure:
 
     def _update(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
         """Raises ContainerRuntimeError when the container cannot be read; then nothing was written."""
-        seq = self._stamp()
-        present = self._runtime.read(container)
-        seen = Updated(container=container, actual=present.limits, seq=seq, wrote=wrote)
-        resend = container.id in self._interrupted
-        changes = order.target if resend else _limits_to_write(order.target, present.limits)
+        seen, present = self._read(Updated(container=container, wrote=wrote), container)
+        if (
+            order.is_reconcile
+            and self._changes(container, Claim(order.target), present).cpu_shares
+            and (refusal := self._runtime.refuse_changes(container, order.target.only([WEIGHT])))
+        ):
+            return self._update_without_weight(order, container, refusal, wrote=wrote)
+        # The claim comes after the reading, so it knows of each instant change that the reading shows.
+        claim = self._pool.claim(container, order.target) if self._pool else Claim(order.target)
+        if claim.refusal is not None:
+            return seen.failed(claim.refusal)
+        changes = self._changes(container, claim, present)
         if changes.empty:
+            self._release(container)
             message = (
                 f"{container.name} already has {_describe_in_force(order.target, present.limits)}; nothing to do"
             )
             return replace(seen, success=True, message=message)
-        if (
-            order.is_reconcile
-            and changes.cpu_shares
-            and (refusal := self._runtime.refuse_changes(container, changes.only([WEIGHT])))
-        ):
-            return self._update_without_weight(order, container, refusal, wrote=wrote)
-        margin_mib = 0 if _keeps_initial_memory(container, order.target) else self._margin_mib
-        refusal = refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
-        if (
-            refusal := _refuse_unreadable_bound(container, changes)
-            or refusal
-            or self._runtime.refuse_changes(container, changes)
-        ):
+        if refusal := self._prepare(replace(order, target=claim.target), container, changes, present):
+            self._release(container)
             return seen.failed(refusal)
-        try:
-            self._intents.begin(container.id, self._runtime.origin)
-        except StoreError as error:
-            return seen.failed(Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
-        if self._clock() > order.deadline:
-            self._intents.end(container.id)
-            return seen.failed(_deadline_passed(order))
         failure = self._write(container, steps(changes, present.limits))
         broken = isinstance(failure, RuntimeTimeoutError)
+        self._release(container, NO_LIMITS if failure else claim.recorded, ended=not broken)
         if not broken:
             self._intents.end(container.id)
         done = Updated(container=container, wrote=True, broken=broken)
         try:
-            return self._verify(order.target, changes, failure, done, container)
+            done = self._verify(claim.target, changes, failure, done, container)
         except ContainerRuntimeError as unread:
             return done.failed(_limits_unknown(unread.refusal, failure))
+        if done.success and failure is not None and claim.unrecorded:
+            text = f"an instant change is in force, but Podman does not know of it, so it may be undone: {failure}"
+            return replace(done, success=False).failed(Refusal(failure.reason, text))
+        return done
+
+    def _read(self, result: Updated, container: Container) -> tuple[Updated, Enforced]:
+        """Read the kernel, and put what is in force into a result. Raises ContainerRuntimeError."""
+        seq, present = self._stamp(), self._runtime.read(container)
+        instant = (
+            self._pool.instant_parts({container.id: present.limits}).get(container.id) if self._pool else None
+        )
+        return replace(result, container=container, actual=present.limits, instant=instant, seq=seq), present
+
+    def _changes(self, container: Container, claim: Claim, present: Enforced) -> Limits:
+        """The limits to write: those that are not in force, and those that the runtime may not know of."""
+        if container.id in self._interrupted:
+            return claim.target
+        return claim.target.only(_limits_to_write(claim.target, present.limits).by_name.keys() | claim.unrecorded)
+
+    def _release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
+        if self._pool is not None:
+            self._pool.release(container, recorded, ended=ended)
+
+    def _prepare(
+        self, order: UpdateOrder, container: Container, changes: Limits, present: Enforced
+    ) -> Refusal | None:
+        """Check the changes, and note on disk that a write begins. After a refusal, nothing may be written."""
+        margin_mib = 0 if _keeps_initial_memory(container, order.target) else self._margin_mib
+        if self._pool is not None and self._pool.is_watched(container, "memory_limit"):
+            # If the peak returns, the watcher raises the limit again. So only the present usage must fit.
+            present = replace(present, peak_bytes=0)
+        try:
+            refusal = (
+                _refuse_unreadable_bound(container, changes)
+                or refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
+                or self._runtime.refuse_changes(container, changes)
+            )
+            if refusal is None:
+                self._intents.begin(container.id, self._runtime.origin)
+        except ContainerRuntimeError as error:
+            return error.refusal
+        except StoreError as error:
+            return Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}")
+        if refusal is None and self._clock() > order.deadline:
+            self._intents.end(container.id)
+            return _deadline_passed(order)
+        return refusal
 
     def _update_without_weight(
         self, order: UpdateOrder, container: Container, refusal: Refusal, *, wrote: bool
@@ -226,18 +270,16 @@ class UpdateProcedure:
         self, target: Limits, changes: Limits, failure: ContainerRuntimeError | None, done: Updated, ran: Container
     ) -> Updated:
         """Read back, and let the kernel decide. Raises ContainerRuntimeError when it cannot be read."""
-        seq = self._stamp()
         try:
-            actual = self._runtime.read(ran).limits
+            done, present = self._read(done, ran)
         except NotRunningError:
             # Gone, stopped, or started again meanwhile.
             now = self._runtime.resolve(ran.name)
             if refusal := refuse_container(now, ran.id):
                 return done.failed(_limits_unknown(refusal, failure))
-            restarted = now.restarts and now.pid != ran.pid
-            seq, done = self._stamp(), replace(done, container=now, restarted=restarted)
-            actual = self._runtime.read(now).limits
-        return judge(target, changes, failure, replace(done, seq=seq), actual)
+            done, present = self._read(replace(done, restarted=now.restarts and now.pid != ran.pid), now)
+        # An instant change that came during the write is no failure of the write.
+        return judge(target.merged(done.instant or NO_LIMITS), changes, failure, done, present.limits)
 
 
 def _limits_to_write(target: Limits, present: Limits) -> Limits:

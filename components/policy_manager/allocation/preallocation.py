@@ -6,10 +6,9 @@ from typing import Final
 
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules.demand import ceiling
 from components.policy_manager.rules.preallocation import target, why_denied
 from schemas.enums import CauseType
 from schemas.limits import KINDS, ROOMS
@@ -82,24 +81,6 @@ def _left_in_parents(node: Node, name: str, plans: Sequence[Plan]) -> dict[str, 
         for parent in _parents(one, name):
             left[parent.id] = left.get(parent.id, (parent.limits.number(name) or 0) - 1) - takes
     return {parent.id: 0 for plan in plans for parent in _parents(plan.workload, name)} | left
-
-
-def raises_to_come(node: Node, name: str, plans: Sequence[Plan], now: float) -> dict[str, int]:
-    """By workload, the memory that its next raise will take, if its usage is growing fast.
-
-    At 60 MiB/s, about 0.2 s pass between the event at 80 % of 64 MiB and the OOM kill. That is enough for a raise,
-    but not always for a decrease before it. So preallocation makes room in advance.
-    """
-    growing = (one for one in node.workloads.values() if one.fills_memory(now))
-    planned, found = {plan.workload: plan.facts for plan in plans}, {}
-    for workload in growing if name == MEMORY_LIMIT else ():
-        facts, limit = planned.get(workload), workload.holds(name, now)
-        raised = math.ceil(limit * workload.policy.factor)
-        if facts is not None and name in facts.limits:
-            raised = min(raised, ceiling(facts, name).limit)
-        if raised > limit and not (workload.stopped or workload.actions or workload.policy.observe):
-            found[workload.name] = raised - limit
-    return found
 
 
 def hand_out(node: Node, name: str, shares: Mapping[Plan, int], free: int) -> None:

@@ -4,14 +4,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, pinning, preallocation
+from components.policy_manager.allocation import background, pinning, pool, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
@@ -159,8 +159,10 @@ def _share(
         claims, wanted = claims | cut, {**wanted, **{plan: min(wanted[plan], cut[plan].highest) for plan in cut}}
     unused_margin = _unused_margin(node, name, capacity, claims.values(), sum(amount for _, amount in waiting))
     capacity, free = capacity - unused_margin, free - unused_margin
-    coming = preallocation.raises_to_come(node, name, list(wanted), now) if levels else {}
-    shares = _attainable_shares(name, capacity, claims, [amount for _, amount in waiting], sum(coming.values()))
+    coming = pool.next_raises(node, list(wanted), now) if levels and name == MEMORY_LIMIT else {}
+    shares = _attainable_shares(
+        name, capacity, claims, [amount for _, amount in waiting], max(coming.values(), default=0)
+    )
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
     rising = _rising(name, claims, needed)
     for plan in rising:
@@ -173,7 +175,7 @@ def _share(
             plan.unmet[name] = claims[plan].highest
         if _decreases(plan, name, share, wanted[plan], shortfall):
             short = shortfall.awaited or shortfall.overdrawn or plan not in levels
-            gainer = shortfall.gainer if short else min(coming, default=None)
+            gainer = shortfall.gainer if short else max(coming, key=coming.__getitem__, default=None)
             if name == CPU_LIMIT and plan.pinned_with and name not in plan.unmet:
                 gainer = plan.pinned_with[0]
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)

@@ -20,6 +20,7 @@ from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
+from schemas.instant import PermitStatus
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits, is_lowest_weight
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -63,6 +64,8 @@ def _same_labels(of_agent: OwnPolicy, of_state: OwnPolicy | None) -> bool:
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
     """Record a node's capacity."""
     if node := state.node(capacity.node):
+        if node.capacity is None or node.capacity.term != capacity.term:  # a new ResourceManager knows no request
+            node.repeat_permit_at = LONG_AGO
         node.capacity, node.state_at = capacity, LONG_AGO
         state.changed.add(node.name)
 
@@ -276,6 +279,8 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
         if not any(other.reported for other in node.workloads.values()):  # another machine may reuse the name
             state.forget(node, work, after_s=0.0)
             work.out += state.sizing.forget_node(node.name)
+    elif item.message is PermitStatus and node is not None:
+        node.permit, node.instant = None, {}
     elif item.message is Recommendation:
         work.out += state.sizing.reset(item.values["node"], item.values["workload_id"])
     elif item.message is VehicleMode and state.mode is not None:

@@ -9,7 +9,7 @@ from components.common._service import is_service
 from components.common.measurement.signs import Signs
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.headroom import Headroom
-from components.policy_manager.inputs.record import CPU_LIMIT, Account, Episode, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Account, Episode, Record
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.cpu_estimate import Interval
 from components.policy_manager.measurement.usage import Usage
@@ -83,6 +83,10 @@ class Facts:
     """The Pullpiri Policy for whose sake this background job stays at its CPU baseline."""
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""
+    instant: frozenset[str] = frozenset()
+    """The limits that the agent raises by itself at the moment of need."""
+    pool_is_low: bool = False
+    """Whether its node has too little free memory for the next instant peak."""
     fills_memory: bool = False
     """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
@@ -122,6 +126,10 @@ class Facts:
     def is_preallocated(self, name: str) -> bool:
         """Whether a part of the present limit may be preallocated."""
         return name in self.limits and name in self.record.accounts and self.record.accounts[name].preallocated
+
+    def is_raised_ahead(self, name: str) -> bool:
+        """Whether the present limit was raised by preallocation or instantly, so that no event has judged it."""
+        return name in self.limits and name in self.record.accounts and self.record.accounts[name].raised_ahead
 
     def has_preallocation(self, name: str) -> bool:
         """Whether a limit is preallocated, or should be. A container without that limit never gets one."""
@@ -263,16 +271,47 @@ class Facts:
         """The memory limit in MiB that would have been enough in the last `over_s` seconds; None: not known."""
         if (peak := self.usage.memory.since(self.now - over_s)) is None:
             return None
-        return max(self.usage.cache_need, int(peak * tuning.MEMORY_MARGIN * 100 / self.policy.memory_percent) + 1)
+        return self.memory_limit_for(peak)
+
+    def memory_limit_for(self, used: int) -> int:
+        """The memory limit in MiB under which this usage and the working set show no shortage."""
+        return max(self.usage.cache_need, int(used * tuning.MEMORY_MARGIN * 100 / self.policy.memory_percent) + 1)
+
+    @property
+    def returns_memory_above(self) -> int | None:
+        """The present memory usage, if the workload should give the rest back to its node's pool; otherwise None.
+
+        It must be able to get its last peak back instantly, and must have been sampled since it last grew.
+        """
+        if not (self.pool_is_low and MEMORY_LIMIT in self.instant & self.limits.keys() and self.policy.reclaim):
+            return None
+        sampled_at, most = self.usage.cpu.sampled_at, self.policy.max.memory_limit or math.inf
+        changed_at = max(
+            self.usage.grew_at if self.fills_memory else -math.inf,
+            self.account(MEMORY_LIMIT).instant_at or -math.inf,
+        )
+        is_calm = self.sampled and sampled_at - changed_at >= tuning.RELIEVED_S
+        return (
+            self.usage.memory.since(sampled_at - tuning.RELIEVED_S)
+            if is_calm and (self.memory_peak or 0) <= most
+            else None
+        )
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
-        """The lowest memory limit that causes no OOM kill; None: not known.
+        """The lowest memory limit that causes no OOM kill; None: not known."""
+        if (used := self.returns_memory_above) is None:
+            return self.memory_for_peak(baseline, this_run=this_run)
+        return self._with_margin(used, baseline)
+
+    def memory_for_peak(self, baseline: int, *, this_run: bool = False) -> int | None:
+        """The lowest memory limit that holds the workload's peaks; None: not known.
 
         That is the known peak plus a margin. But a baseline above the peak is always safe, because the owner chose
         it: with a peak of 60 MiB and a margin of 32 MiB, a baseline of 64 MiB gives 64 and not 92.
         """
         peak = self.run_peak if this_run and self.run_peak is not None else self.memory_peak
-        if peak is None:
-            return None
+        return None if peak is None else self._with_margin(peak, baseline)
+
+    def _with_margin(self, peak: int, baseline: int) -> int:
         with_margin = peak + self.margin_mib
         return min(with_margin, baseline) if peak < baseline else with_margin

@@ -12,6 +12,7 @@ from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
 from schemas._capacity import allocation, margin, together, usable
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
+from schemas.instant import InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
     CPU,
     KERNEL_CPU_SHARES,
@@ -58,6 +59,24 @@ class Node:
     """The plans that are retained on the broker, by workload."""
     loans: NodeLoans | None = None
     """The message about lenders and background jobs that is retained on the broker."""
+    permit_request: PermitRequest | None = None
+    permit_asked: bool = False
+    """Whether the last request that was sent named any workload."""
+    repeat_permit_at: float = LONG_AGO
+    repeat_permit_s: float = 0.0
+    """The request is sent again at that monotonic time, which is so long after its last sending."""
+    permit: PermitStatus | None = None
+    """The agent's newest answer to a permit."""
+    instant: dict[str, InstantBounds] = field(default_factory=dict)
+    """The workloads whose limits the agent raises by itself now."""
+    pool_is_low: bool = False
+    """Whether the free memory was too little for an instant peak at the last pass; see `allocation/pool.py`."""
+
+    def instant_limits(self, workload: Workload) -> dict[str, int]:
+        """The limits that the agent raises by itself for this container, each with its bound."""
+        bounds = self.instant.get(workload.name)
+        is_same = bounds is not None and workload.report and workload.report.runtime_id == bounds.runtime_id
+        return bounds.most.numbers if bounds and is_same and not workload.stopped else {}
 
     def calibrate(self, now: float) -> None:
         """Update `unexplained`, unless the capacity and the workloads' states may describe different moments."""

@@ -65,6 +65,8 @@ class Account:
     """The borrower for which this limit was lowered below its baseline."""
     preallocated: bool = False
     """Whether the part of `given` above the workload's demand is preallocated."""
+    instant_at: float | None = None
+    """When the agent set `given` within its permit; None: an action has set it."""
 
     @property
     def temporary(self) -> bool:
@@ -82,6 +84,11 @@ class Account:
     def raised(self) -> bool:
         """Whether piriscale has raised the limit, and the workload still needs the raise or keeps it as spare."""
         return self.cause is not None and max(self.need, self.with_spare) > self.baseline
+
+    @property
+    def raised_ahead(self) -> bool:
+        """Whether the limit was raised before any event could show a need: by preallocation, or instantly."""
+        return self.preallocated or (self.instant_at is not None and self.given > self.baseline)
 
     @property
     def borrowing(self) -> bool:

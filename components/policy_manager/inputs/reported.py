@@ -75,6 +75,11 @@ class Reported:
         }
 
     @cached_property
+    def instant(self) -> dict[str, int]:
+        """The limits that the agent has set within its permit. They are in force, and are never rolled back."""
+        return (self.state.instant or _NO_LIMITS).only(ROOMS.keys() & self.limits.keys()).numbers
+
+    @cached_property
     def held(self) -> dict[str, int]:
         """The capacity that the workload takes. A stopped workload still takes its limits if it is managed."""
         kept = self.limits if self.state.desired is not None else {}

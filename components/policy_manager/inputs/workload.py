@@ -4,7 +4,7 @@ Only its record and its open actions are stored. The rest is in memory, because 
 """
 
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
@@ -14,6 +14,7 @@ from components.policy_manager.measurement.usage import Usage
 from schemas._capacity import allocation
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState
+from schemas.instant import InstantBounds
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount
 from schemas.metrics import ContainerUse
@@ -24,6 +25,14 @@ from schemas.scaling import ScalingAction
 BEHIND_S: Final = 5.0
 """How long a workload's state may lag behind the final status of an action. The two have different senders."""
 _DEFAULT: Final = PolicySettings()
+
+
+class Permitted(NamedTuple):
+    """A workload's bounds for instant raises, and what they were computed from."""
+
+    inputs: tuple[object, ...]
+    node_cpu: int | None
+    bounds: InstantBounds | None
 
 
 @dataclass(eq=False)
@@ -37,6 +46,11 @@ class Workload:
     high_memory_is_short: bool = False
     watched: bool = False
     """Whether MonitoringServer watches the workload, by a metric or by its usage."""
+    watches_memory: bool = False
+    """Whether memory that grows towards the limit causes an event."""
+    permitted: Permitted | None = None
+    judged_by_throttling: bool = False
+    """Whether it has the class `service`, and no threshold on a metric of its own."""
     declared_service: bool = False
     """Whether the workload's own labels or policy make it a service."""
     latency_ms: float | None = None
@@ -158,6 +172,8 @@ class Workload:
             or (policy.background and self.reported)
         )
         unaccounted = self.reported and self.reported.off_baseline - record.accounts.keys()
+        instant = self.reported.instant.items() if self.reported else ()
+        changed |= any(name in record.accounts and record.accounts[name].given != limit for name, limit in instant)
         return bool(changed or pending or self.actions or has_standing_rule or unaccounted)
 
     @property
@@ -190,7 +206,7 @@ class Workload:
             and reported.state.sync_state in (SyncState.PENDING, SyncState.APPLYING)
             and reported.state.generation > record.generation
             and any(
-                account.cause and account.given != reported.limits.get(name)
+                account.cause and name not in reported.instant and account.given != reported.limits.get(name)
                 for name, account in record.accounts.items()
             )
         )

@@ -10,6 +10,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, 
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.ownership import guessing
+from components.policy_manager.rules import instant
 from schemas.enums import CauseType, SyncState
 from schemas.limits import KINDS, ROOMS, is_lowest_weight
 from schemas.resources import Baseline
@@ -30,21 +31,26 @@ def valid_record(workload: Workload, now: float) -> Record:
     kept = {name: _surviving_account(workload, reported, name, limits.get(name, 0)) for name in record.accounts}
     record = record.without({name for name, account in kept.items() if account is None})
     accounts = {name: account for name, account in kept.items() if account is not None}
-    if not _is_changing(workload, reported):
-        accounts |= {name: _rebuilt(workload, reported, name) for name in reported.off_baseline - accounts.keys()}
+    missing = reported.off_baseline - accounts.keys()
+    if _is_changing(workload, reported):
+        missing &= reported.instant.keys()
+    accounts |= {name: _rebuilt(workload, reported, name) for name in missing}
     if accounts.keys() - record.accounts.keys():  # the first step back waits as it does after a raise
         record = replace(record, held_since=max(record.held_since, reported.at))
     accounts = {name: _with_policy_baseline(workload, name, account) for name, account in accounts.items()}
-    return record if accounts == record.accounts else replace(record, accounts=accounts)
+    record = record if accounts == record.accounts else replace(record, accounts=accounts)
+    in_force = {name: limit for name, limit in reported.instant.items() if limits.get(name) == limit}
+    return instant.follow(record, in_force, reported.at)
 
 
 def must_store(workload: Workload, valid: Record) -> bool:
-    """Whether the valid record has a rebuilt account, or the stored one has an account of another revision."""
+    """Whether the valid record has a new account or an instant change, or a stored account is outdated."""
     stored, baselines = workload.record.accounts, workload.reported.baselines if workload.reported else {}
     known = ((name, baseline) for name, baseline in baselines.items() if name in stored and not baseline.assumed)
-    return bool(valid.accounts.keys() - stored.keys()) or any(
-        stored[name].revision != baseline.revision for name, baseline in known
+    is_new = any(
+        name not in stored or stored[name].instant_at != one.instant_at for name, one in valid.accounts.items()
     )
+    return is_new or any(stored[name].revision != baseline.revision for name, baseline in known)
 
 
 def unchanged_accounts(workload: Workload, now: float) -> dict[str, Account]:
@@ -71,11 +77,13 @@ def _is_changing(workload: Workload, reported: Reported) -> bool:
 def _surviving_account(workload: Workload, reported: Reported, name: str, limit: int) -> Account | None:
     """The stored account of a limit that is `limit` now; None: it has ended."""
     account, baseline = workload.record.accounts[name], reported.baselines.get(name)
+    if baseline is None and name in reported.instant:
+        return account
     if baseline is None or not _follows(workload, name, account, baseline):
         is_unknown = baseline is None or baseline.assumed
         return guessing.surviving_account(workload.record, reported, name, limit) if is_unknown else None
     account = replace(account, revision=baseline.revision, by_hand=bool(baseline.manual))
-    if KINDS[name].same(account.given, limit) or _is_changing(workload, reported):
+    if KINDS[name].same(account.given, limit) or name in reported.instant or _is_changing(workload, reported):
         return account
     if name not in reported.off_baseline:
         return None
@@ -103,6 +111,8 @@ def _rebuilt(workload: Workload, reported: Reported, name: str) -> Account:
     value, by_hand = baseline.value, bool(baseline.manual)
     account = Account(baseline=value, revision=baseline.revision, by_hand=by_hand, given=limit, need=value)
     of_policy = account.baseline_under(workload.policy.baseline.number(name))
+    if name in reported.instant:  # `instant.follow` takes it from the baseline to the limit
+        return replace(account, baseline=of_policy, need=of_policy, given=value)
     if limit < min(value, of_policy):
         return replace(account, cause=CauseType.LEND, lent_to=workload.name if name in ROOMS else None)
     if baseline.temporary and name == CPU_LIMIT and is_lowest_weight(reported.limits.get(WEIGHT)):

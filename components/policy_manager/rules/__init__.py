@@ -3,5 +3,6 @@
 `episodes` and `bottlenecks` interpret a performance event. `control_law` finds the CPU need, and `memory_growth`,
 `startup`, `spare` and `verdict` correct a need over time. `demand` turns the need into a limit within its bounds.
 
-`preallocation` sets the target of preallocated limits, and `starvation` protects background jobs.
+`instant` bounds and follows the agent's own raises, `preallocation` sets the target of preallocated limits, and
+ `starvation` protects background jobs.
 """

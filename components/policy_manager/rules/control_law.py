@@ -95,6 +95,8 @@ def _need_to_keep(facts: Facts) -> int:
     """
     present, peak = facts.cpu_need, max(facts.peak_need, facts.baseline(CPU_LIMIT))
     previous_need, limit = facts.account(CPU_LIMIT).need, facts.limits[CPU_LIMIT]
+    if CPU_LIMIT in facts.instant:  # its next peak is served in time anyway, so it never asks for headroom back
+        peak = max(min(peak, limit), facts.baseline(CPU_LIMIT))
     if present is None or present > peak * tuning.MARGIN:
         peak = max(
             peak,

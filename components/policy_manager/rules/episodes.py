@@ -220,6 +220,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
             given=target[name],
             with_spare=with_spare,
             cause=cause.type,
+            instant_at=None,
             lent_to=lent_to if lends else None,
         )
         account = _with_preallocation(facts, name, account, cause)

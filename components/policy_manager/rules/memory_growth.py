@@ -37,15 +37,15 @@ def record_growth(facts: Facts, record: Record, event: PerfEvent) -> Record:
 
 
 def record_preallocated_growth(facts: Facts) -> Record:
-    """The record after the usage has grown within preallocated memory, where no event would show a leak in time.
+    """The record after growth within preallocated or instant memory, where no event shows a leak in time.
 
-    Without preallocation, a leak is reported when the second raise runs short. This rule reports it at the same
+    Otherwise, a leak is reported when the second raise runs short. This rule reports it at the same
     usage, or earlier if the workload's maximum is lower. With a baseline of 100 MiB and default settings, the
     second raise gives 400 MiB, so the leak is reported at 80 % of that, which is 320 MiB.
     """
     record, growth, policy = facts.record, facts.record.growth, facts.policy
     used = facts.usage.memory.since(facts.now - tuning.SETTLED_S) or 0
-    if not facts.is_preallocated(MEMORY_LIMIT) or used <= (baseline := facts.account(MEMORY_LIMIT).baseline):
+    if not facts.is_raised_ahead(MEMORY_LIMIT) or used <= (baseline := facts.account(MEMORY_LIMIT).baseline):
         return record
     last_limit = min(baseline * policy.factor ** (LEAK_AFTER - 1), ceiling(facts, MEMORY_LIMIT).limit)
     leak_from_mib = math.floor(last_limit * policy.memory_percent / 100)
@@ -73,7 +73,7 @@ def end_trial(facts: Facts) -> Record:
     record, account = facts.record, facts.record.accounts.get(MEMORY_LIMIT)
     if account is None or (before := account.on_trial_from) is None or account.given <= before:
         return record
-    safe, since = facts.safe_memory(account.baseline), max(facts.usage.grew_at, record.ended_at)
+    safe, since = facts.memory_for_peak(account.baseline), max(facts.usage.grew_at, record.ended_at)
     used = facts.usage.memory.since(facts.now - NEEDLESS_S)
     if used is None or safe is None or safe > before or facts.now - since < NEEDLESS_S:
         return record

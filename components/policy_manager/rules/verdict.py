@@ -89,12 +89,12 @@ def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Read
 
 
 def _with_preallocation_on_trial(facts: Facts) -> Record:
-    """The record in which preallocated CPU is judged like a raise, for as long as a late service uses it up.
+    """The record in which preallocated or instant CPU is judged like a raise, while a late service uses it up.
 
-    A hung service spins at its preallocated limit. It may never get a raise whose verdict would expose it.
+    A hung service spins at that limit. It may never get a raise whose verdict would expose it.
     """
     record, episode, reading = facts.record, facts.episode, facts.episode.reading
-    if not facts.is_preallocated(CPU_LIMIT) or reading is None or not reading.is_app_metric:
+    if not facts.is_raised_ahead(CPU_LIMIT) or reading is None or not reading.is_app_metric:
         return record
     spins = CPU_LIMIT in episode.short or uses_whole_processors(reading.used.cpu)
     if not spins or CPU_LIMIT in episode.given_up:
@@ -273,7 +273,7 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
         return names != {CPU_LIMIT}
     if max(memory.need, memory.with_spare) <= result.came_from[MEMORY_LIMIT]:
         return False
-    exceeds_earlier_limit = (facts.safe_memory(memory.baseline) or 0) > result.came_from[MEMORY_LIMIT]
+    exceeds_earlier_limit = (facts.memory_for_peak(memory.baseline) or 0) > result.came_from[MEMORY_LIMIT]
     return True if memory.on_trial_from is None or exceeds_earlier_limit else None
 
 
@@ -283,7 +283,9 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     With `undo`, they return to their old values. An OOM kill has proved that the memory is needed, so that stays.
     """
     record, count = facts.record, sum(bool(step.action_id) for step in result.steps)
-    why = {0: "preallocated CPU", 1: "one scaling"}.get(count, f"{count} scalings") + " did not help"
+    why = {0: "preallocated CPU" if facts.is_preallocated(CPU_LIMIT) else "more CPU", 1: "one scaling"}.get(
+        count, f"{count} scalings"
+    ) + " did not help"
     why += f"{' enough' if result.better else ''}: {result}"
     on_trial = facts.episode.preallocation
     came_from = {**result.came_from, **(on_trial.came_from if on_trial else {})}

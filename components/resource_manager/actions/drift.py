@@ -9,6 +9,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.common.messaging.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.completion import confirm_desired
+from components.resource_manager.ownership import instant
 from components.resource_manager.ownership.adoption import adopt_limits
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
@@ -43,6 +44,7 @@ def check_drift(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause)
     """Check a workload after a new report: heal, note drift, reconcile, as the rules say."""
     if not _may_judge(work, record):
         return record
+    record = instant.record_changes(work, record)
     if record.confirmed_generation < record.generation:
         rows = work.ledger.active_rows(record.key)
         failed = record.last_failure and any(row.rollback_generation == record.generation for row in rows)
@@ -83,7 +85,7 @@ def _check_drift_of(work: UnitOfWork, key: Key, cause: ReconcileCause) -> None:
 
 def _may_judge(work: UnitOfWork, record: WorkloadRecord) -> bool:
     return (
-        record.managed
+        (record.managed or instant.is_due(record))
         and record.running
         and not (record.busy or record.dormant or record.withheld)
         and record.reconcile is None
@@ -170,6 +172,7 @@ def repeat_reconcile(work: UnitOfWork, record: WorkloadRecord, *, first_s: float
         cause=under_way.cause,
         actual=record.actual if record.actual_known else None,
         unlimited=tuple(sorted(record.unlimited & record.restoring)) or None,
+        instant_from=instant.values_before(record),
     )
     return work.live.requests.repeat((Reconcile, record.key), message, work.now.monotonic, first_s=first_s)
 

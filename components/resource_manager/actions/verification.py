@@ -21,6 +21,7 @@ from components.resource_manager.completion import (
     roll_back,
     start_lease,
 )
+from components.resource_manager.ownership import instant
 from components.resource_manager.ownership.edits import follow_updates
 from components.resource_manager.records import (
     ABSENT,
@@ -80,9 +81,9 @@ def _record_observation(work: UnitOfWork, record: WorkloadRecord, report: Actual
     """Take over what a report says is in force, if it is newer than what is known."""
     seen, stamp, fence = record, (report.boot_id, report.seq), work.credible(report.fence)
     if report.actual is not None and work.is_newer(record, stamp):
-        seen = replace(
-            follow_updates(work, seen, report.actual), actual=report.actual, actual_known=True, stamp=stamp
-        )
+        unrecorded = instant.unrecorded_after_update(record, report)
+        seen = follow_updates(work, seen, instant.as_owner_left(record, report.actual, unrecorded, None))
+        seen = replace(seen, actual=report.actual, actual_known=True, unrecorded=unrecorded, stamp=stamp)
     if fence is not None and (record.fence is None or fence.key > record.fence.key):
         seen = replace(seen, fence=fence)
     if report.generation == record.generation and report.attempt > record.attempt:
@@ -106,7 +107,9 @@ def _judge_action(work: UnitOfWork, report: ActualReport, row: ActionRow) -> End
     if report.generation != row.generation:
         text = f"reported generation {report.generation}, recorded was {row.generation}"
         return Retry(Reason.EXPIRED, text)
-    failure = _failure_of(report, record.desired_limits)
+    failure = _failure_of(report, record)
+    if failure is None and (why := instant.why_overtaken(row, record)):
+        failure = Retry(Reason.SUPERSEDED, why)
     if failure is None:
         confirm_desired(work, record, (report.boot_id, report.seq))
         return SYNCHRONIZED
@@ -141,8 +144,9 @@ def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, sta
         confirm_desired(work, record, stamp)
 
 
-def _failure_of(report: ActualReport, desired: Limits) -> Retry | None:
-    """What is wrong with a reported result; None: the kernel shows the desired state."""
+def _failure_of(report: ActualReport, record: WorkloadRecord) -> Retry | None:
+    """What is wrong with a reported result; None: it shows the desired state, or a newer instant change."""
+    desired = record.desired_limits.merged(instant.unrecorded_after_update(record, report) or Limits())
     if report.result is not UpdateResult.SUCCESS:
         fallback = Reason.PARTIAL if report.result is UpdateResult.PARTIAL else Reason.RUNTIME_ERROR
         return Retry(report.reason or fallback, report.message or report.result.lower())
@@ -159,7 +163,7 @@ def _judge_reconcile(
         superseded = failed(Reason.SUPERSEDED, "another state is desired now")
         end_reconcile(work, record, superseded)
         return superseded
-    failure = _failure_of(report, record.desired)
+    failure = _failure_of(report, record)
     if failure is None:
         note_correction(work, record, under_way.corrects)
         record = end_reconcile(work, record, SYNCHRONIZED)

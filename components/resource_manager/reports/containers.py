@@ -6,7 +6,7 @@ from components.common.pullpiri.labels import labels_of
 from components.resource_manager.actions.admission import why_bound_unreadable
 from components.resource_manager.actions.drift import check_drift
 from components.resource_manager.completion import cancel_open_work, judge_expired_lease, release_limits
-from components.resource_manager.ownership import creation, edits
+from components.resource_manager.ownership import creation, edits, instant
 from components.resource_manager.ownership.release import release_if_disabled
 from components.resource_manager.records import (
     ABSENT,
@@ -181,6 +181,10 @@ def _apply_container_report(
 
 def _follow_owner(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
     """Apply what the owner has done to a container since its last report. That must precede the merge."""
+    if container.actual is not None and container.instant is not None:
+        known = record if record.runtime_id == container.runtime_id else WorkloadRecord(*record.key)
+        actual = instant.as_owner_left(known, container.actual, container.instant, container.created_with)
+        container = container.model_copy(update={"actual": actual})
     assumed = creation.has_unknown_past(work, record, container)
     record = edits.release_edited(work, creation.release_if_recreated(work, record, container), container)
     if container.running and container.actual is not None:
@@ -255,6 +259,7 @@ def _merge_report(
         fence=work.credible(container.fence),
         usage=container.usage if read else record.usage,
         actual=container.actual if in_force else record.actual,
+        unrecorded=instant.unrecorded_in(container.actual, container.instant) if in_force else None,
         actual_known=read if container.running else record.actual_known,
         cpu_place=container.cpu_place if in_force else record.cpu_place,
         parents=(container.parents or ()) if in_force else record.parents,

@@ -18,6 +18,7 @@ from components.resource_manager.records import (
 from components.resource_manager.store.ledger import Table, Tally
 from schemas.allocation import WorkloadDemand
 from schemas.enums import ReconcileCause
+from schemas.instant import Permit, PermitRequest
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.message import Reply
@@ -147,6 +148,25 @@ class FoundPolicy:
     policy: PolicySettings
 
 
+@dataclass(frozen=True)
+class RequestedPermit:
+    """PolicyManager's newest request for a node, and when the permit that answers it expires."""
+
+    request: PermitRequest
+    until: float
+
+
+@dataclass(frozen=True)
+class IssuedPermit:
+    """The last permit that was sent to a node. `terms` lacks its generation, validity and `seq`."""
+
+    terms: Permit
+    generation: int
+    until: float
+    running: frozenset[str]
+    """The ids of the containers that ran then."""
+
+
 @dataclass
 class Live:
     """Presence, deadlines on this process's own clock, open requests, and counters."""
@@ -165,6 +185,8 @@ class Live:
     """The last published capacity of each node."""
     allowances: Table[str, Allowance] = field(default_factory=Table)
     """What is set aside on each node for the containers without a limit."""
+    permit_requests: Table[str, RequestedPermit] = field(default_factory=Table)
+    permits: Table[str, IssuedPermit] = field(default_factory=Table)
     leases: Table[str, Lease] = field(default_factory=Table)
     kept: Table[Key, KeptCapacity] = field(default_factory=Table)
     """The workloads that get freed capacity first."""
@@ -205,6 +227,8 @@ class Live:
         """Forget a node, and end its series."""
         self.agents.pop(node, None)
         self.capacities.pop(node, None)
+        self.permit_requests.pop(node, None)
+        self.permits.pop(node, None)
         self.allowances.pop(node, None)
         self.unnamed.pop(node, None)
         self.unread_models.pop(node, None)

@@ -1,0 +1,142 @@
+"""Runs the watcher's process, and replaces it when it dies or hangs."""
+
+import json
+import logging
+import os
+import select
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final, Protocol
+
+import components
+
+_log = logging.getLogger(__name__)
+
+SILENT_S: Final = 5.0
+"""A watcher without a heartbeat for this long hangs. It sends one each second."""
+RESTART_S: Final = (0.5, 30.0)
+"""The first and the longest wait before a new start. The wait doubles while no watcher gets to a heartbeat."""
+_PROGRAM: Final = (
+    "import sys; sys.path.append(sys.argv.pop()); from components.watcher.process import main; main()"
+)
+
+
+@dataclass(frozen=True)
+class WatcherChanged:
+    """The watcher has changed a limit. `fields` are those of the message `InstantChange`."""
+
+    fields: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class WatcherHealth:
+    """Why the watcher does not work; None: it works again."""
+
+    problem: str | None
+
+
+class WatcherHandle(Protocol):
+    """What the agent needs of a watcher. Thread-safe."""
+
+    def permit_until(self, expires_at: float) -> None:
+        """Let the watcher act until this monotonic time, and start it if it does not run yet."""
+
+    def wake(self) -> None:
+        """Tell the watcher that the plan or a limit has changed."""
+
+    def close(self) -> None:
+        """End the watcher."""
+
+
+class Supervisor:
+    """Implements `WatcherHandle` with a process. A thread passes the watcher's output to `post`."""
+
+    def __init__(self, state_dir: Path, post: Callable[[object], None]) -> None:
+        packages = Path(components.__file__).parents[1]
+        self._command = [sys.executable, "-I", "-S", "-B", "-c", _PROGRAM, str(state_dir), str(packages)]
+        self._post = post
+        self._expires_at = 0.0
+        self._problem: str | None = None
+        self._process: subprocess.Popen[bytes] | None = None
+        self._thread = threading.Thread(target=self._supervise, name="watcher", daemon=True)
+        self._closed = threading.Event()
+        self._lock = threading.Lock()
+
+    def permit_until(self, expires_at: float) -> None:
+        """Let the watcher act until this monotonic time, and start it if it does not run yet."""
+        with self._lock:
+            self._expires_at = expires_at
+            if self._thread.ident is None and not self._closed.is_set():
+                self._thread.start()
+        self.wake()
+
+    def wake(self) -> None:
+        """A watcher that cannot take the line has died or hangs. Its successor gets the line at its start."""
+        with self._lock, suppress(OSError):
+            if self._process is not None and self._process.stdin is not None:
+                os.write(self._process.stdin.fileno(), f"{self._expires_at}\n".encode())
+
+    def close(self) -> None:
+        """End the watcher, and wait for that."""
+        with self._lock:
+            self._closed.set()
+            if self._process is not None:
+                self._process.kill()
+        if self._thread.ident is not None:
+            self._thread.join(SILENT_S)
+
+    def _supervise(self) -> None:
+        wait_s = RESTART_S[0]
+        while True:
+            try:
+                why = self._run_once()
+            except OSError as error:
+                why = f"cannot be started: {error}"
+            if self._closed.is_set():
+                return
+            wait_s = RESTART_S[0] if self._problem is None else min(2 * wait_s, RESTART_S[1])
+            self._report(f"the watcher {why}; it is started again")
+            if self._closed.wait(wait_s):
+                return
+
+    def _run_once(self) -> str:
+        """Run one watcher until it ends or hangs, and return what happened to it."""
+        with subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+            assert process.stdin and process.stdout  # noqa: S101, PT018 - both are pipes
+            os.set_blocking(process.stdin.fileno(), False)
+            with self._lock:
+                self._process = process
+            try:
+                self.wake()
+                hangs = not self._closed.is_set() and self._relay(process.stdout.fileno())
+            finally:
+                with self._lock:
+                    self._process = None
+                process.kill()
+        return f"did not answer for {SILENT_S:g} s" if hangs else f"ended with exit code {process.returncode}"
+
+    def _relay(self, output: int) -> bool:
+        """Pass the watcher's lines on. Returns whether it hangs; otherwise it has ended."""
+        poller, unfinished = select.poll(), b""
+        poller.register(output, select.POLLIN)
+        while poller.poll(SILENT_S * 1000):
+            if not (read := os.read(output, 65_536)):
+                return False
+            *lines, unfinished = (unfinished + read).split(b"\n")
+            for fields in map(json.loads, lines):
+                if "problem" in fields:
+                    self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
+                else:
+                    self._post(WatcherChanged(fields))
+        return True
+
+    def _report(self, problem: str | None) -> None:
+        if problem != self._problem:
+            self._problem = problem
+            _log.warning("%s", problem or "the watcher works again")
+            self._post(WatcherHealth(problem))

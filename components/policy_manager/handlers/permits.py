@@ -1,0 +1,88 @@
+"""Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
+
+from collections.abc import Iterator
+from operator import is_
+from typing import Final
+
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.record import LONG_AGO
+from components.policy_manager.inputs.workload import Permitted, Workload
+from components.policy_manager.rules import instant
+from components.policy_manager.state import State, Work
+from schemas.instant import PERMITTED_MAX, InstantBounds, PermitRequest, PermitStatus
+
+REPEAT_S: Final = (1.0, 15.0)
+"""The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
+
+
+def on_status(state: State, status: PermitStatus, _work: Work) -> None:
+    """Record which limits the agent raises by itself."""
+    if node := state.node(status.node):
+        node.permit = status
+        node.instant = {} if status.problem else {bounds.workload_id: bounds for bounds in status.workloads}
+        state.changed.add(node.name)
+
+
+def update(state: State, node: Node, at: float, now: float) -> Iterator[PermitRequest]:
+    """The node's request if it has changed. `at` is on the journal's clock, and `now` is monotonic."""
+    pinned = node.pinned()
+    sharing = {
+        one for one, cpus in pinned.items() if any(cpus & pinned[other] for other in pinned if other is not one)
+    }
+    watched = (one for one in node.workloads.values() if one.watched or one.serves)
+    found = ((one, _bounds(state, node, one, at, shares_cpus=one in sharing)) for one in watched)
+    ranked = sorted(
+        ((-one.priority, one.name, bounds) for one, bounds in found if bounds), key=lambda row: row[:2]
+    )
+    workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
+    if node.permit_request is None or workloads != node.permit_request.workloads:
+        node.permit_request = PermitRequest(node=node.name, workloads=workloads)
+        node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
+    return repeat(node, now)
+
+
+def repeat(node: Node, now: float) -> Iterator[PermitRequest]:
+    """The node's request if it is due. An empty one is sent only to end a permit."""
+    request = node.permit_request
+    if request is None or now < node.repeat_permit_at:
+        return
+    if request.workloads or node.permit_asked or (node.permit is not None and node.permit.workloads):
+        node.repeat_permit_s = min(REPEAT_S[1], max(REPEAT_S[0], 2 * node.repeat_permit_s))
+        node.repeat_permit_at, node.permit_asked = now + node.repeat_permit_s, bool(request.workloads)
+        yield request
+
+
+def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_cpus: bool) -> InstantBounds | None:
+    """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input."""
+    reported, report, labels = workload.reported, workload.report, workload.labels
+    if reported is None or report is None or not report.running or (labels is not None and labels.untouchable):
+        return None
+    total = node.capacity.total.cpu if node.capacity else None
+    inputs = (
+        reported,
+        report.runtime_id,
+        workload.record,
+        workload.policy,
+        workload.serves,
+        state.pauses,
+        shares_cpus,
+    )
+    known = workload.permitted
+    if known is not None and total == known.node_cpu and all(map(is_, inputs, known.inputs)):
+        return known.bounds
+    facts = state.facts(workload, at)
+    if (
+        known is not None
+        and reported.off_baseline - facts.record.accounts.keys()
+        and known.inputs[3:] == inputs[3:]
+    ):
+        return known.bounds  # a change is under way, so its new limit would be taken for the baseline
+    bounds = instant.bounds(
+        facts,
+        report.runtime_id,
+        by_throttling=workload.judged_by_throttling,
+        by_growth=workload.watches_memory,
+        shares_cpus=shares_cpus,
+    )
+    workload.permitted = Permitted(inputs, total, bounds)
+    return bounds

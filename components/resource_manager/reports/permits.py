@@ -1,0 +1,88 @@
+"""Grants each node one permit for instant raises, and replaces it when the node changes.
+
+Nothing here is stored. PolicyManager repeats its request, and a permit lasts only as long as the newest request.
+So permits end by themselves when either component stays away.
+"""
+
+from typing import Final
+
+from components.resource_manager.records import WorkloadRecord
+from components.resource_manager.store.unit_of_work import UnitOfWork
+from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
+from schemas._capacity import usable
+from schemas.enums import Reason
+from schemas.instant import InstantBounds, Permit, PermitRequest
+from schemas.limits import ROOMS, Amount, Limits, rooms
+from schemas.resources import NodeCapacity
+
+VALID_S: Final = 60.0
+"""A permit outlasts a restart of the broker or of a component. PolicyManager renews it four times as often."""
+
+
+def on_request(work: UnitOfWork, request: PermitRequest) -> None:
+    """Note a request. `review` answers it."""
+    if request.node in work.ledger.nodes:
+        work.live.permit_requests[request.node] = RequestedPermit(request, work.now.monotonic + VALID_S)
+
+
+def review(work: UnitOfWork) -> None:
+    """Send the permits that were just requested, or that have changed. The capacities must be up to date."""
+    for node in sorted({*work.live.permit_requests.before, *work.live.capacities.before, *work.ledger.touched}):
+        requested, capacity = work.live.permit_requests.get(node), work.live.capacities.get(node)
+        if requested is not None and capacity is not None and work.now.monotonic < requested.until:
+            _grant(work, requested, capacity)
+
+
+def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity) -> None:
+    node = capacity.node
+    boot_id, seq = work.agent(node).counted
+    if boot_id != work.node(node).boot_id:
+        return  # the agent's containers are not known yet
+    records = work.ledger.workloads_of(node)
+    # The agent counts the containers that run. What is held for the others is left out of the ceiling.
+    running = {one.name: one for one in records if one.running and one.key not in work.live.missing}
+    held = sum((work.allocated(one) for one in records if one.name not in running and not one.dormant), Amount())
+    # A ledger that replaces a lost one may not know every reservation yet.
+    asked = () if work.ledger.replaces_lost else requested.request.workloads
+    allowed = (_allowed(work, one, running.get(one.workload_id), capacity) for one in asked)
+    terms = Permit(
+        node=node,
+        boot_id=boot_id,
+        generation=0,
+        valid_ms=0,
+        seq=0,
+        ceiling=(capacity.ceiling or capacity.grantable).less(held),
+        grantable=capacity.grantable,
+        borrowers={name: one.borrows_above for name, one in running.items() if one.borrows_above is not None},
+        workloads=tuple(filter(None, allowed)),
+    )
+    last = work.live.permits.get(node)
+    generation = work.now.epoch_ms if last is None else last.generation + (terms != last.terms)
+    # The agent counts a container that has ended until a permit's `seq` shows that its end is known here.
+    granted = IssuedPermit(
+        terms, generation, requested.until, frozenset(one.runtime_id for one in running.values())
+    )
+    if granted != last:
+        work.live.permits[node] = granted
+        valid_ms = round(1000 * (requested.until - work.now.monotonic))
+        work.send(terms.model_copy(update={"generation": generation, "valid_ms": valid_ms, "seq": seq}))
+
+
+def _allowed(
+    work: UnitOfWork, asked: InstantBounds, record: WorkloadRecord | None, capacity: NodeCapacity
+) -> InstantBounds | None:
+    """The part of a request that an ordinary action could get too; None: nothing."""
+    if record is None or record.runtime_id != asked.runtime_id or record.withheld:
+        return None
+    if record.reason is Reason.CONTESTED or (record.policy is not None and record.policy.untouchable):
+        return None
+    barred = {
+        *work.node(record.node).unsupported,
+        *record.unlimited,
+        *(record.policy.held if record.policy else ()),
+    }
+    if record.borrows_above is not None:
+        barred.add("cpu_limit")
+    of_node = Limits.model_validate({name: max(1, most) for name, most in rooms(usable(capacity)).items()})
+    most = asked.most.only(ROOMS.keys() - barred).at_most(work.policy(record).max).at_most(of_node)
+    return None if most.empty else asked.model_copy(update={"most": most})

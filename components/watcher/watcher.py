@@ -1,0 +1,175 @@
+"""Reads the permitted containers when that is due, and raises a limit when a rule calls for it."""
+
+import math
+from collections.abc import Iterator
+from typing import Any, Final
+
+from components.watcher.plan import CPU, MEMORY, Cgroup, Member, Plan
+from components.watcher.pool import Change, Pool
+from components.watcher.rules import (
+    CPU_PERIOD_S,
+    IDLE_MARGIN,
+    MEMORY_PERIOD_S,
+    CpuRule,
+    MemoryRule,
+    Need,
+)
+
+ENDED_RETRY_S: Final = 0.05
+"""A container whose files are gone is tried again after this long, because a restart brings them back."""
+
+Report = dict[str, Any]
+"""One change, as the fields of the message `InstantChange`."""
+
+
+class _Watched:
+    """One run of a permitted container."""
+
+    def __init__(self, key: str, member: Member, cgroup: Cgroup) -> None:
+        self.key, self.member, self.cgroup = key, member, cgroup
+        self.memory = MemoryRule()
+        self.cpu = CpuRule(member["place"]["period_us"] / 1e6, member["started_at"])
+        self.due_at = {MEMORY: 0.0, CPU: 0.0}
+        self.memory_limit: int | None = None
+        """The limit at the last reading; None: it must be read again."""
+        self.memory_period_s = MEMORY_PERIOD_S[1]
+
+
+class _Group:
+    """The watched containers below one parent cgroup. While nothing runs below it, only the parent is read."""
+
+    def __init__(self) -> None:
+        self.watched: list[_Watched] = []
+        self.activity: object = None
+        self.still_at = -math.inf
+        """When it was last found that nothing had run."""
+        self.active_until = math.inf
+        self.rest_s = 0.0
+        """The time between two readings of the parent while nothing runs; 0: something runs."""
+        self.due_at = 0.0
+
+
+class Watcher:
+    """Applies the rules to the containers of the pool's plan."""
+
+    def __init__(self, pool: Pool) -> None:
+        self._pool = pool
+        self._plan: Plan | None = None
+        self._watched: dict[str, _Watched] = {}
+        self._groups: list[_Group] = []
+
+    @property
+    def due_at(self) -> float:
+        """When `look` has work next."""
+        return min((group.due_at for group in self._groups), default=math.inf)
+
+    def refresh(self) -> None:
+        """Follow a new plan, and read every container at the next look, because its limits may have changed."""
+        self._pool.refresh()
+        self._plan = None
+
+    def look(self, now: float) -> list[Report]:
+        """Read what is due, and make the raises that are needed. Raises OSError if the pool cannot be used."""
+        if self._plan is not self._pool.plan:
+            self._regroup()
+        return [report for group in self._groups if now >= group.due_at for report in self._look_at(group, now)]
+
+    def _regroup(self) -> None:
+        self._plan, before, groups = self._pool.plan, self._watched, dict[str, _Group]()
+        self._watched = {}
+        for key, member in self._plan["members"].items():
+            if member["most"]:
+                cgroup = self._pool.cgroups[key]
+                one = (
+                    before[key]
+                    if key in before and before[key].cgroup is cgroup
+                    else _Watched(key, member, cgroup)
+                )
+                one.member, one.memory_limit, one.due_at[MEMORY] = member, None, 0.0
+                self._watched[key] = one
+                groups.setdefault(cgroup.group, _Group()).watched.append(one)
+        self._groups = list(groups.values())
+
+    def _look_at(self, group: _Group, now: float) -> Iterator[Report]:
+        if self._is_still(group, now):
+            group.rest_s = group.rest_s or min(one.memory_period_s for one in group.watched)
+            group.still_at, group.due_at = now, now + group.rest_s
+            return
+        group.rest_s = 0.0
+        for one in group.watched:
+            for name in one.member["most"]:
+                if now >= one.due_at[name]:
+                    yield from self._look_at_limit(one, name, group.still_at, now)
+        group.due_at = min(one.due_at[name] for one in group.watched for name in one.member["most"])
+        # One wake-up serves all containers that are due within the shortest period.
+        group.due_at = max(group.due_at, now + MEMORY_PERIOD_S[0])
+
+    def _is_still(self, group: _Group, now: float) -> bool:
+        try:
+            activity = group.watched[0].cgroup.group_activity()
+        except OSError:
+            activity = now
+        if activity != group.activity:
+            # Each container is read at least once more, even one that has the longest period.
+            group.activity, group.active_until = activity, now + 2 * MEMORY_PERIOD_S[1]
+        return now > group.active_until
+
+    def _look_at_limit(self, one: _Watched, name: str, still_at: float, now: float) -> Iterator[Report]:
+        try:
+            need = self._memory_need(one, still_at, now) if name == MEMORY else self._cpu_need(one, still_at, now)
+        except (OSError, ValueError):
+            one.cgroup.close()
+            one.due_at[name] = now + ENDED_RETRY_S
+            return
+        if need is None:
+            return
+        usage = self._recent_usage(now) if name == CPU else {}
+        idle = {key: math.ceil(IDLE_MARGIN * used) for key, used in usage.items()}
+        for change in self._pool.give(one.key, name, need.wanted, idle, now):
+            if name == CPU and change.container_id in self._watched:
+                self._watched[change.container_id].cpu.changed_limit(now)
+            if change.container_id == one.key:
+                yield self._report(change, need.evidence)
+            else:
+                yield self._report(
+                    change, {"used_cpu": usage[change.container_id], "for_workload": one.member["name"]}
+                )
+
+    def _memory_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
+        need = None
+        one.memory.unchanged(still_at)
+        if one.memory.may_have_grown(one.cgroup.memory_total(), one.memory_limit or 0):
+            one.memory_limit = limit = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY]
+            need = one.memory.need(one.cgroup.memory_used(), limit, one.member["factors"][MEMORY], now)
+            raisable = limit < one.member["most"][MEMORY]
+            one.memory_period_s = one.memory.period_s(limit) if raisable else MEMORY_PERIOD_S[1]
+            need = need if raisable else None
+        one.memory.unchanged(now)
+        one.due_at[MEMORY] = now + one.memory_period_s
+        return need
+
+    def _cpu_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
+        one.due_at[CPU] = now + CPU_PERIOD_S
+        one.cpu.unchanged(still_at)
+        if not one.cpu.is_held_back(one.cgroup.cpu(), now) or (limit := one.cgroup.limit(CPU)) is None:
+            return None
+        return one.cpu.need(limit, one.member["factors"].get(CPU)) if limit < one.member["most"][CPU] else None
+
+    def _recent_usage(self, now: float) -> dict[str, int]:
+        """The CPU usage of the containers that have not been short of CPU lately."""
+        for group in self._groups:
+            for one in group.watched:
+                one.cpu.unchanged(group.still_at)
+        usage = {
+            key: one.cpu.recent_usage(now) for key, one in self._watched.items() if CPU in one.member["least"]
+        }
+        return {key: used for key, used in usage.items() if used is not None}
+
+    def _report(self, change: Change, evidence: Report) -> Report:
+        return {
+            "workload_id": self._pool.plan["members"][change.container_id]["name"],
+            "runtime_id": change.container_id,
+            "before": {change.name: change.before},
+            "after": {change.name: change.after},
+            **evidence,
+        }

@@ -1,0 +1,85 @@
+"""Instant raises: the chain grants a permit in advance, and the agent applies it at the moment of need."""
+
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from schemas.limits import Amount, Limits, MiB, Millicores
+from schemas.message import Count, Frozen, Message, Name, Text
+
+PERMITTED_MAX: Final = 500
+"""The most workloads in one permit, so that it fits into a message."""
+
+_Factor = Annotated[float, Field(ge=1, le=100)]
+
+
+class InstantBounds(Frozen):
+    """How far the agent may change the limits of one container by itself."""
+
+    workload_id: Name
+    runtime_id: str = Field(max_length=256, description="the container; a re-created one needs a new permit")
+    most: Limits = Field(description="it may raise these limits up to these values; an absent limit stays")
+    least_cpu: Millicores | None = Field(
+        None, description="it may lower unused CPU to this for another container; absent: not at all"
+    )
+    cpu_factor: _Factor | None = Field(None, description="one CPU raise; absent: to a whole CPU, then by 2")
+    memory_factor: _Factor = Field(2.0, description="one memory raise multiplies the limit by this")
+
+
+_Workloads = Annotated[
+    tuple[InstantBounds, ...], Field(max_length=PERMITTED_MAX, description="each workload with its bounds")
+]
+
+
+class PermitRequest(Message):
+    """The workloads that may be raised instantly. It is repeated, and each repetition renews the permit."""
+
+    node: Name
+    workloads: _Workloads = ()
+
+
+class Permit(Message):
+    """The part of a request that ResourceManager grants, and the capacity within which the agent must stay."""
+
+    node: Name
+    boot_id: Count = Field(description="the boot of the agent for which it is valid")
+    generation: Count = Field(description="grows with each change; a renewal keeps it")
+    valid_ms: Annotated[int, Field(strict=True, ge=0, le=3_600_000)] = Field(
+        description="it expires this long after its arrival"
+    )
+    seq: Count = Field(description="the agent's newest snapshot that `ceiling` takes into account")
+    ceiling: Amount = Field(description="an instant raise keeps the sum of the running containers' limits below")
+    grantable: Amount = Field(description="an ordinary raise that an instant one has overtaken keeps it below")
+    borrowers: dict[Name, Count] = Field(
+        {}, description="background jobs whose CPU limit counts only up to these millicores"
+    )
+    workloads: _Workloads = ()
+
+
+class PermitStatus(Message):
+    """The part of its permit that an agent applies now. It answers a permit, and follows each change."""
+
+    node: Name
+    boot_id: Count
+    generation: Count = Field(description="of the newest permit that the agent has accepted")
+    workloads: _Workloads = Field((), description="the containers that are watched; empty after expiry")
+    unwatched: dict[Name, Text] = Field(
+        {}, description="permitted workloads with a limit that the agent cannot raise by itself, and why"
+    )
+    expired: bool = Field(False, description="the permit was not renewed in time")
+    problem: Text | None = Field(None, description="why the watcher does not work; absent: it does")
+
+
+class InstantChange(Message):
+    """A limit that the agent has changed within its permit. A reconcile then records and verifies it."""
+
+    node: Name
+    workload_id: Name
+    runtime_id: str = Field("", max_length=256)
+    before: Limits = Field(description="the limit before the change")
+    after: Limits = Field(description="the limit that was written")
+    for_workload: Name | None = Field(None, description="set if unused CPU was taken for this workload")
+    used_memory: MiB | None = Field(None, description="the memory that could not be reclaimed, MiB")
+    growth_mib_s: Count | None = Field(None, description="how fast that memory grew, MiB per second")
+    used_cpu: Count | None = Field(None, description="the recent usage of a lowered container, millicores")
+    throttled_ms: Count | None = Field(None, description="for how long the CPU limit had just held it back")

@@ -1,0 +1,253 @@
+"""Instant raises with all components and the real watcher, on the model of a small node."""
+
+import pytest
+
+from schemas.enums import CauseType, SyncState
+from schemas.instant import InstantChange, Permit, PermitRequest
+from schemas.limits import Amount
+from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
+from tests.integration.queues import QueueVehicle
+from tests.integration.status import needs
+from tests.integration.vehicle import NODE, Vehicle
+
+SERVICE = {"class": "service"}
+STEP_S = 0.01
+
+
+class SmallNode(Vehicle):
+    """Its containers share `memory` MiB."""
+
+    has_watcher = True
+
+    def __init__(self, memory=1024, **sections):
+        rules = {"reserved": {"cpu": "0m", "memory": 0}}
+        super().__init__(Amount(cpu=2000, memory=memory), resource_manager=rules, **sections)
+        self.start().wait(3)
+
+    def serve(self, *names, memory=64, **labels):
+        for name in names:
+            self.add(name, 100, memory, **SERVICE | labels)
+            self.need(name, memory=10)
+        self.wait(1)
+
+    def peak(self, name, mib, mib_s=1000):
+        """Whether the container survives. The limits must fit the node at each step."""
+        for _ in self.run(3600, STEP_S):
+            assert sum(map(self.memory, self.needs)) <= self.runtime.total.memory
+            used = min(mib, self.needs[name].memory + max(1, round(mib_s * STEP_S)))
+            if used > self.memory(name) or self.needs[name].memory == mib:
+                return used <= self.memory(name)
+            self.need(name, memory=used)
+        raise AssertionError
+
+    def state(self, name):
+        return self.retained[f"resources/state/{NODE}/{name}"]
+
+    def permitted(self):
+        status = self.retained.get(f"node/{NODE}/permit/status")
+        return {one.workload_id: one.most.numbers for one in status.workloads} if status else {}
+
+
+class Services(QueueVehicle):
+    has_watcher = True
+
+    def run(self, seconds, step_s=0.025):
+        return super().run(seconds, min(step_s, 0.025))
+
+
+def test_a_first_peak_is_raised_recorded_and_verified():
+    car = SmallNode()
+    car.serve("app")
+    assert car.peak("app", 180)
+    car.wait(2)
+    state = car.state("app")
+    assert (state.sync_state, state.desired.memory_limit, state.actual.memory_limit) == (
+        SyncState.SYNCHRONIZED,
+        256,
+        256,
+    )
+    assert state.baselines["memory_limit"].value == car.plan("app").baseline.memory_limit == 64
+    (final,) = [one for one in car.all(ScalingStatus, "app") if one.final]
+    assert (final.outcome, final.cause.type, final.cause.instant_from.memory_limit) == (
+        "COMPLETED",
+        CauseType.RECONCILE,
+        64,
+    )
+    assert car.runtime.updates == 1, "the runtime is told, although the limit is in force"
+    assert [one.after.memory_limit for one in car.all(InstantChange, "app")] == [128, 256]
+    assert car.permitted()["app"]["memory_limit"] == 256, "the raise must not move its own bound"
+    assert not needs(car)
+
+
+def test_peaks_take_turns_with_memory_that_is_enough_for_one():
+    car = SmallNode(memory=3 * 64 + 192)
+    car.serve("a", "b", "c")
+    for name in "abcabc":
+        assert car.peak(name, 200), car.history()
+        car.wait(1)
+        car.need(name, memory=10)
+        car.wait(2.5)
+    assert [car.memory(name) for name in "abc"] == [64, 64, 64]
+    assert not [one for one in car.all(ScalingStatus) if one.final and one.outcome != "COMPLETED"]
+
+
+def test_a_node_with_room_leaves_a_raise_where_it_is():
+    car = SmallNode()
+    car.serve("a", "b")
+    assert car.peak("a", 200)
+    car.wait(1.5)
+    car.need("a", memory=10)
+    car.wait(30)
+    assert (car.memory("a"), car.all(ScalingAction)) == (256, [])
+
+
+def test_memory_in_use_is_never_returned():
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("a", "b")
+    assert car.peak("a", 100)
+    car.wait(30)
+    assert car.memory("a") >= 128
+
+
+def test_a_leak_ends_at_its_maximum_and_is_named():
+    car = SmallNode(memory=2 * 64 + 2 * 192)
+    car.serve("leak", priority="0")
+    car.serve("app")
+    for mib in range(20, 250, 10):
+        assert car.peak("leak", mib)
+        car.wait(0.25)
+    car.wait(2)
+    assert car.memory("leak") == 256
+    assert "likely a memory leak" in car.plan("leak").attention
+    assert car.peak("app", 200)
+
+
+def test_preallocation_leaves_room_for_an_instant_raise():
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("other")
+    car.serve("greedy", preallocate="memory")
+    car.wait(10)
+    assert car.memory("greedy") == 192
+    assert car.peak("other", 120)
+
+
+@pytest.mark.parametrize(
+    ("labels", "sections", "most"),
+    [
+        ({}, {}, {"cpu_limit": 2000, "memory_limit": 256}),
+        ({"cpu_max": "0.5", "memory_max": "100Mi"}, {}, {"cpu_limit": 500, "memory_limit": 100}),
+        ({"latency_ms": "100"}, {}, {"memory_limit": 256}),
+        ({"latency_ms": "100", "preallocate": "cpu"}, {}, {"cpu_limit": 2000, "memory_limit": 256}),
+        ({"class": "background"}, {}, {"memory_limit": 256}),
+        ({"memory_max": "64Mi"}, {}, {"cpu_limit": 2000}),
+        ({}, {"monitoring": {"thresholds": [{"workload": "*", "memory_percent": "off"}]}}, {"cpu_limit": 2000}),
+        ({"instant": "true"}, {"policy_manager": {"instant": False}}, {"cpu_limit": 2000, "memory_limit": 256}),
+        ({"instant": "false"}, {}, None),
+        ({"observe": "true"}, {}, None),
+        ({"enabled": "false"}, {}, None),
+        ({}, {"policy_manager": {"instant": False}}, None),
+        ({}, {"policy_manager": {"observe": True}}, None),
+        ({}, {"policy": [{"workload": "app", "instant": False}]}, None),
+    ],
+)
+def test_who_gets_a_permit(labels, sections, most):
+    car = SmallNode(**sections)
+    car.add("unlabelled", 100)
+    car.serve("app", **labels)
+    assert car.permitted() == ({"app": most} if most else {})
+    assert bool(car.all(PermitRequest)) == bool(most)
+
+
+def test_a_mode_and_a_pause_change_the_permit():
+    car = SmallNode(policy=[{"workload": "app", "mode": "parking", "max": {"memory": "100Mi"}}])
+    car.serve("app")
+    car.enter("parking")
+    car.wait(0.5)
+    assert car.permitted()["app"]["memory_limit"] == 100
+    car.publish(ScalingControl(paused=True, workload="app"))
+    car.wait(0.5)
+    assert car.permitted() == {}
+    assert not car.peak("app", 90)
+
+
+def test_a_permit_outlasts_a_short_absence_of_the_control_plane_and_then_expires():
+    car = SmallNode()
+    car.serve("a", "b")
+    del car.components[:3]
+    car.wait(30)
+    assert car.peak("a", 100)
+    car.wait(31)
+    assert car.retained[f"node/{NODE}/permit/status"].expired
+    assert not car.peak("b", 100)
+
+
+def test_an_idle_node_only_renews_its_permit():
+    car = SmallNode()
+    car.serve("a", "b")
+    car.wait(30)
+    before = len(car.said)
+    car.wait(120)
+    permits = [one for _, one in car.said[before:] if isinstance(one, Permit)]
+    assert len({one.generation for one in permits}) == 1
+    assert 6 <= len(permits) <= 8
+
+
+def test_a_manual_action_after_an_instant_raise_sets_the_baseline():
+    car = SmallNode()
+    car.serve("app")
+    assert car.peak("app", 100, mib_s=200)
+    car.scale("app", memory_limit=300)
+    car.wait(2)
+    assert (car.memory("app"), car.state("app").baselines["memory_limit"].value) == (300, 300)
+    assert car.permitted()["app"]["memory_limit"] == 1024
+
+
+def turns(car, services, rounds, load=0.7):
+    for service in services * rounds:
+        service.load = load
+        car.wait(4)
+        service.load = 0.02
+        car.wait(1)
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_three_services_that_peak_in_turns_are_in_time(seed):
+    car = Services()
+    services = [car.serve(name, labels=SERVICE, threshold_ms=None, load=0.02, seed=seed) for name in "abc"]
+    for service in services:
+        service.threshold_ms, service.sample_s = 150, 1e9
+    car.wait(3)
+    turns(car, services, 2)
+    assert [service.late_s() for service in services] == [0, 0, 0], car.history()
+    settled = len(car.all(ScalingStatus))
+    car.wait(30)
+    assert len(car.all(ScalingStatus)) == settled, car.history()
+    assert not needs(car)
+
+
+def test_a_service_that_meets_its_own_threshold_is_left_alone():
+    car = Services()
+    web = car.serve("web", load=0.1, together=8, threshold_ms=1000)
+    car.wait(10)
+    assert web.throttled > 10
+    assert car.cpu("web") == 200
+
+
+def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
+    car = Services()
+    web = car.serve("web", load=0.02)
+    car.wait(3)
+    turns(car, [web], 1, load=0.4)
+    peak_need = car.plan("web").peak_need
+    other = car.serve("other", 900, labels=SERVICE, threshold_ms=None, threads=2, load=0.02)
+    car.wait(25)
+    other.load = 1.5
+    car.until(lambda: car.cpu("web") == 200, 10)
+    other.load = 0.02
+    car.wait(3)
+    web.load, car.latency["web"] = 3.0, 5000
+    car.until(lambda: car.cpu("web") == 900, 0.3)
+    car.until(lambda: "likely hung" in str(car.plan("web")), 60)
+    car.wait(10)
+    assert car.cpu("web") <= peak_need < 900, car.history()
+    assert [one.workload_id for one in car.retained[f"node/{NODE}/permit/status"].workloads] == ["other"]

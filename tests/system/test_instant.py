@@ -1,0 +1,93 @@
+"""Instant raises on real containers, with default settings, on a node that has memory for one peak at a time."""
+
+import signal
+import time
+
+import psutil
+import pytest
+
+from components.tools.cli.demo.twins import CREATED_MIB, SCRIPT, survives_its_peak
+from tests.fixtures.podman import Box
+from tests.fixtures.waiting import eventually
+from tests.system.bench import NODE, running
+
+pytestmark = pytest.mark.alone
+
+SERVICE = {"piriscale.class": "service"}
+STATUS = f"node/{NODE}/permit/status"
+
+
+@pytest.fixture(scope="module")
+def system(module_podman):
+    with running(
+        {"podman_url": module_podman.url, "capacity": {"cpu": "2", "memory": 6 * CREATED_MIB}},
+        resource_manager={"reserved": {"cpu": "0m", "memory": 0}, "absent_hold_s": 0},
+    ) as bench:
+        yield bench
+        assert "Traceback" not in bench.log
+
+
+@pytest.fixture
+def start(module_podman, system):
+    def start(name, *command, cpus=None, labels=SERVICE):
+        command = command or ("sh", "-c", SCRIPT)
+        made = module_podman.run(name, *command, cpus=cpus, memory_mib=CREATED_MIB, labels=labels)
+        if labels == SERVICE:
+            system.client.await_message(
+                STATUS, lambda status: made in [one["runtime_id"] for one in status["workloads"]]
+            )
+        return Box(module_podman, name, made)
+
+    yield start
+    module_podman.command("rm", "--all", "--force", "--time", "0")
+
+
+def watcher_of(system):
+    children = psutil.Process(system.system._child.pid).children(recursive=True)
+    (found,) = [one for one in children if "components.watcher.process" in " ".join(one.cmdline())]
+    return found
+
+
+def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, start):
+    boxes = [start("first"), start("second")]
+    twin = start("twin", labels=SERVICE | {"piriscale.instant": "false"})
+    for box in boxes * 2:
+        mark = system.client.mark()
+        assert survives_its_peak(box.podman, box.name)
+        system.client.await_message(
+            f"node/{NODE}/instant", lambda one, box=box: one["workload_id"] == box.name, since=mark
+        )
+        state = system.client.state(
+            NODE, box.name, lambda one: one["sync_state"] == "SYNCHRONIZED" and "instant" in one, since=mark
+        )
+        assert state["instant"]["memory_limit"] > state["baselines"]["memory_limit"]["value"] == CREATED_MIB
+        assert sum(one.memory >> 20 for one in (*boxes, twin)) <= 6 * CREATED_MIB
+        eventually(lambda box=box: box.memory >> 20 == CREATED_MIB, "the memory has returned")
+    assert not survives_its_peak(twin.podman, "twin")
+
+
+def test_a_throttled_service_gets_a_whole_cpu_and_keeps_its_baseline(system, start):
+    box = start("busy", "sh", "-c", "trap 'while :; do :; done' USR1; /bin/busybox sleep 1000 & wait", cpus=0.1)
+    eventually(lambda: psutil.Process(box.pid).create_time() + 3.5 < time.time(), "its start is over")
+    mark = system.client.mark()
+    box.podman.command("kill", "--signal", "USR1", box.name)
+    change = system.client.await_message(f"node/{NODE}/instant", lambda _: True, since=mark)
+    assert (change["before"], change["after"]) == ({"cpu_limit": 100}, {"cpu_limit": 1000})
+    state = system.client.state(
+        NODE,
+        "busy",
+        lambda one: one["sync_state"] == "SYNCHRONIZED" and one["desired"]["cpu_limit"] >= 1000,
+        since=mark,
+    )
+    assert state["baselines"]["cpu_limit"]["value"] == 100
+
+
+@pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
+def test_a_watcher_that_dies_or_hangs_is_reported_and_replaced(system, start, fault):
+    box = start(f"after-{fault.name}")
+    mark, watcher = system.client.mark(), watcher_of(system)
+    watcher.send_signal(fault)
+    system.client.await_message(STATUS, lambda one: "it is started again" in one.get("problem", ""), since=mark)
+    system.client.await_message(STATUS, lambda one: "problem" not in one, since=mark)
+    assert not watcher.is_running()
+    assert survives_its_peak(box.podman, box.name)

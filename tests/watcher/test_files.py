@@ -1,0 +1,105 @@
+"""The watcher's files: the kernel's in both cgroup versions, and the two that it shares with the agent."""
+
+import subprocess
+import sys
+
+import pytest
+
+from components.watcher import files
+from components.watcher.cgroup import MIB, CgroupFiles
+from components.watcher.files import SharedFiles
+from components.watcher.plan import CPU, MEMORY, Place, empty_state
+from tests.releases.release import ROOT
+
+
+def cgroup(root, version, levels, period_us=100_000):
+    for directory, texts in levels.items():
+        (root / directory).mkdir(parents=True, exist_ok=True)
+        for name, text in texts.items():
+            (root / directory / name).write_text(f"{text}\n")
+    own = [str(root / directory) for directory in levels]
+    return CgroupFiles(Place(version=version, cpu=own, memory=own, cpu_time=own[-1], period_us=period_us))
+
+
+def test_version_1_keeps_its_swap_allowance_and_its_period(tmp_path):
+    texts = {
+        "memory.limit_in_bytes": 64 * MIB,
+        "memory.memsw.limit_in_bytes": 96 * MIB,
+        "memory.usage_in_bytes": 60 * MIB,
+        "memory.stat": f"rss 1\ntotal_rss {10 * MIB}\ntotal_rss_huge 7\ntotal_shmem {2 * MIB}",
+        "cpu.cfs_quota_us": 10_000,
+        "cpu.stat": "nr_periods 9\nthrottled_time 7000000",
+        "cpuacct.usage": 5_000_000,
+    }
+    box = cgroup(tmp_path, 1, {"box": texts}, period_us=50_000)
+    assert (box.limit(CPU), box.limit(MEMORY), box.memory_total(), box.memory_used()) == (200, 64, 60, 12)
+    assert box.cpu() == (5000, 7000)
+    box.set_limit(MEMORY, 128)
+    box.set_limit(CPU, 1000)
+    box.close()
+    written = [int((tmp_path / "box" / name).read_text()) for name in (*list(texts)[:2], "cpu.cfs_quota_us")]
+    assert written == [128 * MIB, 160 * MIB, 50_000]
+
+
+def test_version_2_writes_each_level_that_has_the_limit(tmp_path):
+    inner = {
+        "memory.max": 64 * MIB,
+        "cpu.max": "20000 100000",
+        "memory.stat": f"anon {8 * MIB}\nfile {40 * MIB}\nshmem {MIB}\nanon_thp {MIB}\nslab_unreclaimable {MIB}",
+        "cpu.stat": "usage_usec 90\nthrottled_usec 0",
+    }
+    scope = {"memory.max": "max", "cpu.max": "20000 100000", "cpu.stat": "usage_usec 90\nthrottled_usec 40"}
+    box = cgroup(tmp_path, 2, {"scope/container": inner, "scope": scope})
+    assert (box.memory_used(), box.cpu()) == (10, (90, 40))
+    box.set_limit(MEMORY, 128)
+    box.set_limit(CPU, 1000)
+    box.close()
+    read = [
+        (tmp_path / level / name).read_text().strip()
+        for level in ("scope/container", "scope")
+        for name in ("memory.max", "cpu.max")
+    ]
+    assert read == [str(128 * MIB), "100000 100000", "max", "100000 100000"]
+
+
+def stored(directory):
+    shared = SharedFiles(str(directory))
+    with shared.locked() as state:
+        pass
+    shared.close()
+    return state
+
+
+def test_the_state_outlives_a_process_but_not_the_machines_boot(tmp_path, monkeypatch):
+    shared = SharedFiles(str(tmp_path))
+    with shared.locked() as state:
+        shared.save(state | {"unrecorded": {"x" * 9000: {}}})
+        shared.save(state | {"plan": 3})
+    shared.close()
+    assert stored(tmp_path) == empty_state() | {"plan": 3}
+    (tmp_path / "boot").write_text("another boot")
+    monkeypatch.setattr(files, "_MACHINE_BOOT", str(tmp_path / "boot"))
+    assert stored(tmp_path) == empty_state()
+
+
+@pytest.mark.parametrize("damage", [b"", b"\0" * 4096, b'{"origin": "1', b"[]"])
+def test_a_damaged_state_counts_as_empty(tmp_path, damage):
+    (tmp_path / "instant.json").write_bytes(damage)
+    assert stored(tmp_path) == empty_state()
+
+
+def test_only_one_process_has_the_lock(tmp_path, monkeypatch):
+    monkeypatch.setattr(files, "LOCK_WITHIN_S", 0.01)
+    first, second = SharedFiles(str(tmp_path)), SharedFiles(str(tmp_path))
+    with first.locked(), pytest.raises(TimeoutError, match="stays locked"), second.locked():
+        pass
+    with second.locked() as state:
+        assert state == empty_state()
+    first.close()
+    second.close()
+
+
+def test_the_watcher_imports_only_the_standard_library():
+    program = "import sys; sys.path.append('.'); import components.watcher.process; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-I", "-S", "-c", program], cwd=ROOT, text=True).split()
+    assert {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names == {"components", "__main__"}

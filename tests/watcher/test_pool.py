@@ -1,0 +1,119 @@
+"""Instant and ordinary raises share one pool, and neither undoes the other."""
+
+import pytest
+
+from components.watcher.plan import CPU, MEMORY
+from components.watcher.pool import OVERTAKES_S
+from tests.watcher.node import Node
+
+
+def test_a_raise_takes_what_is_left_and_no_more():
+    node = Node(memory=300)
+    node.add("app")
+    node.add("other", memory=100, permitted=False)
+    assert not node.grow("app", 250, 100)
+    assert node.limits(MEMORY) == {"app": 200, "other": 100}
+
+
+def test_a_container_between_two_runs_keeps_its_capacity():
+    node = Node(memory=300)
+    node.add("app")
+    node.add("restarts", memory=100).gone = True
+    node.grow("app", 250, 100)
+    assert node.limits(MEMORY)["app"] == 200
+
+
+def test_borrowed_cpu_takes_no_capacity():
+    node = Node(cpu=1800)
+    node.add("job", cpu=1700, permitted=False, counts_up_to={CPU: 100})
+    node.add("web").load = 900
+    node.run(1)
+    assert node.limits(CPU)["web"] == 1000
+
+
+def test_the_members_of_a_pod_stay_within_its_limit_together():
+    node = Node()
+    for name in ("app", "sidecar"):
+        node.add(name, parents={"pod": {MEMORY: 200}})
+    node.grow("app", 250, 100)
+    assert node.limits(MEMORY) == {"app": 136, "sidecar": 64}
+
+
+def test_a_pod_takes_no_more_than_its_own_limit():
+    node = Node(memory=300)
+    node.add("app")
+    for name in ("one", "two"):
+        node.add(name, memory=100, permitted=False, parents={"pod": {MEMORY: 100}})
+    node.grow("app", 250, 100)
+    assert node.limits(MEMORY)["app"] == 200
+
+
+def test_an_update_under_way_keeps_its_capacity():
+    node = Node(memory=300)
+    node.add("app")
+    node.add("other", permitted=False)
+    assert not node.claim("other", memory_limit=200).lacks
+    node.grow("app", 99, 100)
+    assert node.limits(MEMORY)["app"] == 100
+    node.agent.release("other", {})
+    assert node.grow("app", 110, 5)
+
+
+def test_an_ordinary_raise_that_was_overtaken_is_refused():
+    node = Node(memory=300)
+    node.add("app")
+    node.add("other", permitted=False)
+    node.grow("app", 100, 100)
+    assert node.claim("other", memory_limit=200).lacks == {MEMORY: 28}
+    assert not node.claim("other", memory_limit=172).lacks
+    node.steps += round(OVERTAKES_S * 200) + 1
+    assert not node.claim("other", memory_limit=200).lacks, "ResourceManager's grant knows of an old change"
+
+
+@pytest.mark.parametrize(
+    ("target", "kept"), [({CPU: 400}, 128), ({MEMORY: 64}, 128), ({MEMORY: 128}, None), ({MEMORY: 200}, None)]
+)
+def test_an_update_never_undoes_an_unrecorded_raise(target, kept):
+    node = Node()
+    node.add("app")
+    node.grow("app", 100, 100)
+    claimed = node.claim("app", **target)
+    assert (claimed.kept.get(MEMORY), claimed.unrecorded) == (kept, {MEMORY})
+    node.agent.release("app", {name: value for name, value in target.items() if name not in claimed.kept})
+    assert node.agent.unrecorded() == ({"app": {MEMORY: [128]}} if kept else {})
+
+
+def test_a_raise_that_podman_overwrote_is_written_again():
+    node = Node()
+    app = node.add("app")
+    node.claim("app", memory_limit=64, cpu_limit=400)
+    node.grow("app", 60, 100)
+    app.limits[MEMORY] = 64
+    node.agent.release("app", {MEMORY: 64, CPU: 400})
+    assert (app.limits[MEMORY], node.agent.unrecorded()) == (128, {"app": {MEMORY: [128]}})
+
+
+def test_the_owners_later_change_replaces_an_instant_one():
+    node = Node()
+    app = node.add("app")
+    node.grow("app", 60, 100)
+    app.limits[MEMORY] = 90
+    assert node.claim("app", cpu_limit=400) == ({}, frozenset(), {})
+
+
+def test_a_change_is_noted_before_it_is_written():
+    node = Node()
+    app = node.add("app")
+    app.set_limit = lambda _name, value: seen.append((value, node.agent.unrecorded()))
+    seen = []
+    node.grow("app", 60, 100)
+    assert seen[0] == (128, {"app": {MEMORY: [128]}})
+
+
+def test_a_withdrawn_permit_ends_before_the_watcher_is_told():
+    node = Node()
+    node.add("app")
+    node.run(0.3)
+    node.members["app"]["most"] = {}
+    node.install(wake=False)
+    assert not node.grow("app", 100, 100)

@@ -1,0 +1,116 @@
+"""When the watcher raises a limit, and when it leaves one alone."""
+
+import pytest
+
+from components.watcher.plan import CPU, MEMORY
+from tests.watcher.node import Node
+
+
+@pytest.mark.parametrize("mib_s", [1, 60, 500, 1500])
+@pytest.mark.parametrize("steady", [5, 45])
+def test_a_memory_peak_gets_room_before_it_reaches_the_limit(mib_s, steady):
+    node = Node()
+    node.add("app").used = steady
+    assert node.grow("app", 200, mib_s)
+    assert node.limits(MEMORY) == {"app": 256}
+    assert (node.reports[0]["before"], node.reports[-1]["after"]) == ({MEMORY: 64}, {MEMORY: 256})
+
+
+def test_slow_growth_is_raised_only_within_an_eighth_of_the_limit():
+    node = Node()
+    node.add("app")
+    node.grow("app", 55, 10)
+    assert not node.reports
+    node.grow("app", 57, 10)
+    assert [(one["after"], one["used_memory"], one["growth_mib_s"]) for one in node.reports] == [
+        ({MEMORY: 128}, 57, 10)
+    ]
+
+
+def test_a_leak_ends_at_its_maximum():
+    node = Node()
+    node.add("leak")
+    assert not node.grow("leak", 1000, 100)
+    assert node.limits(MEMORY) == {"leak": 256}
+
+
+def test_page_cache_and_steady_usage_are_no_need():
+    node = Node()
+    heap = node.add("heap", memory=1000)
+    heap.used = 950
+    node.add("recorder")
+    node.grow("recorder", 54, 1000, "cache")
+    node.run(2, lambda: setattr(heap, "used", 950 + node.steps % 15))
+    assert not node.reports
+
+
+def test_growth_at_the_expense_of_the_page_cache_is_seen():
+    node = Node()
+    app = node.add("app")
+    app.cache = 53
+    node.run(0.3)
+    node.run(0.49, lambda: (setattr(app, "used", app.used + 0.5), setattr(app, "cache", app.cache - 0.5)))
+    assert node.limits(MEMORY) == {"app": 128}
+
+
+def test_the_first_throttled_period_brings_a_whole_cpu_and_no_more():
+    node = Node()
+    web = node.add("web")
+    node.run(1)
+    web.load = 700
+    node.run(0.15)
+    assert node.limits(CPU) == {"web": 1000}
+    node.run(2)
+    assert [(one["after"], one["throttled_ms"]) for one in node.reports] == [({CPU: 1000}, 70)]
+
+
+def test_a_policy_with_a_factor_takes_its_steps():
+    node = Node()
+    web = node.add("web", factors={MEMORY: 2.0, CPU: 1.5})
+    node.run(1)
+    web.load = 600
+    node.run(2)
+    assert [one["after"][CPU] for one in node.reports] == [300, 450, 680]
+
+
+def test_a_start_and_a_load_within_the_limit_get_no_cpu():
+    node = Node()
+    node.add("starts", started_at=node.now).load = 900
+    node.add("fits").load = 190
+    node.run(1.9)
+    assert not node.reports
+    node.run(0.3)
+    assert node.limits(CPU) == {"starts": 1000, "fits": 200}
+
+
+def test_on_a_full_node_only_unused_cpu_is_taken():
+    node = Node(cpu=1800)
+    first, second = node.add("first"), node.add("second")
+    node.add("other", permitted=False)
+    node.run(1)
+    first.load = 900
+    node.run(1)
+    second.load = 1000
+    node.run(1)
+    assert node.limits(CPU) == {"first": 1000, "second": 600, "other": 200}
+    first.load = 0
+    node.run(0.6)
+    assert node.limits(CPU)["second"] == 1000
+    assert 200 <= node.limits(CPU)["first"] <= 600
+    assert node.reports[-2]["for_workload"] == "second"
+
+
+def test_containers_are_not_read_while_none_of_them_runs():
+    node = Node()
+    idle = [node.add(f"idle-{number}", 10, 8) for number in range(20)]
+    node.run(1)
+    before = [one.reads for one in idle]
+    node.run(5)
+    assert [one.reads for one in idle] == before
+
+
+def test_a_container_that_has_gone_stops_nothing():
+    node = Node()
+    node.add("gone").gone = True
+    node.add("app")
+    assert node.grow("app", 100, 100)
