@@ -59,14 +59,14 @@ def test_a_raise_after_a_kill_is_judged_only_when_the_peak_returns(play):
     assert [(one.verdict, one.oom_limit) for one in play.all(PerfEffect)] == [("HELPED", 256)]
 
 
-def test_a_service_that_stays_late_after_a_kill_keeps_its_memory(play):
-    steady(play, sample_s=1)
+def test_a_hung_service_loses_its_cpu_raise_but_keeps_the_memory_that_a_kill_proved_needed(play):
+    play.spin(steady(play, sample_s=1))
     play.added_ms = lambda: 2000
     play.wait(3)
-    play.kill("restarts", then_mib=5)
-    play.wait(45)
-    assert play.changes("web", "memory_limit") == [512]
-    assert "DID_NOT_HELP" not in verdicts(play)
+    play.kill("worker")
+    play.until(lambda: play.changes("web")[-1] == 200, 70)
+    play.wait(3)
+    assert (play.changes("web", "memory_limit"), verdicts(play)) == ([512], [])
 
 
 def test_a_spinner_with_a_random_latency_is_not_helped_and_keeps_nothing(play):

@@ -235,7 +235,7 @@ def oom_kill_and_restart(play):
     web.load, play.added_ms = 0.04, lambda: 0
     play.wait(play.rng.uniform(8, 20))
     verdict = "result: cannot tell"
-    if play.rng.random() < 0.5 and play.memory("web") > 256:
+    if play.rng.random() < 0.5 and play.memory("web") == 512:
         play.use_memory(play.rng.randrange(270, 380))
         verdict = "result: helped"
     play.wait(play.rng.choice((5, 90)))

@@ -126,7 +126,7 @@ def _after_relapse(facts: Facts) -> Record:
     if reading.trend.crosses_by_chance and (
         doubt := _within_noise(last.steps, replace(last.after, trend=reading.trend))
     ):
-        return replace(record, last_help=None, results=(*record.results, replace(last, doubt=doubt)))
+        return replace(record, last_help=None, results=_queued(record, replace(last, doubt=doubt)))
     return record
 
 
@@ -218,7 +218,12 @@ def _out_of_patience(facts: Facts, reading: Reading) -> bool:
 
 def _with_result(facts: Facts, result: Result) -> Record:
     record = facts.record.with_episode(steps=(), judged=None)
-    return replace(record, results=(*record.results, result), killed_at_mib=0)
+    return replace(record, results=_queued(record, result), killed_at_mib=0)
+
+
+def _queued(record: Record, result: Result) -> tuple[Result, ...]:
+    """The results with one more. Those after a kill stay last, so that they can wait without delaying others."""
+    return tuple(sorted((*record.results, result), key=lambda one: bool(one.killed_at_mib)))
 
 
 def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
@@ -228,7 +233,8 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
         return None
     result, needed = record.results[0], _was_needed(facts, record.results[0])
     returned = _peak_returned(facts, result) if result.killed_at_mib else needed
-    if returned is None and len(record.results) == 1:
+    overtaken = any(bool(later.killed_at_mib) == bool(result.killed_at_mib) for later in record.results[1:])
+    if returned is None and not overtaken:
         return None
     if result.better and needed is False:
         verdict = RaiseVerdict.NEEDLESS
