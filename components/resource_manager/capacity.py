@@ -27,7 +27,7 @@ class Share(NamedTuple):
     parents: tuple[Parent, ...] = ()
     """The pods or slices whose limits the workload shares with others, the outermost first."""
     cpu_by_use: bool = False
-    """Whether all of its CPU is measured use, and no limit."""
+    """Whether all of its CPU is measured usage, and no limit."""
     limits: Numbers | None = None
     """What it would take if its usage were zero; None: the same as `taken`."""
 
@@ -35,7 +35,7 @@ class Share(NamedTuple):
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     """The capacity one workload takes: the largest of the limits that it has, may have, or may return to.
 
-    That is desired, actual (last known; measured use where unlimited), and target and rollback of every action
+    That is desired, actual (last known; measured usage where unlimited), and target and rollback of every action
     open or held. What a background job borrows does not count.
     """
     return _capacity.amount(share(record, rows).taken)
@@ -64,7 +64,7 @@ def _taken(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[
 def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> list[Numbers]:
     """The amounts that a workload has, may get, or may return to. `unset` names the limits that it lacks."""
     sources: list[Numbers] = [NOTHING]
-    # A container that does not run keeps its capacity only if somebody asks for limits.
+    # A container that does not run keeps its capacity only if it has desired limits.
     if record.managed or record.running or (active and record.awaits_start):
         # While an action replaces "unlimited", the node's total that was written for it is still in force.
         by_use = record.unlimited.union(unset, *(row.rollback_unlimited for row in active))
@@ -78,7 +78,7 @@ def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset
 
 
 def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[str], int]) -> Iterable[Share]:
-    """The shares, less the CPU use of containers without a CPU limit that a limited one outranks.
+    """The shares, less the CPU usage of containers without a CPU limit that a limited one outranks.
 
     Such a container uses whatever is left. If that counted, it would take capacity from a higher priority.
     """

@@ -1,6 +1,6 @@
-"""Done, or rolled back: how actions and reconciles end, and that no reservation outlives its lease.
+"""Ends actions and reconciles by confirming them or rolling them back, and ends reservations with their lease.
 
-A limit that was not desired before is restored and then released: a failed action takes no container over.
+A limit that was not desired before is restored and then released: a failed action makes no container managed.
 """
 
 from typing import Final, TypeVar
@@ -31,7 +31,7 @@ from schemas.wording import difference
 ANSWER_WITHIN_S: Final = 10.0
 """How long an agent may take to report what is in force once a lease ended."""
 _CONCLUSIVE: Final = frozenset({Reason.UNKNOWN_WORKLOAD, Reason.NOT_RUNNING, Reason.QUERY_FAILED})
-"""Agent refusals that answer the question: no limits are in force, or they are unreadable. Others are retried."""
+"""Refusals that answer a status request: no limits are in force, or they are unreadable. Others are retried."""
 _End = TypeVar("_End", bound=Ended | Refusal)
 
 
@@ -176,7 +176,7 @@ def start_lease(work: UnitOfWork, action_id: str) -> Lease:
 
 
 def _end_lease(work: UnitOfWork, action_id: str) -> None:
-    """Forget an action's lease, and the question sent when it expired."""
+    """Forget an action's lease, and the status request that was sent when it expired."""
     work.live.leases.pop(action_id, None)
     work.live.requests.answered((Query.LEASE, action_id))
 

@@ -28,7 +28,7 @@ def test_an_event_that_a_container_is_gone_counts_at_once(bench: ResourceManager
     assert bench.validate(cpu=2100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_a_periodic_snapshot_without_it_counts_the_second_time(bench: ResourceManagerDriver) -> None:
+def test_a_container_is_gone_after_two_periodic_snapshots_without_it(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV)
     assert bench.validate("a-1", cpu=2100).allowed
 
@@ -36,14 +36,14 @@ def test_a_periodic_snapshot_without_it_counts_the_second_time(bench: ResourceMa
     assert bench.validate("a-2", cpu=2100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_the_same_snapshot_twice_is_not_two(bench: ResourceManagerDriver) -> None:
+def test_a_repeated_snapshot_counts_once(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV)
     bench.snapshot(NAV, seq=bench.seq)
 
     assert bench.validate("a-1", cpu=2100).allowed
 
 
-def test_seen_in_between_it_begins_to_count_anew(bench: ResourceManagerDriver) -> None:
+def test_a_sighting_resets_the_count_of_snapshots_without_a_container(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV)
     bench.snapshot(CAM, NAV)
     bench.snapshot(NAV)
@@ -101,7 +101,9 @@ def test_an_answer_about_one_container_proves_nothing_about_the_others(bench: Re
 
 
 @pytest.mark.parametrize("how", ["vanished", "stopped"])
-def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: ResourceManagerDriver, how: str) -> None:
+def test_an_absent_workload_keeps_its_capacity_and_state_for_the_hold(
+    bench: ResourceManagerDriver, how: str
+) -> None:
     bench.scaled(cpu_limit=2500)
     gone = () if how == "vanished" else (container("cam", 2500, 1024, running=False),)
     bench.snapshot(*gone, NAV, trigger=SnapshotTrigger.CONTAINER)
@@ -115,7 +117,7 @@ def test_an_absent_workload_keeps_its_room_and_state_for_the_hold(bench: Resourc
     assert f"resources/state/{NODE}/cam" not in bench.retained
 
 
-def test_created_anew_within_the_hold_it_has_its_desired_limits_again(bench: ResourceManagerDriver) -> None:
+def test_a_container_recreated_within_the_hold_gets_its_desired_limits(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     vanish(bench)
     bench.advance(HOLD_S - 1)
@@ -129,7 +131,9 @@ def test_created_anew_within_the_hold_it_has_its_desired_limits_again(bench: Res
     assert cleared(bench) == []
 
 
-def test_returning_after_the_hold_it_has_them_again_if_they_fit(bench: ResourceManagerDriver) -> None:
+def test_a_container_that_returns_after_the_hold_gets_its_desired_limits_if_they_fit(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.scaled(cpu_limit=2500)
     vanish(bench)
     bench.advance(HOLD_S + 1)
@@ -153,7 +157,7 @@ def returned_without_room(bench: ResourceManagerDriver) -> None:
     )
 
 
-def test_returning_later_what_no_longer_fits_is_failed_with_the_numbers(bench: ResourceManagerDriver) -> None:
+def test_desired_limits_that_no_longer_fit_fail_with_the_numbers(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
 
     state = bench.state()
@@ -169,7 +173,7 @@ def test_returning_later_what_no_longer_fits_is_failed_with_the_numbers(bench: R
     assert bench.last == []
 
 
-def test_when_room_frees_it_has_its_limits_again(bench: ResourceManagerDriver) -> None:
+def test_withheld_limits_are_applied_when_capacity_is_freed(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
     bench.scaled("a-3", "nav", cpu_limit=3000)
 
@@ -181,7 +185,7 @@ def test_when_room_frees_it_has_its_limits_again(bench: ResourceManagerDriver) -
     assert (bench.state().sync_state, bench.state().reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_its_room_is_not_given_away_once_it_waits_only_for_the_update(bench: ResourceManagerDriver) -> None:
+def test_readmitted_limits_are_allocated_before_they_are_applied(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
     bench.scaled("a-3", "nav", cpu_limit=3000)
     bench.advance(0.25)
@@ -189,7 +193,7 @@ def test_its_room_is_not_given_away_once_it_waits_only_for_the_update(bench: Res
     assert bench.validate("a-4", "nav", cpu=3001).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_what_waits_for_room_may_be_scaled_to_what_fits(bench: ResourceManagerDriver) -> None:
+def test_a_withheld_workload_can_be_scaled_to_a_limit_that_fits(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
 
     bench.scaled("a-3", "cam", cpu_limit=2500)
@@ -199,7 +203,7 @@ def test_what_waits_for_room_may_be_scaled_to_what_fits(bench: ResourceManagerDr
     assert bench.capacity().allocated.cpu == 7000
 
 
-def test_what_waits_for_room_is_not_scaled_to_what_does_not_fit(bench: ResourceManagerDriver) -> None:
+def test_a_withheld_workload_is_not_scaled_to_a_limit_that_does_not_fit(bench: ResourceManagerDriver) -> None:
     returned_without_room(bench)
 
     reply = bench.validate("a-3", "cam", cpu=3000)
@@ -208,7 +212,7 @@ def test_what_waits_for_room_is_not_scaled_to_what_does_not_fit(bench: ResourceM
     assert bench.validate("a-4", "cam", memory=1100).reason is Reason.INSUFFICIENT_CPU, "the whole desired counts"
 
 
-def test_limits_that_waited_for_room_come_back_with_an_action_only_if_they_still_fit(
+def test_limits_that_waited_for_capacity_come_back_with_an_action_only_if_they_still_fit(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.scaled("a-1", cpu_limit=4000, memory_limit=8000)
@@ -231,7 +235,7 @@ def test_limits_that_waited_for_room_come_back_with_an_action_only_if_they_still
     assert room.allocated.memory + room.reserved.memory <= room.total.memory
 
 
-def test_a_failed_action_on_what_waited_for_room_goes_back_to_what_was_in_force(
+def test_a_failed_action_on_a_withheld_workload_returns_to_the_limits_in_force(
     bench: ResourceManagerDriver,
 ) -> None:
     returned_without_room(bench)
@@ -338,7 +342,7 @@ def test_generations_go_on_after_a_container_was_removed(bench: ResourceManagerD
     assert bench.scaled("a-2", cpu_limit=2600).generation == first.generation + 1
 
 
-def test_after_a_restart_it_has_them_again_only_when_the_use_of_unlimited_ones_is_told(
+def test_after_a_restart_withheld_limits_wait_for_the_usage_of_unlimited_containers(
     kept: ResourceManagerDriver,
 ) -> None:
     returned_without_room(kept)
@@ -383,12 +387,12 @@ def test_lowering_an_absent_workload_frees_its_capacity_at_once_and_holds_at_its
 
 
 @pytest.mark.parametrize("asked", [{"cpu": 4000}, {"cpu": 4010}, {"cpu": 2000, "memory": 512}, {}])
-def test_nothing_else_can_be_asked_for_it(bench, asked):
+def test_an_absent_workload_accepts_only_a_decrease(bench, asked):
     leave(bench, "stopped")
     assert bench.validate("a-2", **asked).reason is Reason.NOT_RUNNING
 
 
-def test_it_is_not_lowered_while_an_earlier_write_may_still_land(bench):
+def test_an_absent_workload_is_not_lowered_while_an_earlier_write_may_still_land(bench):
     leave(bench, "stopped")
     bench.snapshot(container("cam", running=False, busy=True), NAV)
     assert bench.validate("early", cpu=2000).reason is Reason.NOT_RUNNING
@@ -396,7 +400,7 @@ def test_it_is_not_lowered_while_an_earlier_write_may_still_land(bench):
     assert lower(bench).verdict is Verdict.SYNCHRONIZED
 
 
-def test_a_later_failure_does_not_roll_back_to_what_it_had_before(bench):
+def test_a_later_failure_does_not_undo_the_decrease_of_an_absent_workload(bench):
     leave(bench, "vanished")
     lower(bench)
     bench.snapshot(container("cam", runtime_id="cam-id-2"), NAV)
@@ -404,7 +408,7 @@ def test_a_later_failure_does_not_roll_back_to_what_it_had_before(bench):
     assert bench.state().desired == Limits(cpu_limit=2000)
 
 
-def test_it_also_frees_what_an_action_holds_that_failed_because_the_container_ended(bench):
+def test_lowering_an_absent_workload_frees_the_reservation_of_its_failed_action(bench):
     bench.scaled("a-1", cpu_limit=4000)
     recorded = bench.recorded("a-2", cpu_limit=2000)
     vanish(bench)

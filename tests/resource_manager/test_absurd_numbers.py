@@ -20,7 +20,7 @@ def stranger_reports(bench: ResourceManagerDriver, **values: int) -> None:
     bench.deliver(ActualReport(**names, **told, result=UpdateResult.FAILED))
 
 
-def test_drift_is_seen_and_mended_after_a_report_with_the_highest_attempt_there_is(
+def test_drift_is_corrected_after_a_report_with_the_highest_attempt_there_is(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.scaled("a-1", cpu_limit=2500)
@@ -37,7 +37,7 @@ def test_drift_is_seen_and_mended_after_a_report_with_the_highest_attempt_there_
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_drift_is_mended_above_a_fence_with_the_highest_attempt_there_is(bench: ResourceManagerDriver) -> None:
+def test_drift_is_corrected_above_a_fence_with_the_highest_attempt_there_is(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     before = bench.state().generation
 
@@ -48,7 +48,7 @@ def test_drift_is_mended_above_a_fence_with_the_highest_attempt_there_is(bench: 
     assert sent.attempt == 1
 
 
-def test_a_fence_that_no_generation_can_exceed_is_not_learned_from(bench: ResourceManagerDriver) -> None:
+def test_a_fence_that_no_generation_can_exceed_is_ignored(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     before = bench.state().generation
 
@@ -60,7 +60,7 @@ def test_a_fence_that_no_generation_can_exceed_is_not_learned_from(bench: Resour
     assert bench.state().generation == before + 1
 
 
-def test_a_report_with_such_a_fence_is_answered_and_the_action_ends(bench: ResourceManagerDriver) -> None:
+def test_a_report_with_an_absurd_fence_is_answered_and_ends_the_action(bench: ResourceManagerDriver) -> None:
     granted = bench.recorded("a-1", cpu_limit=2500)
 
     fence = Fence(generation=LARGEST_INTEGER, attempt=1)
@@ -71,7 +71,7 @@ def test_a_report_with_such_a_fence_is_answered_and_the_action_ends(bench: Resou
 
 
 @pytest.mark.parametrize(("generation", "revision"), [(LARGEST_INTEGER, 1), (1, LARGEST_INTEGER - 1)])
-def test_a_state_with_such_numbers_is_not_taken_for_the_word_of_a_lost_ledger(
+def test_a_state_with_an_absurd_generation_is_not_taken_over(
     bench: ResourceManagerDriver, generation: int, revision: int
 ) -> None:
     forged = ResourceState(

@@ -78,7 +78,7 @@ def test_a_job_counts_whole_while_it_does_not_yield(lent, containers, why):
 @pytest.mark.parametrize(
     "other", [nav(shares=2, place=POD), nav(None, place=ELSEWHERE), nav(shares=2, policy=BACKGROUND)]
 )
-def test_a_pod_beside_it_and_those_that_were_promised_nothing_are_not_in_the_way(lent, other):
+def test_another_pod_and_unwatched_unlimited_containers_do_not_prevent_borrowing(lent, other):
     lent.snapshot(job(), other)
     assert lent.state().cpu_baseline == 200
 
@@ -103,7 +103,7 @@ def test_nothing_is_borrowed_unless_policy_manager_plans_it(lent, end):
     assert lent.capacity().allocated.cpu == 11_000
 
 
-def test_a_limit_by_hand_is_allocated_whatever_an_older_plan_says(lent):
+def test_a_manual_limit_is_allocated_despite_an_older_plan(lent):
     assert lent.validate("a-1", cpu=1001).reason is Reason.INSUFFICIENT_CPU
     lent.scaled("a-2", cpu_limit=900)
     lent.deliver(plan(200, 5000))

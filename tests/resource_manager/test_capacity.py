@@ -94,7 +94,7 @@ def row(stage: Stage, target: Limits, rollback: Limits, unlimited: frozenset[str
         ("infeasible is told before short", (0, 0), (3000, 15_361), limits(3000, 15_361), Reason.INFEASIBLE),
     ],
 )
-def test_a_request_is_judged_by_the_room_of_its_node(
+def test_a_request_is_judged_by_the_capacity_of_its_node(
     case: str, before: tuple[int, int], after: tuple[int, int], asked: Limits, reason: Reason | None
 ) -> None:
     refusal = judged(EIGHT, amount(*before), amount(*after), Limits(), asked)
@@ -102,7 +102,7 @@ def test_a_request_is_judged_by_the_room_of_its_node(
     assert (refusal.reason if refusal else None) is reason, case
 
 
-def test_a_refusal_says_what_is_needed_and_where_the_room_went() -> None:
+def test_a_refusal_says_what_is_needed_and_where_the_capacity_went() -> None:
     refusal = judged(EIGHT, amount(2000), amount(5000), Limits(), limits(5000))
 
     assert refusal is not None
@@ -147,7 +147,7 @@ def test_the_maximum_itself_is_granted() -> None:
     assert judged(wide, NONE, amount(3000, 512), limits(3000, 512), limits(3000, 512)) is None
 
 
-def test_a_node_already_over_grants_no_more_but_lets_everyone_lower() -> None:
+def test_an_overfull_node_grants_only_decreases() -> None:
     over = room(amount(8000, 8192), amount(9000, 9000), amount(1000, 1024))
 
     assert over.available == NONE
@@ -158,7 +158,7 @@ def test_a_node_already_over_grants_no_more_but_lets_everyone_lower() -> None:
     assert judged(over, amount(2000), amount(2000), Limits(), limits(2000)) is None
 
 
-def test_lowering_needs_no_room_even_from_more_than_the_node_may_give() -> None:
+def test_lowering_needs_no_capacity_even_from_more_than_the_node_may_give() -> None:
     full = room(amount(8000, 8192), amount(8000, 1000), amount(1000, 1024))
 
     assert judged(full, amount(8000, 1000), amount(7500, 1000), Limits(), limits(7500)) is None
@@ -248,13 +248,13 @@ def test_lowering_needs_no_room_even_from_more_than_the_node_may_give() -> None:
         ("nothing, after the hold", record(actual=limits(500, 100), desired=limits(4000), dormant=True), [], NONE),
     ],
 )
-def test_a_container_takes_the_most_it_is_or_may_become(
+def test_a_container_takes_the_highest_limit_that_it_has_or_may_get(
     case: str, workload: WorkloadRecord, rows: list[ActionRow], expected: Amount
 ) -> None:
     assert allocated(workload, rows) == expected, case
 
 
-def test_what_has_no_limit_is_named_and_counted_by_its_use() -> None:
+def test_an_unlimited_container_is_named_and_counted_by_its_usage() -> None:
     containers = [
         record(name="limited", actual=limits(2000, 1024)),
         record(name="no-cpu-limit", actual=limits(None, 100), usage=amount(300, 50)),

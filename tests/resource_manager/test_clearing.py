@@ -32,7 +32,7 @@ def test_deleting_its_retained_state_releases_a_workload(bench: ResourceManagerD
     assert bench.recorded("a-2", cpu_limit=2600).generation == done.generation + 1
 
 
-def test_a_released_workload_is_decided_on_as_generation_nothing(bench: ResourceManagerDriver) -> None:
+def test_a_released_workload_has_generation_zero_for_new_actions(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.deliver(STATE_OF_CAM)
 
@@ -79,7 +79,7 @@ def test_the_echo_of_our_own_deletion_from_before_a_restart_releases_nothing(tmp
 
 
 @pytest.mark.parametrize("how_far", ["reserved", "recorded", "failed and held"])
-def test_what_an_action_has_not_finished_with_is_not_released(bench: ResourceManagerDriver, how_far: str) -> None:
+def test_a_workload_with_an_open_action_is_not_released(bench: ResourceManagerDriver, how_far: str) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     bench.validate("a-2", cpu=2600)
     if how_far != "reserved":
@@ -125,7 +125,7 @@ def test_the_echo_of_our_own_deletion_releases_nothing(bench: ResourceManagerDri
     assert bench.state().desired is None
 
 
-def test_the_state_of_what_is_long_gone_is_deleted_when_it_is_met(bench: ResourceManagerDriver) -> None:
+def test_a_received_state_of_a_long_removed_workload_is_deleted(bench: ResourceManagerDriver) -> None:
     ghost = ResourceState(
         id="x", node=NODE, workload_id="ghost", sync_state=SyncState.UNKNOWN, generation=0, revision=4
     )
@@ -151,7 +151,7 @@ def test_an_echo_of_a_state_whose_workload_left_since_is_deleted_again(bench: Re
     assert bench.deliver(state) == [STATE_OF_CAM]
 
 
-def test_a_state_nobody_has_a_container_for_is_kept_for_the_hold_and_then_goes(
+def test_a_state_without_a_container_is_deleted_after_the_hold(
     bench: ResourceManagerDriver,
 ) -> None:
     lost = ResourceState(
@@ -226,7 +226,7 @@ def test_forgetting_a_node_leaves_nothing_open(bench: ResourceManagerDriver, how
     assert bench.scaled("a-9", cpu_limit=2600).success
 
 
-def test_a_forgotten_node_may_return_with_an_agent_that_counts_its_lives_anew(
+def test_a_forgotten_node_may_return_with_a_lower_boot_id(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.snapshot(CAM, NAV, seq=500)
@@ -254,7 +254,7 @@ def forged(bench: ResourceManagerDriver, **changes: object) -> ResourceState:
         pytest.param({"revision": 10**6}, id="as of a later revision"),
     ],
 )
-def test_a_state_that_somebody_overwrote_is_said_again(
+def test_a_state_that_somebody_overwrote_is_published_again(
     bench: ResourceManagerDriver, changes: dict[str, object]
 ) -> None:
     bench.scaled(cpu_limit=2500)
@@ -274,7 +274,7 @@ def test_a_state_that_somebody_overwrote_is_said_again(
     assert bench.all(ResourceState) == [], "its own echo is no news"
 
 
-def test_an_echo_that_comes_late_is_not_taken_for_anothers_word(bench: ResourceManagerDriver) -> None:
+def test_a_late_echo_is_not_taken_for_a_foreign_state(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=2500)
     states = bench.all(ResourceState)
     assert len(states) == 2, "PENDING and APPLYING"
@@ -285,7 +285,7 @@ def test_an_echo_that_comes_late_is_not_taken_for_anothers_word(bench: ResourceM
     assert bench.advance(5) == []
 
 
-def test_two_who_contradict_each_other_do_not_flood_the_bus(bench: ResourceManagerDriver) -> None:
+def test_conflicting_state_writers_are_rate_limited(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     said = 0
     for _ in range(40):

@@ -42,7 +42,9 @@ def sent_within(bench: ResourceManagerDriver, seconds: float) -> list[Reconcile]
     return [said for said in bench.advance(seconds) if isinstance(said, Reconcile)]
 
 
-def test_changed_again_within_a_minute_it_is_told_and_left(contested: ResourceManagerDriver) -> None:
+def test_a_limit_changed_again_within_a_minute_is_reported_and_not_corrected(
+    contested: ResourceManagerDriver,
+) -> None:
     assert is_contested(contested)
     message = str(contested.state().message)
     for part in ("2500", "50", "cgroup", "piriscale own cam"):
@@ -51,7 +53,7 @@ def test_changed_again_within_a_minute_it_is_told_and_left(contested: ResourceMa
     assert is_contested(contested)
 
 
-def test_changed_again_later_it_is_corrected_again(bench: ResourceManagerDriver) -> None:
+def test_a_limit_changed_again_later_is_corrected_again(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
     bench.advance(61)
@@ -59,9 +61,7 @@ def test_changed_again_later_it_is_corrected_again(bench: ResourceManagerDriver)
 
 
 @pytest.mark.parametrize("apart_s", [61, 1200])
-def test_changed_a_third_time_it_is_told_however_patient_the_other_is(
-    bench: ResourceManagerDriver, apart_s: int
-) -> None:
+def test_a_third_change_within_an_hour_is_contested(bench: ResourceManagerDriver, apart_s: int) -> None:
     """A job that runs every minute was undone each time, and nobody heard of it."""
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(2):
@@ -71,7 +71,7 @@ def test_changed_a_third_time_it_is_told_however_patient_the_other_is(
     assert is_contested(bench)
 
 
-def test_changed_now_and_then_it_is_corrected_each_time(bench: ResourceManagerDriver) -> None:
+def test_rare_changes_are_corrected_each_time(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     for _ in range(4):
         corrected(bench)
@@ -86,7 +86,7 @@ def test_another_limit_than_the_corrected_one_is_corrected(bench: ResourceManage
     assert len(bench.all(Reconcile)) == 1
 
 
-def test_it_stands_though_the_kernel_shows_the_desired_value_now_and_then(
+def test_a_contest_lasts_although_the_kernel_sometimes_shows_the_desired_value(
     contested: ResourceManagerDriver,
 ) -> None:
     for _ in range(20):
@@ -98,7 +98,7 @@ def test_it_stands_though_the_kernel_shows_the_desired_value_now_and_then(
         assert is_contested(contested)
 
 
-def test_after_five_quiet_minutes_it_is_corrected(contested: ResourceManagerDriver) -> None:
+def test_a_contested_limit_is_corrected_after_five_quiet_minutes(contested: ResourceManagerDriver) -> None:
     contested.advance(200)
     assert seen(contested, 60) == []
     assert sent_within(contested, 299) == []
@@ -110,13 +110,13 @@ def test_after_five_quiet_minutes_it_is_corrected(contested: ResourceManagerDriv
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_quiet_at_the_desired_value_it_is_synchronized(contested: ResourceManagerDriver) -> None:
+def test_a_contest_that_ends_at_the_desired_value_is_synchronized(contested: ResourceManagerDriver) -> None:
     seen(contested, 2500)
     assert sent_within(contested, 301) == []
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.SYNCHRONIZED, None)
 
 
-def test_an_action_ends_it(contested: ResourceManagerDriver) -> None:
+def test_an_action_ends_a_contest(contested: ResourceManagerDriver) -> None:
     """As `piriscale own` sends one that asks for what is desired."""
     contested.scaled("a-2", cpu_limit=2500)
     assert (contested.state().sync_state, contested.state().reason) == (SyncState.SYNCHRONIZED, None)
@@ -131,11 +131,11 @@ def test_limits_lost_by_restarts_are_no_contest(bench: ResourceManagerDriver) ->
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_restart_of_the_container_ends_it(contested: ResourceManagerDriver) -> None:
+def test_a_restart_of_the_container_ends_a_contest(contested: ResourceManagerDriver) -> None:
     assert len(seen(contested, 2000, started_at=2)) == 1
 
 
-def test_it_outlives_a_restart_of_resource_manager(kept: ResourceManagerDriver) -> None:
+def test_a_contest_outlives_a_restart_of_resource_manager(kept: ResourceManagerDriver) -> None:
     kept.scaled("a-1", cpu_limit=2500)
     corrected(kept)
     seen(kept, 50)
@@ -150,7 +150,7 @@ def test_it_outlives_a_restart_of_resource_manager(kept: ResourceManagerDriver) 
     assert len({sent.action_id for sent in sent_within(kept, 3)}) == 1
 
 
-def test_it_is_told_again_after_the_node_was_away(contested: ResourceManagerDriver) -> None:
+def test_a_contest_is_reported_again_after_the_node_was_away(contested: ResourceManagerDriver) -> None:
     contested.agent_is(ConnectionState.READY)
     contested.agent_is(ConnectionState.LOST)
     contested.agent_is(ConnectionState.READY)
@@ -158,7 +158,7 @@ def test_it_is_told_again_after_the_node_was_away(contested: ResourceManagerDriv
     assert is_contested(contested)
 
 
-def test_what_is_known_of_the_other_is_told(bench: ResourceManagerDriver) -> None:
+def test_a_contest_reports_how_the_change_was_detected(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     corrected(bench)
     bench.snapshot(container("cam", 50, 1024), NAV, trigger=SnapshotTrigger.CONTAINER)

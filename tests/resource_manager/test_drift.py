@@ -18,7 +18,7 @@ from tests.resource_manager.bench import NODE, ResourceManagerDriver, container
 NAV = container("nav", 3000, 2048)
 
 
-def test_a_difference_is_drift_and_is_sent_back(scaled: ResourceManagerDriver) -> None:
+def test_a_difference_is_drift_and_starts_a_reconcile(scaled: ResourceManagerDriver) -> None:
     generation = scaled.state().generation
     scaled.snapshot(container("cam", 700, 1024), NAV)
 
@@ -109,7 +109,7 @@ def test_what_was_overwritten_before_a_reconcile_was_reported_is_drift_again(
     assert (scaled.state().sync_state, scaled.state().reason) == (SyncState.DRIFT_DETECTED, Reason.CONTESTED)
 
 
-def test_drift_told_during_an_action_that_records_nothing_is_judged_when_that_ends(
+def test_drift_reported_during_an_action_that_records_nothing_is_judged_when_that_ends(
     scaled: ResourceManagerDriver,
 ) -> None:
     scaled.validate("a-2", cpu=2600)
@@ -185,7 +185,7 @@ def test_the_next_attempt_is_sent_again_should_the_controller_lose_it(scaled: Re
     assert (again.action_id, again.attempt) == (sent.action_id, sent.attempt + 1)
 
 
-def test_a_failed_workload_is_tried_further_and_further_apart_until_it_heals(
+def test_a_failed_workload_is_retried_with_growing_delays_until_it_heals(
     scaled: ResourceManagerDriver,
 ) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
@@ -227,7 +227,7 @@ def test_an_expired_reconcile_ends_and_is_sent_again_for_the_present_boot(scaled
 
 
 @pytest.mark.parametrize("reason", [Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD])
-def test_reconciles_that_come_out_of_step_each_time_follow_further_and_further_apart(
+def test_outdated_reconciles_are_retried_with_growing_delays(
     scaled: ResourceManagerDriver, reason: Reason
 ) -> None:
     """Else a node with a second master, or a clock gone wrong, is sent one each second for ever."""
@@ -248,7 +248,7 @@ def test_reconciles_that_come_out_of_step_each_time_follow_further_and_further_a
     assert scaled.all(Reconcile), "after one that succeeded the next is soon tried again"
 
 
-def test_an_agents_restart_ends_the_reconcile_and_judges_anew(scaled: ResourceManagerDriver) -> None:
+def test_an_agents_restart_ends_the_reconcile_and_judges_again(scaled: ResourceManagerDriver) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV)
     sent = scaled.only(Reconcile)
 

@@ -51,7 +51,7 @@ def test_an_agent_that_was_sent_a_generation_above_ours_is_sent_a_newer_one(scal
         (SnapshotTrigger.START, ReconcileCause.AGENT_START),
     ],
 )
-def test_a_reconcile_tells_what_made_it_necessary(
+def test_a_reconcile_reports_what_made_it_necessary(
     scaled: ResourceManagerDriver, trigger: SnapshotTrigger, cause: ReconcileCause
 ) -> None:
     scaled.snapshot(container("cam", 700, 1024), NAV, trigger=trigger)

@@ -39,7 +39,7 @@ def test_report_shows_drift_and_leaves_it() -> None:
 
 
 @pytest.mark.parametrize("cause", ["the node was away", "it could not be read"])
-def test_report_does_not_go_on_telling_a_cause_that_has_gone(cause: str) -> None:
+def test_report_mode_clears_a_cause_that_has_gone(cause: str) -> None:
     bench = drifting("report")
     bench.agent_is(ConnectionState.READY)
     if cause == "the node was away":
@@ -115,7 +115,7 @@ def test_limits_lost_by_a_restart_or_a_new_creation_are_always_applied_again(
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_change_by_hand_after_a_restart_that_kept_the_limits_is_adopted() -> None:
+def test_a_foreign_change_after_a_restart_that_kept_the_limits_is_adopted() -> None:
     bench = drifting("adopt")
     bench.snapshot(container("cam", 2500, 1024, started_at=2), NAV)
     bench.snapshot(container("cam", 700, 1024, started_at=2), NAV)
@@ -134,7 +134,7 @@ def test_limits_lost_before_the_update_was_reported_are_applied_again_not_adopte
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2600)
 
 
-def test_a_change_by_hand_is_adopted_though_the_snapshot_overtook_the_report() -> None:
+def test_a_foreign_change_is_adopted_although_the_snapshot_overtook_the_report() -> None:
     bench = drifting("adopt")
     recorded = bench.recorded("a-2", cpu_limit=2600)
     bench.snapshot(container("cam", 2600, 1024), NAV, seq=50)

@@ -30,7 +30,7 @@ def raised(bench, first, **more):
 
 @pytest.mark.parametrize("run", [1, 2])
 @pytest.mark.parametrize("percent", [10, 80, 90])
-def test_an_edited_unit_holds_and_is_told(bench, caplog, run, percent):
+def test_an_edited_unit_keeps_its_limit_and_causes_a_notice(bench, caplog, run, percent):
     raised(bench, cam(1, 200, 20))
     bench.reopen()
     assert sent_at(bench, cam(run, percent * 10, percent), NAV) == []
@@ -73,7 +73,7 @@ def test_an_override_that_stays_is_named_with_its_command(bench, caplog):
     assert r"run as user 7: rm '/run/a\x2db.conf' && systemctl --user daemon-reload" in caplog.text
 
 
-def test_limits_from_before_the_unit_was_known_stay_and_are_told_once(bench, caplog):
+def test_limits_from_before_the_unit_was_known_stay_with_one_notice(bench, caplog):
     raised(bench, cam(1, 200))
     for _ in range(2):
         bench.snapshot(cam(1, 800, 90), NAV)
@@ -101,7 +101,7 @@ def test_a_member_is_not_held_at_the_earlier_limit_of_its_pod(bench, own, before
 @pytest.mark.parametrize(
     ("before", "desired"), [({}, None), (None, RAISED), ({"cpu_limit": "cpu.max=90000"}, RAISED)]
 )
-def test_another_option_holds(bench, before, desired):
+def test_a_container_recreated_with_another_option_keeps_that_limit(bench, before, desired):
     raised(bench, cam(1, 200, options=before))
     bench.snapshot(cam(2, 900, options={"cpu_limit": "cpu.max=90000"}), NAV)
     assert bench.state().desired == desired

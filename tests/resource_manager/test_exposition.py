@@ -28,7 +28,7 @@ def drifting(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 1000))
 
 
-def test_an_agent_that_went_away_is_told_from_one_that_is_there() -> None:
+def test_metrics_distinguish_an_absent_agent_from_a_present_one() -> None:
     bench = ResourceManagerDriver()
     bench.info()
     assert shown(bench)["piriscale_node_up", NODE] == 1, "known, and nothing bad was heard of it"
@@ -62,7 +62,7 @@ def test_a_forgotten_node_leaves_no_series_not_even_of_its_drifts() -> None:
     assert nodes_and_workloads(bench) == set()
 
 
-def test_labels_beside_names_are_words_of_enums() -> None:
+def test_metric_labels_other_than_names_are_enum_values() -> None:
     bench = ResourceManagerDriver(rules=settings(drift="report"))
     drifting(bench)
     states = {name[3] for name in shown(bench) if name[0] == "piriscale_sync_state"}

@@ -63,7 +63,7 @@ def lost(bench: ResourceManagerDriver) -> None:
 
 @pytest.mark.parametrize("restarted", [False, True], ids=["at once", "just after a restart"])
 @pytest.mark.parametrize("generation", [EPOCH_S + 500, BELIEVED, *NOT_BELIEVED])
-def test_a_healthy_ledger_says_over_a_forged_state_and_counts_it(
+def test_a_healthy_ledger_overwrites_a_forged_state_and_counts_it(
     healthy: ResourceManagerDriver, generation: int, restarted: bool
 ) -> None:
     before = healthy.state()
@@ -82,7 +82,7 @@ def test_a_healthy_ledger_says_over_a_forged_state_and_counts_it(
     assert healthy.scaled("a-2", cpu_limit=2600).generation < EPOCH_S + 2000
 
 
-def test_a_forged_state_with_an_earlier_revision_is_said_over_too(healthy: ResourceManagerDriver) -> None:
+def test_a_forged_state_with_an_earlier_revision_is_overwritten_too(healthy: ResourceManagerDriver) -> None:
     healthy.deliver(forged(EPOCH_S + 500, revision=healthy.state().revision - 1))
     healthy.retained[f"resources/state/{NODE}/cam"] = forged(EPOCH_S + 500)
     healthy.advance(1)
@@ -91,7 +91,7 @@ def test_a_forged_state_with_an_earlier_revision_is_said_over_too(healthy: Resou
 
 
 @pytest.mark.parametrize("generation", NOT_BELIEVED)
-def test_a_lost_ledger_takes_no_generation_that_leaves_no_room(
+def test_a_lost_ledger_takes_no_generation_that_cannot_be_incremented(
     healthy: ResourceManagerDriver, generation: int
 ) -> None:
     lost(healthy)
@@ -169,7 +169,7 @@ def test_what_an_old_copy_takes_over_is_within_policy_too(healthy: ResourceManag
     assert healthy.state().reason is Reason.INFEASIBLE
 
 
-def test_what_was_heard_early_is_no_claim_once_a_lease_has_passed(
+def test_an_early_state_is_not_taken_over_once_a_lease_has_passed(
     healthy: ResourceManagerDriver, tmp_path: Path
 ) -> None:
     said = old_copy(healthy, tmp_path)

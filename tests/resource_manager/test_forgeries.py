@@ -118,7 +118,7 @@ def agent_speaks(bench: ResourceManagerDriver) -> list[Message | Cleared]:
 
 @profile(max_examples=60, deadline=None)
 @given(st.lists(STATES, max_size=8))
-def test_random_forged_states_change_neither_ledger_nor_kernel_nor_room(
+def test_random_forged_states_change_neither_ledger_nor_kernel_nor_capacity(
     forgeries: list[ResourceState],
 ) -> None:
     """Capacity, control/scaling and perf/state are not even heard."""
@@ -142,7 +142,7 @@ def test_random_forged_states_change_neither_ledger_nor_kernel_nor_room(
 
 @profile(max_examples=20, deadline=None)
 @given(st.lists(STATES | AGENT_WORDS, max_size=8))
-def test_who_speaks_for_an_agent_changes_nothing_once_it_speaks_itself(forgeries: list[Message]) -> None:
+def test_forged_reports_have_no_effect_once_the_real_agent_reports(forgeries: list[Message]) -> None:
     """Except: a fence of a higher generation proves an old copy, so its state is taken over."""
     bench = with_2500m()
     allocated = bench.capacity().allocated

@@ -71,7 +71,7 @@ def test_a_disk_that_cannot_be_written_grants_nothing_and_says_so(bench: Resourc
     assert bench.component.problem is None
 
 
-def test_an_agent_is_not_blamed_for_what_could_not_be_written_down_and_is_asked_at_once(
+def test_an_agent_is_not_blamed_for_what_could_not_be_stored_and_is_asked_at_once(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.agent_is(ConnectionState.READY)
@@ -112,7 +112,7 @@ def test_a_target_that_cannot_be_written_is_not_recorded_but_still_reserved(benc
 
 
 @pytest.mark.parametrize("request_kind", ["report", "abandon"])
-def test_what_cannot_be_answered_truly_is_not_answered_since_it_is_repeated(
+def test_a_report_that_cannot_be_stored_gets_no_answer_so_that_it_is_repeated(
     bench: ResourceManagerDriver, request_kind: str
 ) -> None:
     bench.recorded(cpu_limit=2500)
@@ -136,14 +136,14 @@ def test_what_cannot_be_answered_truly_is_not_answered_since_it_is_repeated(
     assert bench.state().sync_state is not SyncState.APPLYING
 
 
-def test_a_bug_is_an_answer_to_who_asked_since_its_action_would_never_end(bench: ResourceManagerDriver) -> None:
+def test_a_bug_gets_an_error_reply_so_that_the_action_ends(bench: ResourceManagerDriver) -> None:
     (answer,) = bench.component.failed(VALIDATE, ZeroDivisionError(), bench.now) or []
     assert isinstance(answer, ValidateReply)
     assert (answer.allowed, answer.reason) == (False, Reason.INVALID_TARGET)
     assert bench.component.failed(bench.state(), ZeroDivisionError(), bench.now) is None
 
 
-def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: ResourceManagerDriver) -> None:
+def test_a_reconcile_that_could_not_be_stored_is_not_sent(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
         with pytest.raises(StorageError):
@@ -155,7 +155,7 @@ def test_a_reconcile_that_could_not_be_written_down_is_not_sent(bench: ResourceM
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_a_snapshot_that_could_not_be_written_down_does_not_count(bench: ResourceManagerDriver) -> None:
+def test_a_snapshot_that_could_not_be_stored_does_not_count(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     with full_disk(bench.path):
         for _ in range(4):  # as the shell tries again
@@ -221,7 +221,7 @@ def refused(bench: ResourceManagerDriver, item: object) -> None:
     assert bench.component.failed(item, tried(bench, item), bench.now) == []
 
 
-def test_what_a_lost_ledger_had_said_is_taken_over_when_the_disk_has_room_again(
+def test_a_lost_ledgers_state_is_taken_over_when_the_disk_has_space_again(
     bench: ResourceManagerDriver, tmp_path: Path
 ) -> None:
     """Simulation, seed 304120: what is retained comes once, so it was forgotten, and its topic a ghost."""

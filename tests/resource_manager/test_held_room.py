@@ -55,7 +55,7 @@ def test_what_does_not_run_is_not_called_synchronized_and_nothing_of_it_is_in_fo
     assert bench.last == []
 
 
-def test_after_a_restart_the_hold_begins_anew_and_is_told_so(kept: ResourceManagerDriver) -> None:
+def test_after_a_restart_the_hold_begins_again_and_is_reported_so(kept: ResourceManagerDriver) -> None:
     kept.scaled(cpu_limit=2500)
     vanish(kept)
     kept.advance(100)
@@ -65,7 +65,9 @@ def test_after_a_restart_the_hold_begins_anew_and_is_told_so(kept: ResourceManag
     assert "until 22:20:00 UTC" in str(kept.state().message)
 
 
-def test_an_action_under_way_ends_before_its_container_is_told_as_stopped(bench: ResourceManagerDriver) -> None:
+def test_an_action_under_way_ends_before_its_container_is_reported_as_stopped(
+    bench: ResourceManagerDriver,
+) -> None:
     recorded = bench.recorded("a-1", cpu_limit=2500)
     bench.snapshot(container("cam", running=False), NAV)
     assert (bench.state().sync_state, bench.state().actual) == (SyncState.APPLYING, None)
@@ -87,7 +89,9 @@ def test_started_again_with_its_limits_it_is_synchronized(bench: ResourceManager
     assert state.actual == Limits(cpu_limit=2500, memory_limit=1024)
 
 
-def test_a_refusal_names_who_holds_the_room_the_absent_first_and_until_when(bench: ResourceManagerDriver) -> None:
+def test_a_refusal_names_who_holds_the_capacity_the_absent_first_and_until_when(
+    bench: ResourceManagerDriver,
+) -> None:
     others = [container(f"c-{number}", 100 + number, 64) for number in range(5)]
     bench.snapshot(CAM, NAV, *others)
     bench.scaled(cpu_limit=1500)

@@ -29,7 +29,7 @@ def sent_at(bench: ResourceManagerDriver, *reports: ContainerReport) -> list[Rec
     return first + [said for said in bench.advance(30) if isinstance(said, Reconcile)]
 
 
-def test_other_creation_limits_hold_and_end_what_was_desired(bench: ResourceManagerDriver) -> None:
+def test_other_creation_limits_stay_and_end_the_desired_limits(bench: ResourceManagerDriver) -> None:
     managed(bench)
 
     assert sent_at(bench, cam(2, 1000, Limits(cpu_limit=1000, memory_limit=1024)), NAV) == []
@@ -41,7 +41,7 @@ def test_other_creation_limits_hold_and_end_what_was_desired(bench: ResourceMana
     assert sent_at(bench, cam(2, 600, Limits(cpu_limit=1000, memory_limit=1024)), NAV) == [], "it is its owner's"
 
 
-def test_the_same_creation_limits_are_the_same_intention(bench: ResourceManagerDriver) -> None:
+def test_the_same_creation_limits_keep_the_desired_limits(bench: ResourceManagerDriver) -> None:
     managed(bench)
 
     sent = sent_at(bench, cam(2, 2000, BORN), NAV)
@@ -61,7 +61,9 @@ def test_an_action_under_way_ends_with_its_container(bench: ResourceManagerDrive
     assert bench.capacity().allocated.cpu == 4000
 
 
-def test_it_is_seen_though_the_new_one_was_told_of_before_it_ran(bench: ResourceManagerDriver) -> None:
+def test_a_recreation_is_seen_although_the_container_was_first_reported_stopped(
+    bench: ResourceManagerDriver,
+) -> None:
     managed(bench)
     bench.snapshot(NAV)
     bench.snapshot(cam(2, 0, None, running=False, readable=False), NAV)
@@ -70,7 +72,7 @@ def test_it_is_seen_though_the_new_one_was_told_of_before_it_ran(bench: Resource
     assert bench.state().desired is None
 
 
-def test_what_is_told_after_a_write_of_ours_may_be_our_own_limits(bench: ResourceManagerDriver) -> None:
+def test_creation_limits_reported_after_our_write_are_not_trusted(bench: ResourceManagerDriver) -> None:
     """Since Podman 5.1 what it tells of the creation follows updates."""
     managed(bench)
     (sent,) = {one.id: one for one in sent_at(bench, cam(2, 2000, None), NAV)}.values()
@@ -82,7 +84,7 @@ def test_what_is_told_after_a_write_of_ours_may_be_our_own_limits(bench: Resourc
     assert bench.state().desired == Limits(cpu_limit=2500)
 
 
-def test_an_agent_that_does_not_tell_it_is_believed_by_the_image_alone(bench: ResourceManagerDriver) -> None:
+def test_without_creation_limits_only_the_image_is_compared(bench: ResourceManagerDriver) -> None:
     managed(bench, None)
 
     assert sent_at(bench, cam(2, 1000, None), NAV) != []

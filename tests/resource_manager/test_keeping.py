@@ -15,7 +15,7 @@ def bench() -> ResourceManagerDriver:
     return bench
 
 
-def test_what_comes_free_is_kept_for_who_waits_for_it(bench: ResourceManagerDriver) -> None:
+def test_freed_capacity_is_kept_for_the_waiting_action(bench: ResourceManagerDriver) -> None:
     assert bench.validate("a-1", "nav", cpu=2000, keeps_room=True).reason is Reason.INSUFFICIENT_CPU
     bench.scaled("a-2", "big", cpu_limit=3000)
     assert bench.capacity().available.cpu == 1000
@@ -25,7 +25,7 @@ def test_what_comes_free_is_kept_for_who_waits_for_it(bench: ResourceManagerDriv
     assert bench.capacity().available.cpu == 0
 
 
-def test_nothing_is_kept_for_who_does_not_come(bench: ResourceManagerDriver) -> None:
+def test_kept_capacity_expires(bench: ResourceManagerDriver) -> None:
     """However often it asks: a node must not stand still for one."""
     for attempt in range(1, 6):
         assert not bench.validate("a-1", "nav", cpu=3000, attempt=attempt, keeps_room=True).allowed
@@ -34,7 +34,7 @@ def test_nothing_is_kept_for_who_does_not_come(bench: ResourceManagerDriver) -> 
     assert bench.validate("a-3", "cam", cpu=1200).allowed
 
 
-def test_of_two_for_whom_room_is_kept_the_first_gets_it(bench: ResourceManagerDriver) -> None:
+def test_kept_capacity_goes_to_the_action_that_waited_first(bench: ResourceManagerDriver) -> None:
     for action, workload in (("a-1", "nav"), ("a-2", "cam")):
         assert not bench.validate(action, workload, cpu=1500, keeps_room=True).allowed
         bench.advance(0.25)
@@ -43,6 +43,6 @@ def test_of_two_for_whom_room_is_kept_the_first_gets_it(bench: ResourceManagerDr
     assert bench.validate("a-1", "nav", cpu=1500, attempt=2, keeps_room=True).allowed
 
 
-def test_lowering_needs_none_of_it(bench: ResourceManagerDriver) -> None:
+def test_a_decrease_needs_no_kept_capacity(bench: ResourceManagerDriver) -> None:
     assert not bench.validate("a-1", "nav", cpu=3000, keeps_room=True).allowed
     assert bench.validate("a-2", "cam", cpu=500).allowed

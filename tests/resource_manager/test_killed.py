@@ -44,7 +44,7 @@ def give(bench, action_id="a-1", memory=128):
         (None, None, "stopped"),
     ],
 )
-def test_the_state_tells_how_it_ended_also_if_that_is_reported_later(bench, exit_code, oom_killed, told):
+def test_the_state_shows_the_exit_even_if_it_is_reported_later(bench, exit_code, oom_killed, told):
     event(bench, run(1))
     event(bench, run(1, running=False))
     event(bench, run(1, running=False, exit_code=exit_code, oom_killed=oom_killed))
@@ -106,7 +106,7 @@ def test_a_job_that_ended_otherwise_cannot_be_scaled(bench):
     assert bench.validate("a-1", "job", memory=128).reason is Reason.NOT_RUNNING
 
 
-def test_it_is_forgotten_after_the_hold_which_begins_anew_with_each_kill(bench):
+def test_a_killed_job_is_forgotten_after_a_hold_that_restarts_with_each_kill(bench):
     killed_and_removed(bench, 1)
     bench.advance(200)
     killed_and_removed(bench, 2)
@@ -117,7 +117,7 @@ def test_it_is_forgotten_after_the_hold_which_begins_anew_with_each_kill(bench):
     assert bench.validate("a-1", "job", memory=128).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_its_reservation_counts_the_limits_that_it_will_start_with(bench):
+def test_a_killed_jobs_reservation_counts_the_limits_that_it_will_start_with(bench):
     killed_and_removed(bench)
     assert bench.validate("a-1", "job", memory=128).allowed
     assert bench.capacity().allocated.cpu == 3500

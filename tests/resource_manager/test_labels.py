@@ -16,7 +16,7 @@ def cam(cpu: int = 2000, policy: OwnPolicy | None = None, number: int = 1, **oth
     return container("cam", cpu, 1024, runtime_id=f"cam-id-{number}", policy=policy, **other)
 
 
-def test_one_that_is_not_to_be_touched_is_refused_with_its_label_and_still_counts(
+def test_a_disabled_container_is_refused_with_its_label_and_still_counts(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.snapshot(cam(policy=ALONE), NAV)
@@ -26,7 +26,7 @@ def test_one_that_is_not_to_be_touched_is_refused_with_its_label_and_still_count
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_what_was_desired_of_it_before_has_ended_and_is_not_corrected(bench: ResourceManagerDriver) -> None:
+def test_the_earlier_desired_limits_of_a_disabled_container_are_dropped(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(), NAV)
     bench.scaled(cpu_limit=2500)
     bench.snapshot(cam(2000, ALONE, number=2), NAV)
@@ -38,7 +38,7 @@ def test_what_was_desired_of_it_before_has_ended_and_is_not_corrected(bench: Res
     assert [said for said in bench.advance(30) if isinstance(said, Reconcile)] == []
 
 
-def test_an_action_under_way_ends_with_it(bench: ResourceManagerDriver) -> None:
+def test_an_open_action_ends_when_its_container_is_disabled(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(), NAV)
     bench.recorded("a-2", cpu_limit=2500)
     bench.snapshot(cam(2000, ALONE, number=2), NAV)
@@ -46,14 +46,14 @@ def test_an_action_under_way_ends_with_it(bench: ResourceManagerDriver) -> None:
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_nothing_goes_above_the_most_of_a_label(bench: ResourceManagerDriver) -> None:
+def test_no_grant_exceeds_the_maximum_of_a_label(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(policy=OwnPolicy(cpu_max=2400)), NAV)
     reply = bench.validate(cpu=2500)
     assert (reply.allowed, reply.reason) == (False, Reason.INFEASIBLE)
     assert bench.validate("a-2", cpu=2400).allowed
 
 
-def test_the_state_tells_them_also_after_a_restart_and_until_they_change(bench: ResourceManagerDriver) -> None:
+def test_the_state_shows_the_labels_also_after_a_restart(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(policy=OwnPolicy(factor=1.5)), NAV)
     assert bench.state().policy == OwnPolicy(factor=1.5)
     bench.snapshot(cam(number=2), NAV)
@@ -75,7 +75,7 @@ def test_a_limit_whose_bound_is_unreadable_is_neither_raised_nor_lowered(bench: 
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_nor_is_it_changed_by_a_reconcile_after_the_container_was_created_with_that_label(
+def test_a_limit_with_an_unreadable_bound_is_not_changed_by_a_reconcile(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.snapshot(cam(), NAV)
@@ -84,7 +84,7 @@ def test_nor_is_it_changed_by_a_reconcile_after_the_container_was_created_with_t
     assert bench.only(Reconcile).desired.by_name == {"cpu_limit": 2500}
 
 
-def test_nor_by_an_action_that_was_granted_before(bench: ResourceManagerDriver) -> None:
+def test_a_limit_with_an_unreadable_bound_is_not_changed_by_an_earlier_grant(bench: ResourceManagerDriver) -> None:
     bench.snapshot(cam(), NAV)
     assert bench.validate(memory=2048).allowed
     bench.snapshot(cam(2000, BAD_BOUND, number=2), NAV)

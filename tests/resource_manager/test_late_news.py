@@ -21,7 +21,9 @@ def test_a_success_reported_after_its_agent_was_lost_does_not_say_what_is_in_for
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_ends_an_action(bench: ResourceManagerDriver) -> None:
+def test_a_fence_shows_an_old_ledger_although_the_same_snapshot_ends_an_action(
+    bench: ResourceManagerDriver,
+) -> None:
     """The rollback takes a new generation, which must not hide the fence."""
     fence = (bench.recorded(cpu_limit=2500).generation + 1, 1)
 
@@ -30,7 +32,7 @@ def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_ends_an_action(ben
     assert bench.validate("a-2", cpu=2100).reason is Reason.OVERLOADED
 
 
-def test_a_fence_shows_an_old_ledger_though_the_same_snapshot_renames_its_container(
+def test_a_fence_shows_an_old_ledger_although_the_same_snapshot_renames_its_container(
     bench: ResourceManagerDriver,
 ) -> None:
     fence = (bench.scaled(cpu_limit=2500).generation, 1)

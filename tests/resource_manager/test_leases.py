@@ -192,7 +192,7 @@ def test_a_report_during_the_question_is_the_verdict(bench: ResourceManagerDrive
     assert bench.all(StatusRequest) == []
 
 
-def test_a_record_begins_the_lease_anew(bench: ResourceManagerDriver) -> None:
+def test_a_record_begins_the_lease_again(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
     bench.advance(LEASE_S - 1)
     bench.record(cpu_limit=4000)
@@ -227,7 +227,7 @@ def test_a_retry_during_the_question_outdates_its_answer(bench: ResourceManagerD
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_after_a_restart_of_resource_manager_the_lease_runs_anew_from_its_start(
+def test_after_a_restart_of_resource_manager_the_lease_runs_again_from_its_start(
     kept: ResourceManagerDriver,
 ) -> None:
     kept.validate("a-1", "cam", cpu=2500)

@@ -115,7 +115,7 @@ STORIES: dict[str, tuple[list[Step], Limits | None, SyncState]] = {
 
 
 @pytest.mark.parametrize("story", STORIES)
-def test_a_story_ends_the_same_though_resource_manager_is_killed_before_every_step(
+def test_a_sequence_ends_the_same_although_resource_manager_is_killed_before_every_step(
     bench: ResourceManagerDriver, story: str
 ) -> None:
     steps, desired, state = STORIES[story]
@@ -133,7 +133,7 @@ def test_a_story_ends_the_same_though_resource_manager_is_killed_before_every_st
     assert bench.validate("next", cpu=2100).allowed
 
 
-def test_what_was_said_is_said_again_after_a_restart(bench: ResourceManagerDriver) -> None:
+def test_retained_messages_are_published_again_after_a_restart(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     before, capacity = bench.state(), bench.capacity()
 

@@ -12,7 +12,7 @@ def flags(path: Path) -> tuple[bool, bool]:
         return ledger.replaces_lost, ledger.takes_over
 
 
-def test_doubt_and_trust_are_read_from_the_file_again(tmp_path: Path) -> None:
+def test_the_recovery_flags_are_read_from_the_file_again(tmp_path: Path) -> None:
     """Else a restart would end the wait in which a rebuilt ledger grants nothing."""
     path = tmp_path / "ledger.sqlite3"
     for doubts in (True, False):

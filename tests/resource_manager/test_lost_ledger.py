@@ -70,7 +70,7 @@ def test_retained_state_gives_the_desired_limits_back(bench: ResourceManagerDriv
 
 
 @pytest.mark.parametrize("first", ["the size of the node", "the retained state"])
-def test_a_rollback_to_unlimited_still_counts_by_use_after_the_ledger_was_lost(
+def test_a_rollback_to_unlimited_still_counts_by_usage_after_the_ledger_was_lost(
     bench: ResourceManagerDriver, first: str
 ) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(700, 300)), NAV)
@@ -116,7 +116,7 @@ def test_a_fence_that_was_seen_once_counts_for_ever(bench: ResourceManagerDriver
     assert bench.recorded("a-1", cpu_limit=2500).generation == ahead + 1
 
 
-def test_a_report_tells_of_a_generation_that_an_old_copy_of_the_ledger_does_not_know(
+def test_a_report_names_a_generation_that_an_old_copy_of_the_ledger_does_not_know(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.report("of-the-lost-ledger", generation=EPOCH_S + 700, actual=Limits(cpu_limit=2000))
@@ -134,7 +134,7 @@ def test_revisions_go_on_after_the_ledger_was_lost(bench: ResourceManagerDriver)
     assert bench.state().revision > revision
 
 
-def test_an_agents_fence_keeps_generations_growing_though_the_clock_stands_at_its_beginning(
+def test_an_agents_fence_keeps_generations_growing_although_the_clock_was_reset(
     bench: ResourceManagerDriver,
 ) -> None:
     lost = bench.scaled("a-1", cpu_limit=2500).generation
@@ -291,7 +291,7 @@ def test_what_an_old_copy_calls_synchronized_is_not_gone_back_to(
     assert bench.state().desired == Limits(cpu_limit=1000)
 
 
-def test_while_agents_of_a_lost_ledger_have_not_spoken_their_nodes_are_not_called_unknown(
+def test_nodes_are_not_unknown_while_a_rebuilt_ledger_waits_for_their_agents(
     bench: ResourceManagerDriver,
 ) -> None:
     """An action under way would end with that, for good."""

@@ -51,7 +51,7 @@ def test_another_machine_begins_with_nothing(away: ResourceManagerDriver, first:
     assert away.validate("a-2", cpu=2100).allowed
 
 
-def test_it_is_told_what_ended_and_what_to_do(away: ResourceManagerDriver) -> None:
+def test_a_changed_machine_causes_a_notice_with_a_remedy(away: ResourceManagerDriver) -> None:
     assert told(away) == ""
     away.machine = "b"
     away.agent_restarts(CAM)

@@ -28,7 +28,7 @@ STATE_OF_CAM = Cleared(ResourceState, {"node": NODE, "workload_id": "cam"})
 INFO = Cleared(NodeInfo, {"node": NODE})
 
 
-def test_it_hears_what_the_registry_says_it_reads(bench: ResourceManagerDriver) -> None:
+def test_its_subscriptions_match_the_topic_registry(bench: ResourceManagerDriver) -> None:
     component: Component = bench.component
     expected = {topic.filter() for topic in TOPICS if Role.RESOURCE_MANAGER in topic.readers}
     expected -= {"component/+/+"}
@@ -75,7 +75,7 @@ def test_a_request_with_a_bad_value_is_answered_in_words(
         assert reply.verdict is Verdict.FAILED
 
 
-def test_on_every_connection_all_is_said_again_and_every_agent_is_asked(bench: ResourceManagerDriver) -> None:
+def test_each_connection_republishes_everything_and_asks_every_agent(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
     sent = bench.only(Reconcile)
@@ -92,7 +92,7 @@ def test_on_every_connection_all_is_said_again_and_every_agent_is_asked(bench: R
     ]
 
 
-def test_what_was_let_go_is_not_said_on_a_connection(bench: ResourceManagerDriver) -> None:
+def test_a_dormant_workload_is_not_published_on_a_connection(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
     bench.snapshot(NAV)
     bench.snapshot(NAV)
@@ -167,7 +167,7 @@ def asked_all(bench: ResourceManagerDriver, seconds: float) -> list[str]:
     return [message.id for message in said if isinstance(message, StatusRequest) and message.workload_id is None]
 
 
-def test_what_runs_is_asked_again_until_the_agent_answers(bench: ResourceManagerDriver) -> None:
+def test_the_status_request_is_repeated_until_the_agent_answers(bench: ResourceManagerDriver) -> None:
     (first,) = [m for m in bench.component.connected(bench.now) if isinstance(m, StatusRequest)]
 
     assert asked_all(bench, 4.0) == [first.id, first.id], "after a second, and after two more"
@@ -177,7 +177,7 @@ def test_what_runs_is_asked_again_until_the_agent_answers(bench: ResourceManager
     assert asked_all(bench, 60.0) == []
 
 
-def test_what_runs_is_not_asked_of_an_agent_that_is_away(bench: ResourceManagerDriver) -> None:
+def test_an_absent_agent_gets_no_status_request(bench: ResourceManagerDriver) -> None:
     bench.component.connected(bench.now)
     bench.agent_is(ConnectionState.LOST)
 

@@ -18,7 +18,9 @@ def vanish(bench: ResourceManagerDriver) -> None:
     bench.snapshot(NAV, trigger=SnapshotTrigger.CONTAINER)
 
 
-def test_a_node_that_is_lost_makes_its_workloads_fail_and_heals_with_news(bench: ResourceManagerDriver) -> None:
+def test_a_node_that_is_lost_makes_its_workloads_fail_and_heals_with_a_report(
+    bench: ResourceManagerDriver,
+) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
 
@@ -62,7 +64,7 @@ def test_an_action_under_way_is_not_failed_by_the_loss_of_its_node(bench: Resour
     assert reply.verdict is Verdict.RETRY
 
 
-def test_the_will_of_an_earlier_life_is_ignored(bench: ResourceManagerDriver) -> None:
+def test_the_will_of_an_earlier_boot_is_ignored(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY, boot_id=101)
 
     bench.agent_is(ConnectionState.LOST, boot_id=100)
@@ -70,7 +72,7 @@ def test_the_will_of_an_earlier_life_is_ignored(bench: ResourceManagerDriver) ->
     assert bench.validate(cpu=2100).allowed
 
 
-def test_a_node_away_holds_the_room_of_its_containers(bench: ResourceManagerDriver) -> None:
+def test_a_node_away_holds_the_capacity_of_its_containers(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2100)
     vanish(bench)
@@ -88,7 +90,7 @@ def test_a_node_away_holds_the_room_of_its_containers(bench: ResourceManagerDriv
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_nothing_of_an_earlier_life_of_an_agent_is_believed(bench: ResourceManagerDriver) -> None:
+def test_nothing_of_an_earlier_boot_of_an_agent_is_believed(bench: ResourceManagerDriver) -> None:
     bench.agent_restarts(CAM, NAV)
     bench.boot_id = 100
 
@@ -102,7 +104,7 @@ def test_nothing_of_an_earlier_life_of_an_agent_is_believed(bench: ResourceManag
     assert bench.state().actual == Limits(cpu_limit=2000, memory_limit=1024)
 
 
-def test_a_report_from_an_earlier_life_is_news_until_the_new_life_has_shown_its_containers(
+def test_a_report_of_an_earlier_boot_counts_until_the_new_boot_has_reported(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.boot_id = 101
@@ -116,7 +118,7 @@ def test_a_report_from_an_earlier_life_is_news_until_the_new_life_has_shown_its_
     assert bench.state().actual == Limits(cpu_limit=2000, memory_limit=1024)
 
 
-def test_an_answer_from_an_earlier_life_does_not_bring_back_a_container_that_is_gone(
+def test_an_answer_from_an_earlier_boot_does_not_bring_back_a_container_that_is_gone(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.agent_restarts(CAM, NAV)
@@ -127,7 +129,7 @@ def test_an_answer_from_an_earlier_life_does_not_bring_back_a_container_that_is_
     assert bench.validate(workload="radar", cpu=100).reason is Reason.UNKNOWN_WORKLOAD
 
 
-def test_the_answer_to_a_question_is_news_like_a_snapshot(bench: ResourceManagerDriver) -> None:
+def test_a_status_reply_counts_like_a_snapshot(bench: ResourceManagerDriver) -> None:
     bench.scaled(cpu_limit=2500)
 
     bench.agent_says("all", container("cam", 700, 1024))
@@ -141,7 +143,7 @@ def test_a_failed_answer_changes_nothing(bench: ResourceManagerDriver) -> None:
     assert bench.state().actual == Limits(cpu_limit=2000, memory_limit=1024)
 
 
-def test_a_reconcile_that_failed_on_a_lost_node_tells_so_and_waits(bench: ResourceManagerDriver) -> None:
+def test_a_reconcile_that_failed_on_a_lost_node_reports_so_and_waits(bench: ResourceManagerDriver) -> None:
     bench.agent_is(ConnectionState.READY)
     bench.scaled(cpu_limit=2500)
     bench.snapshot(container("cam", 700, 1024), NAV)
@@ -159,7 +161,7 @@ def test_a_reconcile_that_failed_on_a_lost_node_tells_so_and_waits(bench: Resour
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_an_agent_of_an_earlier_boot_is_told_of_the_later_one(bench: ResourceManagerDriver) -> None:
+def test_an_agent_of_an_earlier_boot_learns_of_the_later_one(bench: ResourceManagerDriver) -> None:
     """It lost its state directory and its clock went back: what it says would be ignored for ever."""
     later = bench.boot_id
     bench.boot_id = 7

@@ -12,7 +12,7 @@ def notices(bench):
     return bench.component.database.query("SELECT node, workload, message FROM notice")
 
 
-def test_deleting_the_topic_of_a_managed_workload_is_told_once(scaled, caplog):
+def test_deleting_the_topic_of_a_managed_workload_is_reported_once(scaled, caplog):
     for _ in range(2):
         scaled.deliver(Cleared(ResourceState, {"node": NODE, "workload_id": "cam"}))
     ((node, workload, message),) = notices(scaled)
@@ -22,7 +22,7 @@ def test_deleting_the_topic_of_a_managed_workload_is_told_once(scaled, caplog):
     assert caplog.messages == [f"{NODE}/cam: {message}"]
 
 
-def test_a_forgotten_node_is_told_with_the_limits_that_end(scaled):
+def test_a_forgotten_node_is_reported_with_the_limits_that_end(scaled):
     scaled.agent_is(ConnectionState.LOST)
     scaled.deliver(Cleared(NodeInfo, {"node": NODE}))
     ((_, workload, message),) = notices(scaled)
@@ -30,7 +30,7 @@ def test_a_forgotten_node_is_told_with_the_limits_that_end(scaled):
     assert "cam (cpu_limit 2500" in message
 
 
-def test_another_image_is_told_only_where_limits_were_desired(scaled):
+def test_another_image_is_reported_only_where_limits_were_desired(scaled):
     scaled.snapshot(*(container(name, runtime_id=f"{name}-2", image_id="image-2") for name in ("cam", "nav")))
     assert [workload for _, workload, _ in notices(scaled)] == ["cam"]
 

@@ -17,7 +17,7 @@ def test_every_container_is_shown_and_counted_ours_or_not(bench: ResourceManager
     assert bench.capacity().allocated == Amount(cpu=5000, memory=3072)
 
 
-def test_a_snapshot_without_news_says_nothing(bench: ResourceManagerDriver) -> None:
+def test_an_unchanged_snapshot_publishes_nothing(bench: ResourceManagerDriver) -> None:
     bench.snapshot(CAM, NAV)
     assert bench.last == []
 
@@ -32,7 +32,7 @@ def test_a_snapshot_that_came_before_counts_nothing_twice(bench: ResourceManager
     assert bench.last == []
 
 
-def test_the_capacity_of_a_node_is_said_when_its_size_is_known() -> None:
+def test_the_capacity_of_a_node_is_published_when_its_size_is_known() -> None:
     bench = ResourceManagerDriver()
     bench.snapshot(CAM)
     assert bench.all(NodeCapacity) == []
@@ -50,7 +50,7 @@ def test_the_reserved_share_follows_the_size_of_the_node() -> None:
     assert bench.capacity().reserved == Amount(cpu=100, memory=256)
 
 
-def test_use_that_changes_moves_the_room_only_where_nothing_limits(bench: ResourceManagerDriver) -> None:
+def test_usage_changes_the_capacity_only_for_unlimited_containers(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", usage=(1900, 900)), NAV)
     assert bench.last == []
     bench.snapshot(container("cam", None, 1024, usage=(1900, 900)), NAV)
@@ -70,7 +70,7 @@ def test_an_unlimited_container_that_could_not_be_read_once_counts_what_it_used_
     assert bench.validate("a-1", "nav", cpu=5000).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_a_managed_container_without_a_cpu_limit_keeps_room_for_what_it_used_when_it_stopped(
+def test_a_managed_container_without_a_cpu_limit_keeps_capacity_for_what_it_used_when_it_stopped(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(3000, 900)), NAV)
@@ -81,7 +81,7 @@ def test_a_managed_container_without_a_cpu_limit_keeps_room_for_what_it_used_whe
     assert bench.capacity().allocated == Amount(cpu=6000, memory=3148)
 
 
-def test_one_that_restarts_by_itself_has_no_limits_in_force_and_that_is_no_failure(
+def test_a_container_that_restarts_by_itself_has_no_limits_in_force_and_that_is_no_failure(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.scaled(cpu_limit=2500)
@@ -127,7 +127,7 @@ def test_an_unmanaged_container_that_cannot_be_read_is_just_unknown(bench: Resou
     assert (bench.state().sync_state, bench.state().actual) == (SyncState.UNKNOWN, None)
 
 
-def test_a_limit_above_the_node_counts_by_use_even_where_nothing_is_reserved() -> None:
+def test_a_limit_above_the_node_counts_by_usage_even_where_nothing_is_reserved() -> None:
     """4 CPUs on a node of 2, and 100 GiB, bind nothing; they blocked the node."""
     bench = ResourceManagerDriver(rules=settings(reserved={"cpu": "0", "memory": "0"}))
     bench.info(2000, 4096)
@@ -136,7 +136,7 @@ def test_a_limit_above_the_node_counts_by_use_even_where_nothing_is_reserved() -
     assert bench.validate("a-1", "cam", cpu=1500).allowed
 
 
-def test_what_waits_for_a_start_says_so_until_that_came(bench: ResourceManagerDriver) -> None:
+def test_a_restarting_container_has_a_message_until_it_runs(bench: ResourceManagerDriver) -> None:
     bench.recorded(cpu_limit=2500)
     bench.snapshot(container("cam", readable=False, restarting=True), NAV)
     assert bench.state().sync_state is SyncState.APPLYING

@@ -12,7 +12,7 @@ from tests.security.secured import OBSERVER, secured, until
 from tests.security.test_denials import change_rules
 
 
-def test_it_works_where_mosquitto_withholds_the_demand(tmp_path: Path) -> None:
+def test_resource_manager_works_where_mosquitto_withholds_the_demand(tmp_path: Path) -> None:
     with secured(["resource_manager", "node_agent/a"]) as broker, broker.client(OBSERVER) as observer:
         change_rules(broker, "topic read scaling/demand/+/+")
         observer.subscribe("resources/capacity/a")
@@ -23,7 +23,9 @@ def test_it_works_where_mosquitto_withholds_the_demand(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_it_works_where_ejabberd_refuses_the_subscription(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resource_manager_works_where_ejabberd_refuses_the_subscription(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     rules = ejabberd.ejabberd_text
     monkeypatch.setattr(ejabberd, "ejabberd_text", lambda known: rules(known).replace("scaling/demand", "unused"))
     with ejabberd.locked_ejabberd(["resource_manager"]) as locked:

@@ -63,7 +63,7 @@ def test_a_member_may_grow_within_its_pod_on_a_full_node(bench: ResourceManagerD
     assert bench.validate("a-2", "nav", cpu=6601).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_a_member_whose_pod_has_room_but_its_node_has_none_is_refused(bench: ResourceManagerDriver) -> None:
+def test_a_member_whose_pod_has_capacity_but_its_node_has_none_is_refused(bench: ResourceManagerDriver) -> None:
     bench.snapshot(member("cam", 120), container("nav", 6880, 2048))
     refused = bench.validate("a-1", "cam", cpu=300)
     assert (refused.allowed, refused.reason) == (False, Reason.INSUFFICIENT_CPU)

@@ -7,7 +7,7 @@ from schemas.scaling import VehicleMode
 from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 
-def test_it_is_looked_up_once_and_again_after_a_change_of_labels_or_mode(monkeypatch):
+def test_a_policy_is_looked_up_once_and_again_after_a_change_of_labels_or_mode(monkeypatch):
     lookups = []
     monkeypatch.setattr(unit_of_work, "policy_for", lambda *given: lookups.append(given) or policy_for(*given))
     bench = ResourceManagerDriver(

@@ -30,17 +30,19 @@ def holds(bench: ResourceManagerDriver, record: DesiredRequest) -> bool:
 
 
 @pytest.mark.parametrize(("cpu", "granted"), [(3000, True), (9000, False)])
-def test_it_holds_only_if_it_was_granted(bench: ResourceManagerDriver, cpu: int, granted: bool) -> None:
+def test_an_early_record_is_valid_only_after_a_grant(
+    bench: ResourceManagerDriver, cpu: int, granted: bool
+) -> None:
     assert holds(bench, ahead(bench, cpu=cpu)) is granted
 
 
-def test_it_does_not_hold_under_an_alias(bench: ResourceManagerDriver) -> None:
+def test_an_early_record_is_not_valid_under_an_alias(bench: ResourceManagerDriver) -> None:
     assert not holds(bench, ahead(bench, bench.component.ledger.workloads[NODE, "cam"].runtime_id))
     assert bench.record(cpu_limit=3000).success
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_late_copy_does_not_hold_after_a_refusal_that_left_no_trace(
+def test_a_late_copy_of_an_early_record_is_invalid_after_an_unstored_refusal(
     bench: ResourceManagerDriver, restarts: bool
 ) -> None:
     record = ahead(bench)

@@ -8,7 +8,7 @@ from schemas.resources import DesiredReply, Reconcile, ResourceState
 from tests.resource_manager.bench import EPOCH_S, ResourceManagerDriver, container
 
 
-def test_the_answer_is_the_whole_desired_state_and_who_it_is_meant_for(bench: ResourceManagerDriver) -> None:
+def test_the_answer_has_the_whole_desired_state_and_its_container_and_boot(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
     first = bench.state().generation
 
@@ -62,7 +62,7 @@ def test_the_same_record_gets_the_same_answer_and_no_new_generation(bench: Resou
     assert (retried.generation, retried.desired) == (recorded.generation, recorded.desired)
 
 
-def test_a_retry_is_told_the_agents_present_boot(bench: ResourceManagerDriver) -> None:
+def test_a_retry_gets_the_agents_present_boot(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=2500)
     bench.agent_restarts(container("cam"), container("nav", 3000, 2048))
 
@@ -108,7 +108,7 @@ def test_a_container_that_stopped_since_the_grant_is_not_scaled(bench: ResourceM
     assert bench.state().desired is None
 
 
-def test_one_that_was_refused_at_first_and_recorded_later_may_begin_again(bench: ResourceManagerDriver) -> None:
+def test_an_action_that_was_refused_and_later_recorded_may_begin_again(bench: ResourceManagerDriver) -> None:
     """Its ActionController crashed; it begins at attempt 1 and must come to where it was."""
     bench.validate(cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
@@ -125,7 +125,7 @@ def test_a_later_decision_never_sees_the_action_that_ended_as_open(bench: Resour
     assert bench.validate("a-2", cpu=2600).allowed
 
 
-def test_abandoning_before_record_frees_the_room_for_others(bench: ResourceManagerDriver) -> None:
+def test_abandoning_before_record_frees_the_capacity_for_others(bench: ResourceManagerDriver) -> None:
     bench.validate(cpu=4000)
 
     reply = bench.abandon()
@@ -153,7 +153,7 @@ def test_abandoning_after_record_rolls_back(bench: ResourceManagerDriver) -> Non
     assert (sent.desired, sent.cause) == (Limits(cpu_limit=2000), ReconcileCause.ROLLBACK)
 
 
-def test_abandoning_what_is_not_known_keeps_a_late_copy_out(bench: ResourceManagerDriver) -> None:
+def test_abandoning_an_unknown_action_rejects_its_late_copy(bench: ResourceManagerDriver) -> None:
     assert bench.abandon("late").success
 
     assert bench.validate("late", cpu=2500).verdict is Verdict.FAILED
@@ -161,7 +161,7 @@ def test_abandoning_what_is_not_known_keeps_a_late_copy_out(bench: ResourceManag
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_abandoning_what_has_ended_tells_how_it_ended(bench: ResourceManagerDriver) -> None:
+def test_abandoning_what_has_ended_reports_how_it_ended(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", cpu_limit=2500)
 
     assert bench.abandon("a-1").verdict is Verdict.SYNCHRONIZED

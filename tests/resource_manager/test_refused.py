@@ -80,7 +80,9 @@ def test_what_drifted_meanwhile_is_corrected_after_the_refusal(bench: ResourceMa
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2500)
 
 
-def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_let_go(bench: ResourceManagerDriver) -> None:
+def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_released(
+    bench: ResourceManagerDriver,
+) -> None:
     generation = bench.recorded(cpu_limit=4000).generation
     for attempt in range(1, 5):
         bench.fails(generation=generation, attempt=attempt, reason=Reason.NODE_UNAVAILABLE)
@@ -94,7 +96,7 @@ def test_without_an_answer_of_the_agent_the_rollback_is_sent_and_then_let_go(ben
     assert seen_again(bench, cpu=300) == []
 
 
-def test_an_earlier_attempt_that_may_have_written_wants_its_rollback(bench: ResourceManagerDriver) -> None:
+def test_an_earlier_attempt_that_may_have_written_is_rolled_back(bench: ResourceManagerDriver) -> None:
     generation = bench.recorded(cpu_limit=4000, memory_limit=300).generation
     part = Limits(cpu_limit=4000, memory_limit=1024)
     bench.fails(
@@ -117,7 +119,7 @@ def test_another_boot_of_the_agent_does_not_know_what_the_first_one_did(bench: R
     assert bench.only(Reconcile).desired == Limits(cpu_limit=2000)
 
 
-def test_what_an_earlier_failure_still_puts_back_is_put_back_though_the_next_action_is_refused(
+def test_an_open_rollback_continues_although_the_next_action_is_refused(
     bench: ResourceManagerDriver,
 ) -> None:
     bench.recorded("a-1", cpu_limit=4000)

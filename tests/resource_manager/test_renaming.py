@@ -55,7 +55,7 @@ def test_an_action_under_way_ends_with_its_name(bench: ResourceManagerDriver) ->
     assert bench.capacity().reservations == ()
 
 
-def test_two_that_exchange_their_names_keep_what_is_desired_of_each(bench: ResourceManagerDriver) -> None:
+def test_containers_that_swap_names_keep_their_desired_limits(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", "cam", cpu_limit=2500)
     bench.scaled("a-2", "nav", cpu_limit=3500)
 
@@ -66,7 +66,7 @@ def test_two_that_exchange_their_names_keep_what_is_desired_of_each(bench: Resou
     assert bench.capacity().allocated.cpu == 6000
 
 
-def test_an_unmanaged_one_only_changes_its_name(bench: ResourceManagerDriver) -> None:
+def test_an_unmanaged_container_only_changes_its_name(bench: ResourceManagerDriver) -> None:
     bench.snapshot(called("camera", 2000), NAV)
 
     assert "resources/state/hpc-1/cam" not in bench.retained
@@ -74,7 +74,7 @@ def test_an_unmanaged_one_only_changes_its_name(bench: ResourceManagerDriver) ->
     assert bench.capacity().allocated.cpu == 5000
 
 
-def test_a_managed_one_takes_the_name_of_another_that_is_gone(bench: ResourceManagerDriver) -> None:
+def test_a_managed_container_takes_the_name_of_another_that_is_gone(bench: ResourceManagerDriver) -> None:
     bench.scaled("a-1", "cam", cpu_limit=2500)
     bench.scaled("a-2", "nav", cpu_limit=3500)
 

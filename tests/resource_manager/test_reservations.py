@@ -18,7 +18,7 @@ def test_only_action_controller_reserves(bench: ResourceManagerDriver, who: str)
     assert bench.validate("a-9", cpu=3000, source="action_controller/main").allowed, "and it blocked nothing"
 
 
-def test_what_holds_room_is_told_with_the_capacity_until_it_has_ended(bench: ResourceManagerDriver) -> None:
+def test_the_capacity_lists_each_reservation_until_it_ends(bench: ResourceManagerDriver) -> None:
     assert bench.capacity().reservations == ()
     recorded = bench.recorded("a-1", "cam", cpu_limit=2500)
     bench.validate("a-2", "nav", cpu=3100)

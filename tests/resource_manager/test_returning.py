@@ -11,7 +11,7 @@ HOLD_S = 300.0
 
 
 @pytest.mark.parametrize(("priority", "first"), [(60, "map"), (40, "cam")])
-def test_the_more_important_one_has_its_limits_again_first(priority: int, first: str) -> None:
+def test_the_higher_priority_gets_its_withheld_limits_first(priority: int, first: str) -> None:
     bench, own = ResourceManagerDriver(), OwnPolicy(priority=priority)
     bench.info()
     bench.snapshot(container("cam", 1000), container("map", 1000, policy=own), container("nav", 1000))

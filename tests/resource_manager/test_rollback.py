@@ -53,7 +53,7 @@ def test_the_workload_is_failed_with_the_reason_until_the_rollback_is_confirmed(
     assert state.last_failure.action_id == "a-1"
 
 
-def test_the_rollback_is_a_new_generation_and_is_sent_though_the_kernel_shows_it_already(
+def test_the_rollback_is_a_new_generation_and_is_sent_although_the_kernel_shows_it_already(
     bench: ResourceManagerDriver,
 ) -> None:
     recorded = bench.recorded(cpu_limit=4000)
@@ -137,7 +137,7 @@ def test_limits_that_nobody_scaled_stay_out_of_the_desired_state(bench: Resource
     assert bench.state().desired == Limits(cpu_limit=2000)
 
 
-def test_unlimited_is_written_as_the_nodes_total_and_counts_by_use(bench: ResourceManagerDriver) -> None:
+def test_unlimited_is_written_as_the_nodes_total_and_counts_by_usage(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", None, None, usage=(700, 300)), container("nav", 3000, 2048))
     fail(bench, cpu_limit=4000, memory_limit=1024)
     assert bench.state().desired == Limits(cpu_limit=8000, memory_limit=16_384)
@@ -237,7 +237,7 @@ def test_a_newer_action_takes_the_place_of_the_rollback_and_frees_both_when_conf
     assert bench.state().desired == Limits(cpu_limit=2200)
 
 
-def test_the_room_of_a_failed_action_is_free_when_its_container_is_gone(bench: ResourceManagerDriver) -> None:
+def test_the_capacity_of_a_failed_action_is_free_when_its_container_is_gone(bench: ResourceManagerDriver) -> None:
     fail(bench, cpu_limit=4000)
     bench.snapshot(container("nav", 3000, 2048))
     bench.snapshot(container("nav", 3000, 2048))
@@ -290,7 +290,7 @@ def test_a_rollback_starts_above_the_attempts_its_generation_had(
     assert again.attempt == 8
 
 
-def test_a_failure_tells_where_the_state_goes(bench: ResourceManagerDriver) -> None:
+def test_the_reply_to_a_failure_names_the_rollback(bench: ResourceManagerDriver) -> None:
     reply = fail(bench, cpu_limit=4000)
 
     assert reply.sync_state is SyncState.FAILED

@@ -25,7 +25,7 @@ def questions(said: Iterable[object]) -> list[StatusRequest]:
     return [one for one in said if isinstance(one, StatusRequest) and one.id.startswith("silent:")]
 
 
-def test_an_agent_that_tells_nothing_and_answers_nothing_is_as_good_as_away(bench: ResourceManagerDriver) -> None:
+def test_a_silent_agent_that_does_not_answer_counts_as_away(bench: ResourceManagerDriver) -> None:
     managed(bench)
 
     assert questions(bench.advance(MISSED_S - 1)) == [], "it may just be late"
@@ -43,7 +43,7 @@ def test_an_agent_that_tells_nothing_and_answers_nothing_is_as_good_as_away(benc
     assert bench.capacity().allocated.cpu == 5500, "what it holds, it still holds"
 
 
-def test_it_is_current_again_with_its_next_word(bench: ResourceManagerDriver) -> None:
+def test_a_silent_agent_is_current_again_with_its_next_report(bench: ResourceManagerDriver) -> None:
     managed(bench)
     bench.advance(MISSED_S + ANSWER_S + 1)
 
@@ -53,7 +53,7 @@ def test_it_is_current_again_with_its_next_word(bench: ResourceManagerDriver) ->
     assert bench.validate("a-2", cpu=2600).allowed
 
 
-def test_one_with_a_long_interval_of_its_own_answers_and_stays_current(bench: ResourceManagerDriver) -> None:
+def test_an_agent_with_a_long_interval_of_its_own_answers_and_stays_current(bench: ResourceManagerDriver) -> None:
     """How often an agent tells is for its own configuration to say."""
     managed(bench)
     for _ in range(5):
@@ -64,7 +64,7 @@ def test_one_with_a_long_interval_of_its_own_answers_and_stays_current(bench: Re
         assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_what_is_retained_of_it_is_no_word_of_now(bench: ResourceManagerDriver) -> None:
+def test_a_retained_snapshot_is_no_heartbeat(bench: ResourceManagerDriver) -> None:
     """The broker says it again on each of our connections."""
     managed(bench)
     bench.advance(MISSED_S + ANSWER_S + 1)
@@ -75,7 +75,7 @@ def test_what_is_retained_of_it_is_no_word_of_now(bench: ResourceManagerDriver) 
     assert bench.validate("a-2", cpu=2600).reason is Reason.NODE_UNAVAILABLE
 
 
-def test_an_answer_that_nothing_can_be_seen_is_no_word_of_what_is_in_force(bench: ResourceManagerDriver) -> None:
+def test_a_failed_status_reply_is_no_heartbeat(bench: ResourceManagerDriver) -> None:
     managed(bench)
     (question,) = questions(bench.advance(MISSED_S + 1))
     bench.agent_says(question.id, success=False, reason=Reason.QUERY_FAILED)
@@ -84,7 +84,7 @@ def test_an_answer_that_nothing_can_be_seen_is_no_word_of_what_is_in_force(bench
     assert bench.state().sync_state is SyncState.FAILED
 
 
-def test_one_that_went_away_and_came_back_has_its_time_again(bench: ResourceManagerDriver) -> None:
+def test_an_agent_that_reconnects_gets_a_new_deadline(bench: ResourceManagerDriver) -> None:
     managed(bench)
     bench.advance(MISSED_S + ANSWER_S + 1)
     bench.agent_is(ConnectionState.LOST)
@@ -97,7 +97,7 @@ def test_one_that_went_away_and_came_back_has_its_time_again(bench: ResourceMana
     assert bench.state().sync_state is SyncState.SYNCHRONIZED
 
 
-def test_a_silent_one_is_asked_again_and_again_but_not_without_end_at_once(bench: ResourceManagerDriver) -> None:
+def test_status_requests_to_a_silent_agent_are_rate_limited(bench: ResourceManagerDriver) -> None:
     managed(bench)
     bench.advance(MISSED_S)
 
@@ -135,7 +135,7 @@ def test_a_capacity_that_somebody_deleted_is_back_within_half_a_minute(bench: Re
     assert said == [bench.capacity()]
 
 
-def test_an_agent_that_somebody_has_spoken_for_is_made_to_begin_anew(bench: ResourceManagerDriver) -> None:
+def test_an_agent_whose_reports_were_forged_gets_a_new_boot_id(bench: ResourceManagerDriver) -> None:
     """What was said for it has a higher seq than it will reach: all that it tells would count as old."""
     managed(bench)
     true = bench.seq
@@ -153,7 +153,7 @@ def test_an_agent_that_somebody_has_spoken_for_is_made_to_begin_anew(bench: Reso
     assert bench.state().actual == CAM.actual
 
 
-def test_a_late_answer_to_an_earlier_question_is_nobody_elses_word(bench: ResourceManagerDriver) -> None:
+def test_a_late_reply_to_an_earlier_request_is_not_taken_for_a_forgery(bench: ResourceManagerDriver) -> None:
     managed(bench)
     bench.snapshot(CAM, NAV, seq=bench.seq + 20)
     earlier = bench.seq

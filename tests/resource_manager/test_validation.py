@@ -27,7 +27,7 @@ def test_the_example_of_the_requirements_is_refused_with_its_numbers(bench: Reso
     assert (reply.node, reply.workload_id) == (NODE, "cam")
 
 
-def test_both_short_names_cpu_as_the_reason_and_both_in_the_message(bench: ResourceManagerDriver) -> None:
+def test_a_shortage_of_both_has_cpu_as_its_reason_and_both_in_its_message(bench: ResourceManagerDriver) -> None:
     reply = bench.validate(cpu=5000, memory=15_000)
 
     assert reply.reason is Reason.INSUFFICIENT_CPU
@@ -44,7 +44,7 @@ def test_what_is_available_is_granted_and_is_a_reservation(bench: ResourceManage
     assert bench.capacity().allocated.cpu == 7000
 
 
-def test_asking_without_reserving_takes_no_room_and_leaves_nothing(bench: ResourceManagerDriver) -> None:
+def test_asking_without_reserving_takes_no_capacity_and_leaves_nothing(bench: ResourceManagerDriver) -> None:
     assert bench.validate(cpu=4000, reserve=False).allowed
 
     assert bench.last == bench.all(ValidateReply)
@@ -58,7 +58,7 @@ def test_somebody_without_an_action_may_ask_too(bench: ResourceManagerDriver) ->
     assert bench.validate(action_id=None, cpu=4000, reserve=False).allowed
 
 
-def test_of_two_that_ask_for_the_last_room_exactly_one_gets_it(bench: ResourceManagerDriver) -> None:
+def test_of_two_that_ask_for_the_last_capacity_exactly_one_gets_it(bench: ResourceManagerDriver) -> None:
     first = bench.validate("a-1", "cam", cpu=4000)
     second = bench.validate("a-2", "nav", cpu=5000)
 
@@ -91,7 +91,7 @@ def test_a_refused_one_leaves_a_closed_row_that_a_late_copy_cannot_open(bench: R
     assert bench.capacity().allocated.cpu == 3000
 
 
-def test_the_next_attempt_of_a_refused_action_is_judged_anew(bench: ResourceManagerDriver) -> None:
+def test_the_next_attempt_of_a_refused_action_is_judged_again(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
 
@@ -99,7 +99,7 @@ def test_the_next_attempt_of_a_refused_action_is_judged_anew(bench: ResourceMana
     assert bench.capacity().allocated.cpu == 6000
 
 
-def test_an_action_that_begins_again_after_a_crash_is_told_of_what_it_holds(bench: ResourceManagerDriver) -> None:
+def test_an_action_that_begins_again_after_a_crash_keeps_its_reservation(bench: ResourceManagerDriver) -> None:
     bench.validate("a-1", "cam", cpu=5000)
     bench.snapshot(container("cam"), container("nav", 1000, 1024))
     bench.validate("a-1", "cam", cpu=5000, attempt=2)
@@ -145,7 +145,7 @@ def test_other_workloads_are_not_held_up_by_it(bench: ResourceManagerDriver) -> 
     assert bench.validate("a-2", "nav", cpu=3500).allowed
 
 
-def test_lowering_needs_no_room_even_on_a_full_node(bench: ResourceManagerDriver) -> None:
+def test_lowering_needs_no_capacity_even_on_a_full_node(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 6000, 1024), container("nav", 6000, 2048))
 
     assert bench.capacity().available.cpu == 0
@@ -153,7 +153,9 @@ def test_lowering_needs_no_room_even_on_a_full_node(bench: ResourceManagerDriver
     assert bench.validate("a-2", "nav", cpu=6001).reason is Reason.INSUFFICIENT_CPU
 
 
-def test_a_lowered_one_holds_its_old_room_until_the_kernel_shows_less(bench: ResourceManagerDriver) -> None:
+def test_a_lowered_workload_holds_its_old_capacity_until_the_kernel_shows_less(
+    bench: ResourceManagerDriver,
+) -> None:
     recorded = bench.recorded("a-1", "cam", cpu_limit=500)
     assert bench.capacity().allocated.cpu == 5000
 
@@ -209,7 +211,7 @@ def test_what_cannot_be_scaled_says_why(
     assert reply.message
 
 
-def test_a_node_whose_agent_only_said_its_size_cannot_be_scaled_yet() -> None:
+def test_a_node_whose_agent_only_published_its_size_cannot_be_scaled_yet() -> None:
     bench = ResourceManagerDriver()
     bench.info()
 
@@ -245,7 +247,7 @@ def test_an_action_waits_a_moment_for_an_agent_that_has_just_started() -> None:
     assert [reply.allowed for reply in asked_of(bench)] == [True]
 
 
-def test_an_agent_that_cannot_tell_what_its_node_is_is_not_waited_for_long() -> None:
+def test_an_agent_that_cannot_describe_its_node_is_not_waited_for_long() -> None:
     bench = ResourceManagerDriver()
     bench.agent_is(ConnectionState.READY)
     bench.advance(COMING_S)
@@ -305,7 +307,7 @@ def test_the_verdict_of_an_ended_action_answers_for_a_day(bench: ResourceManager
     assert bench.record("a-1", cpu_limit=2500, attempt=9).verdict is Verdict.SYNCHRONIZED
 
 
-def test_an_action_for_weights_only_needs_no_room(bench: ResourceManagerDriver) -> None:
+def test_an_action_for_weights_only_needs_no_capacity(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", 7000, 1024), container("nav", 3000, 2048))
 
     assert bench.validate("a-1", "cam").allowed
@@ -332,7 +334,7 @@ def test_every_answer_says_what_is_available(bench: ResourceManagerDriver) -> No
     assert of_an_ended_action.available == of_one_that_is_further.available == bench.capacity().available
 
 
-def test_after_a_restart_nothing_is_granted_beside_unlimited_containers_until_their_use_is_told(
+def test_after_a_restart_nothing_is_granted_beside_unlimited_containers_until_their_usage_is_reported(
     kept: ResourceManagerDriver,
 ) -> None:
     """Use is not written down: the ledger knows that of an earlier time."""

@@ -63,7 +63,7 @@ def test_the_whole_desired_state_is_compared_not_only_the_target(bench: Resource
     assert "cpu_limit 2500m desired, 2000m in force" in reply.message
 
 
-def test_what_may_pass_is_tried_three_times_more_and_then_failed(bench: ResourceManagerDriver) -> None:
+def test_a_temporary_error_is_retried_three_times_and_then_fails(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     verdicts = []
@@ -119,7 +119,7 @@ def test_the_same_report_gets_the_same_verdict_and_counts_once(bench: ResourceMa
     assert second.verdict is Verdict.RETRY
 
 
-def test_a_container_that_was_created_anew_is_not_retried(bench: ResourceManagerDriver) -> None:
+def test_a_container_that_was_recreated_is_not_retried(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.snapshot(container("cam", runtime_id="cam-id-2"), container("nav", 3000, 2048))
 
@@ -135,7 +135,7 @@ def test_a_container_that_stopped_is_not_retried(bench: ResourceManagerDriver) -
     assert bench.fails(generation=recorded.generation).verdict is Verdict.FAILED
 
 
-def test_a_report_of_another_generation_is_sent_back_for_the_present_one(bench: ResourceManagerDriver) -> None:
+def test_a_report_of_another_generation_is_retried_with_the_present_one(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
 
     reply = bench.report(generation=recorded.generation - 1, actual=Limits(cpu_limit=4000))
@@ -144,7 +144,7 @@ def test_a_report_of_another_generation_is_sent_back_for_the_present_one(bench: 
     assert bench.state().sync_state is SyncState.APPLYING
 
 
-def test_while_it_retries_the_state_tells_why(bench: ResourceManagerDriver) -> None:
+def test_while_it_retries_the_state_reports_why(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     bench.fails(generation=recorded.generation, message="crun: busy")
 
@@ -152,14 +152,14 @@ def test_while_it_retries_the_state_tells_why(bench: ResourceManagerDriver) -> N
     assert (bench.state().reason, bench.state().message) == (Reason.RUNTIME_ERROR, "crun: busy")
 
 
-def test_a_report_of_an_unknown_action_fails_and_so_does_what_comes_late_of_it(
+def test_a_report_of_an_unknown_action_fails_and_so_does_its_late_copy(
     bench: ResourceManagerDriver,
 ) -> None:
     assert bench.report("ghost", generation=5, actual=Limits(cpu_limit=4000)).verdict is Verdict.FAILED
     assert bench.validate("ghost", cpu=4000).verdict is Verdict.FAILED
 
 
-def test_what_an_unknown_action_did_is_taken_in_all_the_same(bench: ResourceManagerDriver) -> None:
+def test_the_limits_that_an_unknown_action_reports_are_recorded(bench: ResourceManagerDriver) -> None:
     bench.report("ghost", generation=5, actual=Limits(cpu_limit=4000, memory_limit=1024))
 
     assert bench.state().actual == Limits(cpu_limit=4000, memory_limit=1024)

@@ -54,7 +54,7 @@ def test_a_late_workload_gets_what_it_lacks_but_not_during_a_restart(bench, cpu,
 
 
 @pytest.mark.parametrize("case", ["in time", "paused", "observed", "recovered", "stopped", "reclaim", "useless"])
-def test_otherwise_the_hold_stays(bench, case):
+def test_a_hold_stays_unless_ending_it_is_allowed_and_helps(bench, case):
     fill_with_absent(bench, reclaim=case != "reclaim")
     demand(bench, 5000, {"in time": None, "paused": "PAUSED"}.get(case, "NODE_FULL"), observe=case == "observed")
     if case == "recovered":
@@ -68,7 +68,7 @@ def test_otherwise_the_hold_stays(bench, case):
 
 
 @pytest.mark.parametrize("running", [True, False])
-def test_one_that_was_last_reported_busy_yields_once_it_is_gone(bench, running):
+def test_a_container_that_was_last_reported_busy_yields_once_it_is_gone(bench, running):
     only(bench, NAV, container("low", 1000))
     bench.scaled("low", "low", cpu_limit=4000)
     only(bench, NAV, container("low", 4000, running=running, busy=True))
@@ -79,7 +79,7 @@ def test_one_that_was_last_reported_busy_yields_once_it_is_gone(bench, running):
     assert held(bench) == []
 
 
-def test_one_that_yielded_gets_its_limits_when_it_returns_and_they_fit(bench):
+def test_a_container_that_yielded_gets_its_limits_when_it_returns_and_they_fit(bench):
     fill_with_absent(bench)
     demand(bench, 4000)
     bench.advance(10)

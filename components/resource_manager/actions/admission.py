@@ -1,4 +1,4 @@
-"""Asked → reserved: decides whether limits may be granted, and reserves capacity for those that are.
+"""Decides whether limits may be granted, and reserves capacity for those that are.
 
 A granted validation with `reserve` is the reservation, made in the same transaction. The same attempt of an action
 gets the same answer.
@@ -32,7 +32,7 @@ from schemas.topics import Role
 from schemas.wording import overcommit_remedy
 
 CAPACITY_KEPT_S: Final = 10.0
-"""How long capacity is kept for a waiting action. Others are lowered in a fraction of this time, or never."""
+"""How long capacity is kept for a waiting action. Lowering other workloads takes far less time."""
 HOLDERS_NAMED: Final = 4
 """How many holders of capacity a refusal names."""
 CAUSES_MAX: Final = 1000
@@ -126,7 +126,7 @@ def _grant(work: UnitOfWork, request: ValidateRequest, found: WorkloadRecord | R
     name = request.workload_id if isinstance(found, Refusal) else found.name
     fresh = ActionRow(str(request.action_id), request.node, name, Stage.RESERVED, request.attempt, wanted)
     if refusal is not None:
-        free_reservation(work, fresh.answered(refusal))  # a late copy cannot open it
+        free_reservation(work, fresh.answered(refusal))  # so that a late copy of the request cannot reopen the row
         return refusal
     work.ledger.save_row(fresh)
     start_lease(work, fresh.action_id)
@@ -221,7 +221,7 @@ def why_bound_unreadable(record: WorkloadRecord, wanted: Limits) -> str:
 
 
 def unmeasured_workloads(work: UnitOfWork, node: str) -> tuple[str, ...]:
-    """Unlimited containers whose use is not known, since their agent has not reported since our own start.
+    """Unlimited containers whose usage is not known, since their agent has not reported since our own start.
 
     A change of usage alone is not stored, so a new process has only old values.
     """
@@ -306,7 +306,7 @@ def _describe_holders(work: UnitOfWork, asking: WorkloadRecord, one: Kind) -> st
 
 
 def held_until(work: UnitOfWork, record: WorkloadRecord) -> str:
-    """When the capacity of a workload that does not run will be free, as people read it."""
+    """When the capacity of a workload that does not run will be free, as text for users."""
     until = work.live.absent.get(record.key, work.now.monotonic + work.rules.absent_hold_s)
     epoch_s = work.now.epoch_ms / 1000 + until - work.now.monotonic
     return f"{datetime.fromtimestamp(round(epoch_s), UTC):%H:%M:%S} UTC"

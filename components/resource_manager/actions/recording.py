@@ -1,4 +1,4 @@
-"""Reserved → recorded: a granted target becomes desired, under a new generation; or the action is abandoned."""
+"""Makes a granted target the desired state under a new generation, or abandons the action."""
 
 from typing import Final
 
@@ -116,7 +116,7 @@ def _why_not_recorded(
 
 
 def _own_cpu(record: WorkloadRecord, request: DesiredRequest) -> int | None:
-    """A background job's baseline once this is recorded. Only a loan at the lowest weight is not its own."""
+    """The CPU that is allocated to a background job after this request. Only a loan is not allocated."""
     target = request.target
     heavier = target.cpu_shares is not None and not is_lowest_weight(target.cpu_shares)
     granted = target.cpu_limit is not None and not request.action_id.startswith(LOAN)
@@ -174,7 +174,7 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
     held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
-    present = (record.actual or record.created_with or Limits()).by_name  # no run of a crash loop may be read
+    present = (record.actual or record.created_with or Limits()).by_name  # a crash loop may never have been read
     desired = record.desired_limits.by_name
     written = {n for n in record.unlimited if n in present and present[n] == desired.get(n, present[n])}
     values = {}
@@ -191,7 +191,7 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
 
 
 def _abandon_action(work: UnitOfWork, request: DesiredRequest) -> Ended:
-    """End an action that is not to be carried out."""
+    """End an action that ActionController has given up."""
     row = work.ledger.row(request.action_id)
     if row is None:  # its row keeps a late copy of the action from opening one
         row = ActionRow(request.action_id, request.node, request.workload_id, Stage.CLOSED)

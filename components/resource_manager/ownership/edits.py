@@ -38,7 +38,7 @@ def follow_updates(work: UnitOfWork, record: WorkloadRecord, in_force: Limits) -
 
 
 def release_edited(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
-    """Forget the desired limits that the owner has stated anew. Returns the record with what is stated now."""
+    """Drop the desired limits that the owner has edited. Returns the record with the unit's present settings."""
     unit = container.unit
     if record.managed:
         found = (*_of_parents(record, container), *_of_options(record, container), *_of_unit(record, container))
@@ -104,7 +104,7 @@ def _of_parents(record: WorkloadRecord, container: ContainerReport) -> Edits:
 
 
 def _report_unseen_edits(work: UnitOfWork, record: WorkloadRecord, unit: UnitReport) -> None:
-    """Limits may have been desired before any agent reported the unit. An edit since then cannot be seen."""
+    """Warn about limits that were desired before any agent reported the unit, since an edit would be missed."""
     names = [name for name in record.desired_limits.by_name if name not in record.unit_limits]
     if stated := " ".join(filter(None, map(unit.stated.get, names))):
         text = f"{unit.name} states {stated}, and the desired limits ({record.desired}) stay"

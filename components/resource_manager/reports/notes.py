@@ -1,4 +1,4 @@
-"""What people should know about the configuration in force, although it may be as they want it."""
+"""Notes about the configuration that users should see, although it may be intended."""
 
 import math
 from collections.abc import Iterable
@@ -11,11 +11,11 @@ from schemas.operations import NOTE_LENGTH_MAX, NOTES_MAX
 
 RENEW_S: Final = 1.0
 WORKLOADS_PER_S: Final = 200
-"""A large fleet is looked through less often."""
+"""The notes of a large fleet are renewed less often, so that this many workloads are checked a second."""
 
 
 class Notes:
-    """Lifted protections, and warnings about Pullpiri's models."""
+    """The labels that the configuration overrides, and warnings about Pullpiri's models."""
 
     def __init__(self) -> None:
         self._texts: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""What comes and goes: node agents, the machines that they run on, and containers.
+"""Tracks the presence of node agents, of the machines that they run on, and of containers.
 
 An agent reports at an interval that only the agent knows. So silence proves nothing: a silent agent is asked.
 """
@@ -45,7 +45,7 @@ _KEPT_UNTIL: Final = "; its limits and its capacity are kept for it until "
 
 
 def on_agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
-    """Note that an agent came or went."""
+    """Note that an agent has connected or disconnected."""
     name = status.instance
     agent = work.agent(name)
     if not supersedes(agent.presence, status):
@@ -63,7 +63,7 @@ def on_agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
 
 
 def mark_node_unobserved(work: UnitOfWork, node: str, text: str) -> None:
-    """Note that nothing is known of a node's containers any more."""
+    """Mark the limits of all containers of a node as unknown."""
     for record in work.ledger.workloads_of(node):
         if not record.dormant:
             mark_unobserved(work, record, text)
@@ -77,7 +77,7 @@ def mark_unobserved(work: UnitOfWork, record: WorkloadRecord, text: str) -> None
 
 
 def request_status(work: UnitOfWork, node: NodeRecord) -> None:
-    """Ask an agent what runs. The request is repeated until the agent answers or is away."""
+    """Request an agent's status. The request is repeated until the agent answers or is away."""
     question = StatusRequest(
         id=f"{Query.ALL}:{node.node}:{work.now.epoch_ms}", node=node.node, boot_id=node.boot_id
     )
@@ -174,7 +174,7 @@ def reveals_forgery(work: UnitOfWork, report: StatusReply) -> bool:
 
 
 def check_silence(work: UnitOfWork) -> None:
-    """Ask agents that were silent for long; those that do not answer either are as good as away."""
+    """Ask agents that were silent for long; one that does not answer counts as away."""
     now, interval_s = work.now.monotonic, work.settings.node_agent.sync_interval_s
     for name, agent in list(work.live.agents.items()):
         beat = agent.heartbeat or Heartbeat(now)
@@ -328,7 +328,7 @@ def end_hold(work: UnitOfWork, record: WorkloadRecord) -> None:
 
 
 def admit_again(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
-    """Let a workload that came back have its desired limits again, if they fit by now."""
+    """Allocate the desired limits of a container that has returned, if they fit the node now."""
     waited = record.withheld
     if not waited:
         record = work.save(replace(record, withheld=True))  # else the limits would count as already allocated
@@ -352,7 +352,7 @@ def _unconfirmed_raises(record: WorkloadRecord) -> Limits:
 
 
 def judge_withheld(work: UnitOfWork) -> None:
-    """Check whether withheld limits fit by now, the most important workload first."""
+    """Check whether withheld limits fit by now, the highest priority first."""
     waiting = [record for record in work.ledger.workloads.values() if record.withheld]
     for record in sorted(waiting, key=lambda one: -work.policy(one).priority):
         if not record.dormant and record.node in work.ledger.nodes and not unmeasured_workloads(work, record.node):

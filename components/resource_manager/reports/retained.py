@@ -1,6 +1,7 @@
-"""Retained states received from the bus: our echoes, a lost ledger's states, leftovers, and foreign messages.
+"""Handles retained states: echoes of our own, those of a lost ledger, outdated ones, and those of other senders.
 
-Also deletions by people: deleting a workload's state releases it, and deleting a node's info forgets the node.
+Users can also delete retained topics. Deleting a workload's state releases it,
+and deleting a node's info forgets the node.
 """
 
 import logging
@@ -105,7 +106,7 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
         baselines=(record.baselines or {}) | theirs,
         desired=received.desired,
         generation=received.generation,
-        synchronized=None,  # it came from an old copy; another workload may have that capacity now
+        synchronized=None,  # an old ledger's value may no longer fit the node
         confirmed_generation=0,
         dormant=False,
         withheld=True,  # until it is known to fit
@@ -118,7 +119,7 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
 
 
 def on_cleared(work: UnitOfWork, item: Cleared) -> None:
-    """A person deleted a retained topic: a state is released, a node without an agent is forgotten."""
+    """Release a workload whose state was deleted, or forget a node without an agent whose info was deleted."""
     if item.message is ResourceState:
         release_on_request(work, (item.values["node"], item.values["workload_id"]))
     elif item.message is NodeInfo and not work.agent(item.values["node"]).connected:

@@ -1,4 +1,4 @@
-"""The durable ledger: all that is known, in memory for reading and in SQLite for keeping.
+"""The ledger of nodes, workloads and actions. It is read from memory, and stored in SQLite.
 
 Bodies are the JSON of the records. A new field, or a new value in one, needs a new entry in `_MIGRATIONS` even if
 no row changes: by the version an older release knows that it cannot read the file.
@@ -46,7 +46,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
-"""How long a closed row goes on answering."""
+"""How long a closed row is kept to answer repeated requests."""
 CLOSED_MAX: Final = 50_000
 """The most closed rows kept. Endless requests would otherwise fill the disk."""
 NOTICES_MAX: Final = 1000
@@ -61,7 +61,7 @@ V = TypeVar("V")
 
 
 class _Flag(StrEnum):
-    """What a ledger knows about its own past; see the properties of the same names."""
+    """Whether a ledger may have had a predecessor; see the properties of the same names."""
 
     REPLACES_LOST = "replaces_lost"
     TAKES_OVER = "takes_over"
@@ -170,7 +170,7 @@ class Ledger:
             table.before.clear()
 
     def _rebuild_indexes(self) -> None:
-        """Find workloads by node and actions by workload; count again what each takes."""
+        """Index workloads by node and actions by workload, and mark all allocations for recounting."""
         self.by_node: defaultdict[str, dict[str, Share]] = defaultdict(dict)
         """The capacity that each workload takes, by node and name. Entries in `_uncounted` are out of date."""
         self._uncounted = set(self.workloads)
@@ -182,7 +182,7 @@ class Ledger:
         for row in self._active_rows.values():
             self.active[row.key].add(row.action_id)
 
-    # What is known.
+    # Queries.
 
     @property
     def replaces_lost(self) -> bool:
@@ -199,7 +199,7 @@ class Ledger:
         return [self.workloads[node, name] for name in sorted(self.by_node.get(node, ()))]
 
     def row(self, action_id: str) -> ActionRow | None:
-        """The row of an action. Closed ones are on disk only: a day of them is more than memory should hold."""
+        """The row of an action. Closed rows are only on disk, because a day of them would take too much memory."""
         if action_id in self._active_rows:
             return self._active_rows[action_id]
         return next(iter(self._read(_ACTION, "actions WHERE action_id = ?", action_id)), None)

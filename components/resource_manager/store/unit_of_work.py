@@ -1,4 +1,4 @@
-"""What one handler works with. All its changes are stored and published together, or not at all."""
+"""The context of one handler. All its changes are stored and published together, or not at all."""
 
 from collections.abc import Mapping
 from itertools import islice
@@ -38,7 +38,7 @@ RESERVATIONS_LISTED: Final = 32
 
 
 class UnitOfWork:
-    """Everything that one handler needs. `finish` adds what follows from its changes."""
+    """Everything that one handler needs. `finish` adds the messages that its changes cause."""
 
     def __init__(self, ledger: Ledger, live: Live, settings: Settings, now: Instant) -> None:
         self.ledger = ledger
@@ -62,7 +62,7 @@ class UnitOfWork:
         return self.settings.resource_manager
 
     def node(self, name: str) -> NodeRecord:
-        """What is known of a node; nothing, if it was never heard of."""
+        """The record of a node. It is empty for an unknown node."""
         return self.ledger.nodes.get(name) or NodeRecord(name)
 
     def agent(self, node: str) -> Agent:
@@ -95,7 +95,7 @@ class UnitOfWork:
         return self.save(replace(record, reason=reason, message=message), SyncEvent.FAILED)
 
     def notice(self, node: str, workload: str | None, text: str) -> None:
-        """Tell the log and the history of something that no action stands for."""
+        """Report a change that is not an action to the log and the history."""
         self.notices.append(Notice(self.now.epoch_ms, node, workload, text))
 
     def count(self, what: Counter, *labels: str) -> None:
@@ -148,11 +148,11 @@ class UnitOfWork:
     # Reports from others.
 
     def credible(self, fence: Fence | None) -> Fence | None:
-        """The fence, unless no desired state of ours can have raised it so high."""
+        """Ignore an agent's fence if its generation is higher than any that we could have issued."""
         return fence if fence is not None and credible(fence.generation, self.now.epoch_ms) else None
 
     def is_newer(self, record: WorkloadRecord, stamp: Stamp) -> bool:
-        """Whether an observation replaces what is known."""
+        """Whether an observation is newer than the record's."""
         return stamp > record.stamp
 
     # Publishing.
