@@ -3,7 +3,7 @@
 | Podman | what an update would change unless it is repeated |
 |---|---|
 | before 5.1 | nothing |
-| since 5.1 | limits that others wrote to the kernel, and with crun the access to CDI devices |
+| since 5.1 | CPU and memory limits that others wrote to the kernel, and with crun the access to CDI devices |
 | 5.1 to 5.3 | all stored resources, including the access to any device |
 | since 5.8 | the stored ulimits |
 """
@@ -61,7 +61,6 @@ class Preserver:
         if version < FIRST_THAT_STORES:
             return body
         spec = self._spec(container)
-        whole: dict[str, Any]
         if version >= FIRST_THAT_MERGES:
             whole = full_set(body, own, {})
         elif spec is None:
@@ -69,9 +68,8 @@ class Preserver:
         else:
             named = full_set(body, own, {})
             whole = {**spec.resources, **{part: spec.resources.get(part, {}) | named[part] for part in named}}
-        if version >= FIRST_THAT_REPLACES_ULIMITS:
-            whole["r_limits"] = self._ulimits(container, spec)
-        return {**whole, **self._devices(container, spec)}
+        ulimits = {"r_limits": self._ulimits(container, spec)} if version >= FIRST_THAT_REPLACES_ULIMITS else {}
+        return {**whole, **ulimits, **self._devices(container, spec)}
 
     def _spec(self, container: Container) -> RunSpec | None:
         """The specification of the container's run. None: it cannot be read, and no device rule depends on it."""
