@@ -1,9 +1,9 @@
 """NodeAgent: owner of the actual state. Writes limits through the runtime, reads the truth from the kernel.
 
-`agent` is the component. `updating` changes limits, and `observing` reports limits and usage. Both reach
-containers through the protocol in `runtime`, which `podman` and `simulated` implement. `meters` computes usage
-from the kernel's counters, `identity` finds a container's stable name and settings, `heaps` its language
-runtime, and `work` runs what blocks.
+`agent` is the component. `updating` changes limits, `instant` applies the permit for instant raises, and
+`observing` reports limits and usage. They reach containers through the protocol in `runtime`, which `podman` and
+`simulated` implement. `meters` computes usage from the kernel's counters, `identity` finds a container's stable
+name and settings, `heaps` its language runtime, and `work` runs what blocks.
 """
 
 import time
@@ -14,21 +14,20 @@ from pathlib import Path
 from components.common.component import Component
 from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
+from components.node_agent import instant
 from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import runs_in_foreground, scales_unit
-from components.node_agent.instant.pool import SharedPool
-from components.node_agent.instant.supervisor import Supervisor
 from components.node_agent.moved import MOVED_MODULES
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.updating.store import FileStore, machine_id
-from components.watcher.cgroup import CgroupFiles
-from components.watcher.files import SharedFiles
-from components.watcher.pool import Pool
 from schemas.metrics import NodeMetrics
 from schemas.moved import forward_modules
 
 forward_modules(__name__, MOVED_MODULES)
+
+is_service = runs_in_foreground
+"""The name under which release 0.5.0 exported it."""
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
@@ -41,7 +40,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     state_dir = mine.state_dir or state_directory() / f"agent-{mine.node}"
     store = FileStore(state_dir)
     runtime, node_use = _runtime(with_model_labels(settings), state_dir)
-    pool = _pool(state_dir, post) if mine.runtime != "simulated" else None
+    pool = instant.build(state_dir, post) if mine.runtime != "simulated" else None
 
     def release() -> None:
         if pool is not None:
@@ -63,12 +62,6 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         machine=machine_id(),
         pool=pool,
     )
-
-
-def _pool(state_dir: Path, post: Callable[[object], None]) -> SharedPool:
-    files = SharedFiles(str(state_dir))
-    pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]))
-    return SharedPool(pool, Supervisor(state_dir, post), time.monotonic, in_use=files.exists)
 
 
 def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
