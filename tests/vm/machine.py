@@ -28,14 +28,30 @@ MEMORY_MIB: Final = 2048
 CPUS: Final = 2
 CONSOLE_LINES: Final = 60
 KERNEL_ARGUMENTS: Final = (
-    "root=/dev/vda rw console=ttyS0 fsck.mode=skip quiet"
+    "root=/dev/vda rw fsck.mode=skip quiet"
     # systemd's own patience, a minute and a half, is too short on a host that is busy.
     " systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600"
 )
 QUICK: Final = "mitigations=off norandmaps nokaslr init_on_alloc=0 cryptomgr.notests tsc=reliable"
 """With these arguments of the kernel, and a processor without wide vectors, a boot costs half."""
-PROCESSOR: Final = "Nehalem"
 HERE: Final = Path(__file__).parent
+
+
+@dataclass(frozen=True)
+class Architecture:
+    """What differs between the kinds of computer that are emulated."""
+
+    builder: str
+    """The script that builds the image."""
+    qemu: tuple[str, ...]
+    console: str
+
+
+X86: Final = Architecture("build_image.sh", ("qemu-system-x86_64", "-cpu", "Nehalem"), "ttyS0")
+ARM64: Final = Architecture(
+    "build_arm64.sh", ("qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72"), "ttyAMA0"
+)
+"""The processor of a Raspberry Pi 4. Newer ones sign pointers, which is very slow to emulate."""
 
 
 class MachineError(Exception):
@@ -62,10 +78,10 @@ class CommandError(Exception):
         self.finished = finished
 
 
-def build_image(suite: str) -> Path:
+def build_image(suite: str, architecture: Architecture = X86) -> Path:
     """The folder with disk.ext4, vmlinuz and initrd.img of a Debian release; takes a minute the first time."""
     built = subprocess.run(
-        [str(HERE / "build_image.sh"), suite], check=True, stdout=subprocess.PIPE, text=True, timeout=1200
+        [str(HERE / architecture.builder), suite], check=True, stdout=subprocess.PIPE, text=True, timeout=1200
     )
     return Path(built.stdout.strip())
 
@@ -82,6 +98,7 @@ class Machine:
         *,
         reboots: bool = False,
         cpus: int = CPUS,
+        architecture: Architecture = X86,
     ) -> None:
         """`checkout` is an ext4 image labelled "checkout"; sockets and logs go to the folder `scratch`.
 
@@ -91,7 +108,8 @@ class Machine:
         self._checkout = checkout
         self._socket_path = scratch / "command.sock"
         self.console = scratch / "console.log"
-        self._kernel_arguments = f"{QUICK} {kernel_arguments}"
+        self._kernel_arguments = f"console={architecture.console} {QUICK} {kernel_arguments}"
+        self._qemu = architecture.qemu
         self._reboots = reboots
         self._cpus = cpus
         self._ids = itertools.count(1)
@@ -121,7 +139,7 @@ class Machine:
         # With panic=-1 the kernel reboots at once, and -no-reboot ends QEMU. A real reboot would hide the panic.
         on_panic = "" if self._reboots else "panic=-1"
         return [
-            *("qemu-system-x86_64", "-accel", ACCELERATOR, "-cpu", PROCESSOR),
+            *(*self._qemu, "-accel", ACCELERATOR),
             *("-smp", str(self._cpus), "-m", str(MEMORY_MIB), "-nodefaults", "-display", "none"),
             *(() if self._reboots else ("-no-reboot",)),
             *(
@@ -136,7 +154,7 @@ class Machine:
             *("-drive", f"file={self._checkout},format=raw,if=virtio,readonly=on"),
             *("-chardev", f"file,id=console,path={self.console}", "-serial", "chardev:console"),
             *("-chardev", f"socket,id=command,path={self._socket_path},server=on,wait=off"),
-            *("-device", "virtio-serial", "-device", "virtserialport,chardev=command,name=command"),
+            *("-device", "virtio-serial-pci", "-device", "virtserialport,chardev=command,name=command"),
             *("-device", "virtio-rng-pci"),
         ]
 

@@ -10,7 +10,7 @@ from tests.requirements import require
 from tests.vm import checkout
 from tests.vm.columns import CHECKOUT, DEBIAN_13
 from tests.vm.fleet import can_build
-from tests.vm.machine import Machine, build_image
+from tests.vm.machine import X86, Machine, build_image
 from tests.vm.reader import LOOK_S, PATIENCE_S, do, until
 
 CONFIGURATION = """
@@ -146,11 +146,14 @@ class Owner:
         until(self.machine, script, user=self.user)
 
 
-def booted(scratch, user):
+def booted(scratch, user, kernel_arguments="", architecture=X86):
     """For a fixture: an owner on a new machine with one processor."""
     require(can_build() is None, can_build() or "")
     subprocess.run([checkout.ROOT / "compose" / "deb", scratch], check=True, timeout=300)
     disk = checkout.disk(DEBIAN_13.python, scratch, list(scratch.glob("*.deb")))
-    with Machine(build_image(DEBIAN_13.suite), disk, scratch, reboots=True, cpus=1) as machine:
+    image = build_image(DEBIAN_13.suite, architecture)
+    with Machine(
+        image, disk, scratch, kernel_arguments, reboots=True, cpus=1, architecture=architecture
+    ) as machine:
         do(machine, f"dpkg -i {CHECKOUT}/*.deb{INSTALL}")
         yield Owner(machine, user)

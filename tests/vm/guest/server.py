@@ -9,6 +9,7 @@ import pwd
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -72,5 +73,7 @@ def serve(port: BinaryIO) -> None:
 
 
 if __name__ == "__main__":
+    while not Path(sys.argv[1]).exists():  # udev may still be making its links
+        time.sleep(0.2)
     with Path(sys.argv[1]).open("r+b", buffering=0) as raw:
         serve(raw)
