@@ -96,8 +96,18 @@ def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simu
     assert told["job"]["borrowed"] > 0
     peak = told["memory_peak"]
     assert peak["plain"]["memory_limit"] == peak["created_mib"] < peak["peak_mib"]
-    assert peak["preallocated"]["memory_limit"] == 4 * peak["created_mib"]
-    assert (peak["preallocated"]["survived"], peak["plain"]["survived"]) == (True, False)
+    assert not peak["plain"]["survived"]
+    assert peak["instant"] is not simulated
+    assert [one["workload"] for one in peak["turns"]] == (["sim-3"] if simulated else ["camera", "lidar"])
+    assert peak["preallocated"] == peak["turns"][0]
+    for turn in peak["turns"]:
+        assert turn["survived"]
+        assert peak["peak_mib"] < turn["memory_limit"] <= 4 * peak["created_mib"]
+        assert (f"node/demo-ecu/instant  {turn['workload']} 64 →" in err) is not simulated
+    assert ("shows preallocation instead" in err) is simulated
+    for step in ("perf/degraded", "scaling/action", "capacity granted", "applied and read back", "verified"):
+        assert step in err, "the whole chain is shown"
+    assert "reconcile requested" not in err, "no instant raise cuts the chain short"
     assert ("would be OOM-killed" if simulated else "was OOM-killed") in err
     assert left_behind(folder) == []
     folder.rmdir()

@@ -27,4 +27,4 @@ def test_the_demo_shows_a_higher_limit_and_a_faster_application(tmp_path: Path, 
     result = json.loads(finished.stdout)
     assert result["before"]["cpu_limit"] == 100 < result["after"]["cpu_limit"]
     assert result["before"]["throttled_percent"] > 0
-    assert result["memory_peak"]["preallocated"]["survived"]
+    assert [one["survived"] for one in result["memory_peak"]["turns"]] == [True, True]

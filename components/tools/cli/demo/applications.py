@@ -1,4 +1,4 @@
-"""What the demo starts: a slow service, a job and two twins, real or simulated, and child processes."""
+"""What the demo starts: a slow service, a job and the twins, real or simulated, and child processes."""
 
 import contextlib
 import os
@@ -12,7 +12,7 @@ from typing import Final
 
 from components.node_agent.simulated import AT_FIRST, TOTAL_MIN
 from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError, missing
-from components.tools.cli.demo.twins import SIMULATED_TWINS, Twins, start_twins
+from components.tools.cli.demo.twins import CREATED_MIB, FREE_MIB, SIMULATED_TWINS, Twins, start_twins
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
@@ -81,13 +81,20 @@ def contained(folder: Path) -> Iterator[Application]:
         with PrivatePodman(folder / "p") as podman:
             command = ("env", PYTHON, "/service.py", str(port))
             podman.run(
-                name, *command, cpus=CREATED_MILLICORES / 1000, memory_mib=64, options=("--network=host", *mounts)
+                name,
+                *command,
+                cpus=CREATED_MILLICORES / 1000,
+                memory_mib=CREATED_MIB,
+                options=("--network=host", *mounts),
             )
-            podman.run(job, "sh", "-c", "while :; do :; done", cpus=CREATED_MILLICORES / 1000, memory_mib=64)
+            podman.run(
+                job, "sh", "-c", "while :; do :; done", cpus=CREATED_MILLICORES / 1000, memory_mib=CREATED_MIB
+            )
             twins = start_twins(podman)
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
-                agent = f'podman_url = "{podman.url}"'
+                memory_mib = CREATED_MIB * len((name, job, *twins.names)) + FREE_MIB
+                agent = f'podman_url = "{podman.url}"\ncapacity = {{ memory = "{memory_mib}Mi" }}'
                 yield Application(
                     name, job, total, 1000, runtime, agent, lambda cpu_ms, _: _request(port, cpu_ms), twins
                 )

@@ -76,7 +76,6 @@ class Story:
         self._measured = False
         self._job_cpu = self._job_most = 0
         self._demands: dict[str, WorkloadDemand] = {}
-        self._twins_mib: dict[str, int] = {}
         self._last = Response(Limits())
         self.samples: list[Sample] = []
 
@@ -103,15 +102,6 @@ class Story:
         if not self._borrowed:
             demand = self._demands.get(self._application.job)
             raise CliError((demand and demand.not_borrowing) or f"it has only {CPU.words(self._job_cpu)}")
-
-    def memory_of_the_twins(self) -> dict[str, int]:
-        """Their memory limits in force, MiB. Raises CliError until one of them has preallocated memory."""
-        self._listen(PAUSE_S)
-        twins, limits = self._application.twins, self._twins_mib
-        if len(limits) < len(twins.names) or limits[twins.preallocated] <= twins.created_mib:
-            demand = self._demands.get(twins.preallocated)
-            raise CliError((demand and demand.not_preallocated) or f"{twins.preallocated} got no memory")
-        return dict(limits)
 
     @property
     def _borrowed(self) -> int:
@@ -199,8 +189,6 @@ class Story:
                 self._follow_job(message)
             elif workload not in self._application.twins.names:
                 self._follow_application(message)
-            elif isinstance(message, ResourceState) and message.actual and message.actual.memory_limit:
-                self._twins_mib[message.workload_id] = message.actual.memory_limit
 
     def _follow_application(self, message: object) -> None:
         """Print one line for each step of the chain."""

@@ -1,6 +1,6 @@
-"""`demo`: piriscale reacts to a CPU peak, and preallocation lets a service survive a memory peak.
+"""`demo`: piriscale reacts to a CPU peak, and two services survive memory peaks on a small node.
 
-This module starts the containers and `piriscale up`. The two parts are in `cpu_peaks.py` and `twins.py`.
+This module starts the containers and `piriscale up`. The two parts are in `cpu_peaks.py` and `memory_peaks.py`.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ from components.tools.cli.demo.cpu_peaks import (
     Story,
     show_result,
 )
-from components.tools.cli.demo.twins import memory_peak
+from components.tools.cli.demo.memory_peaks import MESSAGES, MemoryPeaks
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import console
@@ -59,24 +59,24 @@ repeat_s = 5
 workload = "{application.workload}"
 latency_ms = {threshold_ms}
 [resource_manager]
-reserved = {{ cpu = "{reserved}" }}
+reserved = {{ cpu = "{reserved}", memory = "0" }}
 [[policy]]
 workload = "{application.workload}"
 priority = 100
+instant = false  # each of its raises takes the whole chain, which the first part shows
 [[policy]]
 workload = "{application.job}"
 class = "background"
-[[policy]]
-workload = "{application.twins.preallocated}"
-class = "service"
-preallocate = "memory"
-[[policy]]
-workload = "{application.twins.plain}"
-class = "service"
 [metrics]
 port = 0
 [dashboard]
 port = 0
+"""
+PREALLOCATION: Final = """\
+[[policy]]
+workload = "{}"
+class = "service"
+preallocate = "memory"
 """
 
 
@@ -84,10 +84,10 @@ def demo(
     simulated: Annotated[bool, typer.Option("--simulated", help="Simulate the container: no Podman.")] = False,
     as_json: Json = False,
 ) -> int:
-    """Watch one service get more CPU, and another survive a memory peak.
+    """Watch one service get more CPU, and two others survive their memory peaks.
 
     Exit code 0 only if the kernel's CPU limit rose to the desired one and was still enough in the second peak,
-    and the service with preallocated memory survived.
+    and each scaled service survived its memory peak.
     """
     screen = console(sys.stderr if as_json else sys.stdout, soft_wrap=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -115,6 +115,7 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     text = CONFIGURATION.format(
         port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application, reserved=reserved
     )
+    text += PREALLOCATION.format(*application.twins.services) if simulated else ""
     file.write_text(text, encoding="utf-8")
     program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
     command = [sys.executable, "-P", "-c", program, "up", "--temporary", "-c", str(file)]
@@ -134,8 +135,8 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         screen.print(f"• an ECU measures {application.workload}; late means above {THRESHOLD_MS:.0f} ms")
         result = story.run()
         show_result(screen, result, story.samples)
-        limits_mib = _wait_for("the preallocation", system, story.memory_of_the_twins)
-        result["memory_peak"], problems = memory_peak(screen, application.twins, limits_mib)
+        with Session(broker, subscriptions_to(*MESSAGES)) as session:
+            result["memory_peak"], problems = MemoryPeaks(screen, application.twins, session).run()
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
     result["problems"] += problems

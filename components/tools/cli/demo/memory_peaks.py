@@ -1,0 +1,130 @@
+"""The second part of the demo: two services take turns with memory that is enough for only one of them.
+
+Their twin has fixed limits, and is killed by the same peak. A simulated node has no kernel whose counters the
+watcher could read. So there the demo shows preallocation instead, and says so.
+"""
+
+import time
+from collections.abc import Callable
+from typing import Any, Final
+
+from rich.console import Console
+
+from components.tools.cli.connection import Session
+from components.tools.cli.demo.twins import FREE_MIB, LABEL, LOOK_S, Twins
+from components.tools.cli.errors import CliError
+from schemas.enums import SyncState
+from schemas.instant import InstantChange, PermitStatus
+from schemas.resources import ResourceState
+
+MESSAGES: Final = (PermitStatus, InstantChange, ResourceState)
+"""The session of `MemoryPeaks` subscribes to these."""
+WITHIN_S: Final = 90.0
+
+_Fate = dict[str, Any]
+"""What a peak did to one container, as `--json` prints it."""
+
+
+class MemoryPeaks:
+    """Gives each container its peak, and prints what piriscale and the kernel do."""
+
+    def __init__(self, screen: Console, twins: Twins, session: Session) -> None:
+        self._screen, self._twins, self._session = screen, twins, session
+        self._permit: PermitStatus | None = None
+        self._verified_mib: dict[str, int] = {}
+        self._most_mib = dict.fromkeys(twins.names, twins.created_mib)
+        """The highest limit of each container that the chain has verified."""
+
+    def run(self) -> tuple[dict[str, Any], list[str]]:
+        """Returns the result for `--json`, and the problems. Raises CliError and PrivatePodmanError."""
+        twins = self._twins
+        *turns, fixed = self._in_turns(twins.survives) if twins.survives else self._by_preallocation()
+        result = {
+            "created_mib": twins.created_mib,
+            "peak_mib": twins.peak_mib,
+            "instant": twins.survives is not None,
+            "turns": turns,
+            "preallocated": turns[0],  # the key that release 0.5.0 gave to the scaled service
+            "plain": fixed,
+        }
+        lost = [one["workload"] for one in turns if not one["survived"]]
+        return result, [f"{name} did not survive its memory peak" for name in lost]
+
+    def _in_turns(self, survives: Callable[[str], bool]) -> list[_Fate]:
+        twins, say = self._twins, self._screen.print
+        say(f"• {' and '.join(twins.services)} have {twins.created_mib} MiB each, and the label {LABEL}")
+        say(f"• each needs {twins.peak_mib} MiB in its peak; the free {FREE_MIB} MiB are enough for only one peak")
+        self._await(self._why_not_permitted)
+        say("• the chain has granted the agent a permit to raise both instantly")
+        turns = [self._turn(name, survives) for name in twins.services]
+        say(f"• the same peak in {twins.fixed}, which has no label, so its {twins.created_mib} MiB are fixed")
+        survived = survives(twins.fixed)
+        say(f"• {twins.fixed} {'survived too' if survived else 'was OOM-killed'}", style="bold yellow")
+        return [*turns, self._fate(twins.fixed, survived=survived)]
+
+    def _turn(self, name: str, survives: Callable[[str], bool]) -> _Fate:
+        say, created = self._screen.print, self._twins.created_mib
+        say(f"• memory peak of {name}")
+        if not survives(name):
+            self._listen()
+            say(f"• {name} was OOM-killed: its memory grew faster than the agent could follow", style="bold red")
+            return self._fate(name, survived=False)
+        self._await(lambda: None if self._most_mib[name] > created else f"no raise of {name} was verified")
+        say(f"• {name} survived, and the chain has recorded and verified the raise", style="bold green")
+        self._await(lambda: None if self._verified_mib[name] == created else f"{name} did not return its memory")
+        say(f"• {name} is back at {created} MiB, so the memory is free for the next peak")
+        return self._fate(name, survived=True)
+
+    def _by_preallocation(self) -> list[_Fate]:
+        twins, say = self._twins, self._screen.print
+        (service,), created = twins.services, twins.created_mib
+        say("• SIMULATED: instant raises need real containers, so this part shows preallocation instead")
+        self._await(lambda: None if self._most_mib[service] > created else f"{service} got no memory in advance")
+        say(f"• {service} and {twins.fixed} were created with {created} MiB; only {service} has preallocate set")
+        fates = [self._fate(name, survived=self._most_mib[name] > twins.peak_mib) for name in twins.names]
+        for one in fates:
+            say(
+                f"• {one['workload']} has {one['memory_limit']} MiB, and would "
+                f"{'survive' if one['survived'] else 'be OOM-killed by'} a peak of {twins.peak_mib} MiB "
+                "(SIMULATED: judged by its limit alone)",
+                style="bold green" if one["survived"] else "bold yellow",
+            )
+        return fates
+
+    def _fate(self, name: str, *, survived: bool) -> _Fate:
+        return {"workload": name, "memory_limit": self._most_mib[name], "survived": survived}
+
+    def _why_not_permitted(self) -> str | None:
+        if (permit := self._permit) is None:
+            return "the agent got no permit"
+        watched = {one.workload_id for one in permit.workloads if one.most.memory_limit}
+        for name in self._twins.services:
+            if name not in watched:
+                return f"{name} cannot be raised instantly: {permit.unwatched.get(name, 'it got no permit')}"
+        return permit.problem
+
+    def _await(self, missing: Callable[[], str | None]) -> None:
+        """Listen until nothing is missing. Raises CliError with what is missing when the time is up."""
+        give_up = time.monotonic() + WITHIN_S
+        self._listen()
+        while (why := missing()) is not None:
+            if time.monotonic() > give_up:
+                raise CliError(why)
+            self._listen()
+
+    def _listen(self) -> None:
+        for delivery in self._session.until(time.monotonic() + LOOK_S):
+            match delivery.decoded:
+                case PermitStatus() as permit:
+                    self._permit = permit
+                case InstantChange(workload_id=name) as change if name in self._twins.names:
+                    self._screen.print(
+                        f"  node/{change.node}/instant  {name} {change.before.memory_limit} → "
+                        f"{change.after.memory_limit} MiB: it used {change.used_memory} MiB, "
+                        f"and grew by {change.growth_mib_s} MiB/s"
+                    )
+                case ResourceState(workload_id=name, sync_state=SyncState.SYNCHRONIZED, actual=actual) if (
+                    name in self._twins.names and actual and actual.memory_limit
+                ):
+                    self._verified_mib[name] = actual.memory_limit
+                    self._most_mib[name] = max(self._most_mib[name], actual.memory_limit)
