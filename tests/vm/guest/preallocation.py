@@ -81,6 +81,7 @@ def drive(bench, url, folder):
             "capacity": {"memory": NODE_MIB},
         },
         "action_controller": {"deadline_ms": 60_000},
+        "policy_manager": {"instant": False},  # only preallocation may save the service
         "resource_manager": {"reserved": {"memory": 0}, "absent_hold_s": 0},
         "monitoring": {"stale_s": 60},
         "metrics": {"port": 0},

@@ -139,6 +139,7 @@ def drive(bench: Bench, url: str, folder: Path) -> dict[str, Any]:
         "broker": {"port": port, "data_dir": str(folder / "broker")},
         "node_agent": agent,
         "action_controller": {"deadline_ms": 60_000, "retries": 0},
+        "policy_manager": {"instant": False},  # these steps test the ordinary chain
         "resource_manager": {"reserved": {"cpu": "200m", "memory": "256Mi"}},
         "monitoring": {"stale_s": 60, "thresholds": relief.THRESHOLDS},
         "metrics": {"port": free_port()},
