@@ -1,4 +1,4 @@
-"""What the ledger holds: nodes, workloads and actions, and how a workload's state moves.
+"""The ledger's records of nodes, workloads and actions, and the transitions of a workload's state.
 
 Records are frozen; a change is a new record.
 """
@@ -67,7 +67,7 @@ class SyncEvent(Enum):
     STOPPED = auto()
     """The container stopped or is gone: nothing is in force."""
     RELEASED = auto()
-    """Nobody asks for limits any more."""
+    """The workload has no desired limits any more."""
 
 
 class IllegalTransitionError(RuntimeError):
@@ -180,7 +180,7 @@ class WorkloadRecord:
     generation: int = 0
     """The generation of the desired state. It is kept after a release or removal."""
     unlimited: frozenset[str] = frozenset()
-    """Limits of `desired` that stand for "unlimited": written as the node's total, counted by measured use."""
+    """Limits of `desired` that stand for "unlimited": written as the node's total, counted by usage."""
     restoring: frozenset[str] = frozenset()
     """Limits that are in `desired` only to roll back a failed action. Afterwards they are released."""
     instant: Limits | None = None
@@ -204,7 +204,7 @@ class WorkloadRecord:
     cpu_baseline: int | None = None
     """The millicores that are a background job's own; None: PolicyManager does not want it to borrow."""
     not_borrowing: str | None = None
-    """Why its whole limit is allocated all the same."""
+    """Why the job's whole CPU limit is allocated although PolicyManager wants it to borrow."""
     fence: Fence | None = None
     attempt: int = 0
     """Highest attempt known for the present generation."""
@@ -236,7 +236,7 @@ class WorkloadRecord:
 
     @property
     def start(self) -> tuple[str, int]:
-        """Which start of which container this is."""
+        """The container's id and start time, which together identify one run."""
         return (self.runtime_id, self.started_at)
 
     @property
@@ -256,7 +256,7 @@ class WorkloadRecord:
 
     @property
     def managed(self) -> bool:
-        """Whether somebody asked for limits."""
+        """Whether the workload has desired limits."""
         return self.desired is not None
 
     @property
@@ -266,7 +266,7 @@ class WorkloadRecord:
 
     @property
     def awaits_start(self) -> bool:
-        """Whether the container was lately OOM-killed. It may be given limits for its next start."""
+        """Whether the container was recently OOM-killed. It may be given limits for its next start."""
         return bool(self.oom_killed) and not (self.running or self.dormant)
 
     def can_take(self, target: Limits) -> bool:
@@ -309,7 +309,7 @@ class WorkloadRecord:
 
 
 class Stage(StrEnum):
-    """How far an action is in the ledger."""
+    """The stage of an action in the ledger."""
 
     RESERVED = "reserved"
     RECORDED = "recorded"

@@ -155,7 +155,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
             work.edit(
                 workload,
                 replace(
-                    _with_open_actions(record, previous_owner, report),
+                    guessing.with_open_actions(record, previous_owner, report),
                     pending_event_id=workload.record.pending_event_id,
                 ),
             )
@@ -190,21 +190,6 @@ def _owners(
 
 def _last_action_at(workload: Workload) -> float:
     return workload.record.ended_at
-
-
-def _with_open_actions(record: Record, previous_owner: Workload, report: ContainerReport) -> Record:
-    """The record of a renamed container, with the limits that its open actions have already applied.
-
-    The final status of those actions will be reported under the old name, so it would not reach this record.
-    A limit that equals its baseline does not prove that an action was applied, because a restart also resets the
-    limit. Such an action is ignored. If it was applied after all, the limit is correctly taken as the baseline.
-    """
-    for action in previous_owner.actions.values():
-        for name, limit in action.target.numbers.items():
-            account = record.accounts.get(name)
-            if account and report.actual is not None and report.actual.number(name) == limit != account.baseline:
-                record = record.with_accounts(**{name: replace(account, given=limit, cause=action.cause.type)})
-    return record
 
 
 def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:

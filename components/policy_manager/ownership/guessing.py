@@ -11,10 +11,12 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.headroom import Headroom, Peak
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
 from components.policy_manager.inputs.reported import Reported
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules import preallocation
 from schemas.allocation import WorkloadDemand
 from schemas.enums import CauseType
 from schemas.limits import KINDS, ROOMS, Amount, Limits, is_lowest_weight, rooms
+from schemas.node import ContainerReport
 
 
 def is_set_by_hand(reported: Reported, name: str) -> bool:
@@ -48,6 +50,21 @@ def restored(old: Account | None, limit: int) -> Account:
         cause=CauseType.RESTORE,
         preallocated=old.preallocated and limit > old.baseline,
     )
+
+
+def with_open_actions(record: Record, previous_owner: Workload, report: ContainerReport) -> Record:
+    """The record of a renamed container, with the limits that its open actions have already applied.
+
+    The final status of those actions will be reported under the old name, so it would not reach this record.
+    A limit that equals its baseline does not prove that an action was applied, because a restart also resets the
+    limit. Such an action is ignored. If it was applied after all, the limit is correctly taken as the baseline.
+    """
+    for action in previous_owner.actions.values():
+        for name, limit in action.target.numbers.items():
+            account = record.accounts.get(name)
+            if account and report.actual is not None and report.actual.number(name) == limit != account.baseline:
+                record = record.with_accounts(**{name: replace(account, given=limit, cause=action.cause.type)})
+    return record
 
 
 def from_plan(retained: WorkloadDemand, at: float) -> Record:

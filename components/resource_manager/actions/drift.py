@@ -1,4 +1,4 @@
-"""Containers seen → drift → reconcile: keeping the kernel at the desired state.
+"""Finds drift in the containers' reports, and starts the reconciles that restore the desired state.
 
 Drift is judged only for a container that is not busy and has no open action. The observation is never older than
 the confirmation of the current generation: that is an observation too, and only a newer one replaces it.
@@ -41,7 +41,7 @@ _HEALED_BY_A_REPORT: Final = frozenset({Reason.NODE_UNAVAILABLE, Reason.QUERY_FA
 
 
 def check_drift(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause) -> WorkloadRecord:
-    """Check a workload after a new report: heal, note drift, reconcile, as the rules say."""
+    """Compare a workload with its desired state after a report. Confirm it, report drift, or start a reconcile."""
     if not _may_judge(work, record):
         return record
     record = instant.record_changes(work, record)
@@ -124,13 +124,13 @@ def _handle_drift(
     return _send_reconcile(work, record, cause, frozenset(wrong) if by_others else frozenset())
 
 
-# Reconciles: sent, repeated until they are reported, tried again later.
+# A reconcile is repeated until its result is reported. A failed one is retried later.
 
 
 def _send_reconcile(
     work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause, corrects: frozenset[str] = frozenset()
 ) -> WorkloadRecord:
-    """Send a reconcile, to be repeated until it is reported; it `corrects` what others changed."""
+    """Send a reconcile, to be repeated until it is reported. `corrects` names the limits that others changed."""
     if work.now.monotonic < work.live.retry_at.get(record.key, 0.0):
         return record
     fence, attempt = record.fence, record.attempt
@@ -138,7 +138,7 @@ def _send_reconcile(
         attempt = max(attempt, fence.attempt)
     ahead = fence is not None and fence.generation > record.generation
     if ahead or attempt > ATTEMPT_CREDIBLE_MAX:
-        # This ledger is an old copy, or somebody spent the attempts: its own generation would be refused for ever.
+        # This ledger is an old copy, or the attempts are used up. The agent would refuse this generation.
         record = replace(record, generation=work.ledger.next_generation(record), attempt=0)
         attempt = 0
     under_way = ReconcileRecord(
@@ -188,7 +188,7 @@ def schedule_retry(work: UnitOfWork, record: WorkloadRecord, failure: Refusal) -
         work.fail(record, failure.reason, failure.message)
 
 
-# Contests: if somebody changes a corrected limit again, the conflict is reported, not fought, until it ends.
+# If another program changes a corrected limit again, the limit is contested. It is then only reported.
 
 
 def note_correction(work: UnitOfWork, record: WorkloadRecord, names: frozenset[str]) -> None:

@@ -1,4 +1,4 @@
-"""Applied → judged: compares the update result that ActionController reports with the desired state.
+"""Compares the update result that ActionController reports with the desired state.
 
 After a target was recorded, the outcome of an action is the verdict given here.
 """
@@ -78,7 +78,7 @@ def judge(work: UnitOfWork, report: ActualReport) -> None:
 
 
 def _record_observation(work: UnitOfWork, record: WorkloadRecord, report: ActualReport) -> WorkloadRecord:
-    """Take over what a report says is in force, if it is newer than what is known."""
+    """Record the limits in force from a report, unless a newer observation is known."""
     seen, stamp, fence = record, (report.boot_id, report.seq), work.credible(report.fence)
     if report.actual is not None and work.is_newer(record, stamp):
         unrecorded = instant.unrecorded_after_update(record, report)

@@ -1,4 +1,4 @@
-"""Containers seen: snapshots and status replies; containers that come, change, and get another name."""
+"""Processes the agents' snapshots and status replies, which show new, changed and renamed containers."""
 
 from typing import Final
 
@@ -38,7 +38,7 @@ WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied w
 
 
 def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
-    """Take in all containers of a node."""
+    """Process the report of all containers of a node."""
     node = presence.node_of(work, report)
     if presence.reject_outdated_boot(work, node, report.boot_id):
         return
@@ -80,7 +80,7 @@ def unread_models(live: Live) -> str | None:
 
 
 def on_status_reply(work: UnitOfWork, report: StatusReply) -> None:
-    """Take in an agent's answer, also for an action that waits for it."""
+    """Process an agent's status reply. It may also decide an action whose lease has ended."""
     _apply_status_reply(work, report)
     judge_expired_lease(work, report)
 
@@ -148,7 +148,7 @@ def _apply_report(
 def _apply_container_report(
     work: UnitOfWork, node: str, container: ContainerReport, stamp: Stamp, cause: ReconcileCause, known: int
 ) -> None:
-    """Take in one container, if this observation is newer than the last. `known`: its name's generation before."""
+    """Process one container, if this observation is newer than the last. `known`: its name's generation before."""
     key = (node, container.workload_id)
     record = work.ledger.workloads.get(key)
     if record is None:
@@ -208,7 +208,7 @@ def _judge_container(
 
 
 def _is_new_oom_kill(record: WorkloadRecord, container: ContainerReport) -> bool:
-    """Whether the report is the first to tell that this run was killed for lack of memory."""
+    """Whether the report is the first to show that this run was killed for lack of memory."""
     known = record.oom_killed and record.start == (container.runtime_id, container.started_at)
     return bool(container.oom_killed) and not (container.running or known)
 
@@ -285,7 +285,7 @@ def _apply_renames(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: 
     Returns the containers, except those that a late report still calls by an earlier name.
     """
     by_id = {record.runtime_id: record for record in work.ledger.workloads_of(report.node) if record.runtime_id}
-    # An answer about one container does not tell what has become of another that had its name.
+    # An answer about one container does not show what became of another that had its name.
     about_one = isinstance(report, StatusReply) and Query.LEASE.is_answered_by(report)
     moved, named = [], []
     for container in report.containers:

@@ -1,4 +1,4 @@
-"""What only this process knows. None of it is stored: after a restart leases and holds begin again."""
+"""The state that is kept only in memory. After a restart, leases and holds begin again."""
 
 import math
 from dataclasses import dataclass, field
@@ -71,7 +71,7 @@ class Agent:
     silent: bool = False
     """The agent is connected, but neither reports nor answers."""
     notice: str = ""
-    """What has ended because another machine took the node's name. People see it until `notice_until`."""
+    """What has ended because another machine took the node's name. It is shown until `notice_until`."""
     notice_until: float = -math.inf
 
     @property
@@ -130,10 +130,10 @@ class KeptCapacity:
 
 @dataclass(frozen=True)
 class Echo:
-    """What came back to us of a workload's retained state."""
+    """What the broker has echoed of a workload's retained state."""
 
     revision: int = 0
-    """The highest one on this connection."""
+    """The highest revision that was echoed on this connection."""
     overwritten: bool = False
     republish_at: float = 0.0
     """The earliest time at which an overwritten state may be published again."""
@@ -197,7 +197,7 @@ class Live:
     unnamed: Table[str, frozenset[str]] = field(default_factory=Table)
     """The containers whose names Podman has generated, by node."""
     reclaimable: Table[Key, int] = field(default_factory=Table)
-    """The millicores that each service would give up for a person's action."""
+    """The millicores that each service would give up for a manual action."""
     preallocated: Table[Key, Amount] = field(default_factory=Table)
     """The capacity that each workload holds only through preallocation. It gives that up for anybody."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
@@ -212,7 +212,7 @@ class Live:
     echoes: Table[Key, Echo] = field(default_factory=Table)
     policies: Table[Key, FoundPolicy] = field(default_factory=Table)
     claims: Table[Key, ResourceState] = field(default_factory=Table)
-    """Newer states than ours that came soon after the start: a fence may yet prove them."""
+    """Newer states that arrived soon after the start. They are adopted if a fence confirms them."""
     unread_models: Table[str, frozenset[str]] = field(default_factory=Table)
     """Pullpiri's models that run and are not configured, by node."""
 
