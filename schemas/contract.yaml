@@ -215,16 +215,16 @@ examples:
     current: {cpu_limit: 1000}, recommended: {cpu_limit: 1500}, message: ''}
   resources/permit/hpc-1:
     {v: 1, id: msg-40, ts: 1780000000040, source: policy_manager/main, node: hpc-1, workloads: [{workload_id: navigation,
-    runtime_id: 3f9c1b7e, most: {cpu_limit: 2000, memory_limit: 2048}, least_cpu: 1000, memory_factor: 2.0}]}
+    runtime_id: 3f9c1b7e, most: {cpu_limit: 2000, memory_limit: 2048}, least_cpu: 1000, factor: 2.0}]}
   node/hpc-1/permit:
     {v: 1, id: msg-41, ts: 1780000000041, source: resource_manager/main, node: hpc-1, boot_id: 1779000000,
     generation: 1780000000041, valid_ms: 60000, seq: 41, ceiling: {cpu: 7000, memory: 14000}, grantable: {cpu: 7200, memory: 14746},
     borrowers: {}, workloads: [{workload_id: navigation, runtime_id: 3f9c1b7e, most: {cpu_limit: 2000, memory_limit: 2048},
-    least_cpu: 1000, memory_factor: 2.0}]}
+    least_cpu: 1000, factor: 2.0}]}
   node/hpc-1/permit/status:
     {v: 1, id: msg-42, ts: 1780000000042, source: node_agent/hpc-1, node: hpc-1, boot_id: 1779000000, generation: 1780000000041,
     workloads: [{workload_id: navigation, runtime_id: 3f9c1b7e, most: {cpu_limit: 2000, memory_limit: 2048}, least_cpu: 1000,
-    memory_factor: 2.0}], unwatched: {}, expired: false}
+    factor: 2.0}], unwatched: {}, expired: false}
   node/hpc-1/instant:
     {v: 1, id: msg-43, ts: 1780000000043, source: node_agent/hpc-1, node: hpc-1, workload_id: navigation, runtime_id: 3f9c1b7e,
     before: {memory_limit: 512}, after: {memory_limit: 1024}, used_memory: 455, growth_mib_s: 900}

@@ -10,8 +10,6 @@ from schemas.message import Count, Frozen, Message, Name, Text
 PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
 
-_Factor = Annotated[float, Field(ge=1, le=100)]
-
 
 class InstantBounds(Frozen):
     """How far the agent may change the limits of one container by itself."""
@@ -22,8 +20,7 @@ class InstantBounds(Frozen):
     least_cpu: Millicores | None = Field(
         None, description="it may lower unused CPU to this for another container; absent: not at all"
     )
-    cpu_factor: _Factor | None = Field(None, description="one CPU raise; absent: to a whole CPU, then by 2")
-    memory_factor: _Factor = Field(2.0, description="one memory raise multiplies the limit by this")
+    factor: float = Field(2.0, ge=1, le=100, description="one raise multiplies a limit by this")
 
 
 _Workloads = Annotated[

@@ -36,7 +36,7 @@ class Member(TypedDict):
     """The limits that may be raised, each with its bound."""
     least: Amounts
     """The limits that may be lowered for another container, each with its bound."""
-    factors: dict[str, float]
+    factor: float
     started_at: float
 
 

@@ -3,8 +3,10 @@
 Memory: if what cannot be reclaimed has grown, and is within an eighth of the limit or within 40 ms of it at its
 present rate, multiply the limit by `factor`.
 
-CPU: if the limit has held the container back for a tenth of a period, and it has used half its quota, give it a
-whole CPU, which is all that one thread can use. Beyond that, double the limit.
+CPU: if the limit has held the container back for a tenth of a period, and the container then uses up its next
+quota too, multiply the limit by `factor`. Repeat that as long as it uses up each new quota, up to a whole CPU.
+A queue does so at once: 200m become 400m after 20 ms, 800m after 60 ms and 1000m after 140 ms, and the container
+runs all that time. A burst ends earlier, and so gets only what it needs.
 """
 
 import math
@@ -28,14 +30,18 @@ FULL_SHARE: Final = 0.9
 
 CPU_PERIOD_S: Final = 0.025
 HELD_BACK_SHARE: Final = 0.1
-QUOTA_SHARE: Final = 0.5
-"""Many threads can be throttled far below the quota, because the kernel hands it out in slices per processor."""
+SUSPECT_PERIOD_S: Final = 0.01
+"""The time between two readings of a container that has just been held back."""
+QUOTA_SHARE: Final = 0.9
+"""A quota counts as used up from this share on, because the kernel hands it out in slices per processor."""
 WHOLE_CPU: Final = 1000
 START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 IDLE_WINDOW_S: Final = 0.3
 IDLE_MARGIN: Final = 1.4
 """A container can do with this multiple of its usage in the last `IDLE_WINDOW_S`. Others may take the rest."""
+BURSTS_S: Final = 60.0
+"""If possible, a container keeps what its bursts took within this time. Otherwise two would keep trading it."""
 
 
 class Need(NamedTuple):
@@ -43,6 +49,14 @@ class Need(NamedTuple):
 
     wanted: int
     evidence: dict[str, int]
+
+
+class _Suspicion(NamedTuple):
+    """A container was held back. If it uses a whole quota beyond `used_us` by `until`, it is short of CPU."""
+
+    until: float
+    used_us: int
+    throttled_ms: int
 
 
 class MemoryRule:
@@ -81,6 +95,15 @@ class MemoryRule:
         return min(longest, max(shortest, (limit - self._used) / FASTEST_MIB_S))
 
 
+class Usage(NamedTuple):
+    """The millicores that a container could do with."""
+
+    for_bursts: int
+    """Enough for the busiest period of the last minute."""
+    for_now: int
+    """Enough for its present usage."""
+
+
 class CpuRule:
     """Follows the CPU counters of one container. `period_s` is the kernel's period for its limit."""
 
@@ -88,50 +111,75 @@ class CpuRule:
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[tuple[float, CpuCounters]] = deque()
         self._busy_at = -math.inf
-        """When the container was last held back or raised."""
+        """When the container was last held back, or got another limit."""
+        self._suspicion: _Suspicion | None = None
+        self._busiest = (0, -math.inf)
+        """The CPU time of the busiest recent period in microseconds, and when that was."""
+
+    @property
+    def period_s(self) -> float:
+        """The time until the next reading."""
+        return SUSPECT_PERIOD_S if self._suspicion else CPU_PERIOD_S
 
     def unchanged(self, now: float) -> None:
         """Note that the container had not run until `now`."""
         if self._readings and now > self._readings[-1][0]:
             self._add(self._readings[-1][1], now)
 
-    def changed_limit(self, now: float) -> None:
-        """The kernel reports throttled time at the end of a period, so the next report is about the old limit."""
-        self._deaf_until, self._busy_at = max(self._deaf_until, now + self._period_s / 2), now
-
-    def is_held_back(self, counters: CpuCounters, now: float) -> bool:
-        """Add a reading. Returns whether the limit has held the container back since the one before."""
-        held_us = counters.throttled_us - self._readings[-1][1].throttled_us if self._readings else 0
+    def may_be_short(self, counters: CpuCounters, now: float) -> bool:
+        """Add a reading. Returns whether the limit has held the container back within the last period."""
+        before = self._readings[-1][1] if self._readings else counters
         self._add(counters, now)
-        if held_us < HELD_BACK_SHARE * self._period_s * 1e6:
-            return False
-        self._busy_at = now
-        return now >= self._deaf_until
+        if (held_us := counters.throttled_us - before.throttled_us) >= HELD_BACK_SHARE * self._period_s * 1e6:
+            self._busy_at = now
+            if now >= self._deaf_until:
+                self._suspicion = _Suspicion(now + self._period_s, before.used_us, held_us // 1000)
+        if self._suspicion and now > self._suspicion.until:
+            self._suspicion = None
+        return self._suspicion is not None
 
-    def need(self, limit: int, factor: float | None) -> Need | None:
-        """The raise for a container that `is_held_back`; None: it has not used its quota."""
-        work_us = self._work_us(2 * self._period_s)
-        if work_us < QUOTA_SHARE * limit * self._period_s * 1000:
+    def need(self, limit: int, factor: float) -> Need | None:
+        """The raise for a container that `may_be_short`; None: it has not used up its next quota so far."""
+        suspicion, used_us = self._suspicion, self._readings[-1][1].used_us
+        if suspicion is None or used_us - suspicion.used_us < QUOTA_SHARE * limit * self._period_s * 1000:
             return None
-        held_us = self._readings[-1][1].throttled_us - self._readings[-2][1].throttled_us
-        wanted = (
-            math.ceil(limit * factor) if factor else WHOLE_CPU if limit * (1 + WORTH) <= WHOLE_CPU else 2 * limit
-        )
-        return Need(wanted, {"throttled_ms": held_us // 1000})
+        self._suspicion, wanted = None, math.ceil(limit * factor)
+        wanted = min(wanted, WHOLE_CPU) if _is_below_whole_cpu(limit) else wanted
+        return Need(wanted, {"throttled_ms": suspicion.throttled_ms})
 
-    def recent_usage(self, now: float) -> int | None:
-        """The millicores that it has used lately; None: it was short of CPU, or that is not known."""
+    def changed_limit(self, limit: int, now: float, raised_for: Need | None = None) -> None:
+        """Note a new limit. The write has also given the container a fresh quota."""
+        # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
+        self._deaf_until, self._busy_at = max(self._deaf_until, now + self._period_s / 2), now
+        if raised_for is not None and _is_below_whole_cpu(limit):
+            used_us, throttled_ms = self._readings[-1][1].used_us, raised_for.evidence["throttled_ms"]
+            self._suspicion = _Suspicion(now + self._period_s, used_us, throttled_ms)
+
+    def usage(self, now: float) -> Usage | None:
+        """None: the container was short of CPU a moment ago, or that is not known."""
         if now - self._busy_at < IDLE_WINDOW_S or not self._readings or now - self._readings[0][0] < IDLE_WINDOW_S:
             return None
-        return math.ceil(self._work_us(IDLE_WINDOW_S) / 1000 / IDLE_WINDOW_S)
+        for_now = math.ceil(IDLE_MARGIN * self._work_us(IDLE_WINDOW_S) / 1000 / IDLE_WINDOW_S)
+        busiest_us, at = self._busiest
+        for_bursts = math.ceil(busiest_us / 1000 / self._period_s) if now - at <= BURSTS_S else 0
+        return Usage(max(for_bursts, for_now), for_now)
 
     def _add(self, counters: CpuCounters, now: float) -> None:
+        moved = bool(self._readings) and counters.used_us != self._readings[-1][1].used_us
         self._readings.append((now, counters))
-        while len(self._readings) > 2 and now - self._readings[1][0] >= max(IDLE_WINDOW_S, 2 * self._period_s):
+        while len(self._readings) > 2 and now - self._readings[1][0] >= max(IDLE_WINDOW_S, self._period_s):
             self._readings.popleft()
+        if moved:
+            work_us, (busiest_us, at) = self._work_us(self._period_s), self._busiest
+            self._busiest = (work_us, now) if work_us >= busiest_us or now - at > BURSTS_S else self._busiest
 
     def _work_us(self, seconds: float) -> int:
         """The CPU time in the shortest span of readings that covers `seconds`."""
         now, newest = self._readings[-1]
         _, oldest = next((one for one in reversed(self._readings) if now - one[0] >= seconds), self._readings[0])
         return newest.used_us - oldest.used_us
+
+
+def _is_below_whole_cpu(limit: int) -> bool:
+    """One thread can use up a whole CPU without being held back. Only new throttling shows that it has more."""
+    return limit * (1 + WORTH) <= WHOLE_CPU

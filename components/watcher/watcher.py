@@ -13,6 +13,7 @@ from components.watcher.rules import (
     CpuRule,
     MemoryRule,
     Need,
+    Usage,
 )
 
 ENDED_RETRY_S: Final = 0.05
@@ -121,26 +122,35 @@ class Watcher:
             one.cgroup.close()
             one.due_at[name] = now + ENDED_RETRY_S
             return
-        if need is None:
-            return
-        usage = self._recent_usage(now) if name == CPU else {}
-        idle = {key: math.ceil(IDLE_MARGIN * used) for key, used in usage.items()}
-        for change in self._pool.give(one.key, name, need.wanted, idle, now):
-            if name == CPU and change.container_id in self._watched:
-                self._watched[change.container_id].cpu.changed_limit(now)
+        if need is not None and name == CPU:
+            yield from self._raise_cpu(one, need, now)
+        elif need is not None:
+            changes = self._pool.give(one.key, name, need.wanted, {}, now)
+            yield from (self._report(change, need.evidence) for change in changes)
+
+    def _raise_cpu(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
+        """Neighbours keep what their bursts need, unless that leaves nothing to give."""
+        usage = self._usage(now)
+        enough = {key: used.for_bursts for key, used in usage.items()}
+        if not (changes := self._pool.give(one.key, CPU, need.wanted, enough, now)):
+            enough = {key: used.for_now for key, used in usage.items()}
+            changes = self._pool.give(one.key, CPU, need.wanted, enough, now)
+        for change in changes:
             if change.container_id == one.key:
+                one.cpu.changed_limit(change.after, now, raised_for=need)
+                one.due_at[CPU] = now + one.cpu.period_s
                 yield self._report(change, need.evidence)
             else:
-                yield self._report(
-                    change, {"used_cpu": usage[change.container_id], "for_workload": one.member["name"]}
-                )
+                self._watched[change.container_id].cpu.changed_limit(change.after, now)
+                used = round(usage[change.container_id].for_now / IDLE_MARGIN)
+                yield self._report(change, {"used_cpu": used, "for_workload": one.member["name"]})
 
     def _memory_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
         need = None
         one.memory.unchanged(still_at)
         if one.memory.may_have_grown(one.cgroup.memory_total(), one.memory_limit or 0):
             one.memory_limit = limit = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY]
-            need = one.memory.need(one.cgroup.memory_used(), limit, one.member["factors"][MEMORY], now)
+            need = one.memory.need(one.cgroup.memory_used(), limit, one.member["factor"], now)
             raisable = limit < one.member["most"][MEMORY]
             one.memory_period_s = one.memory.period_s(limit) if raisable else MEMORY_PERIOD_S[1]
             need = need if raisable else None
@@ -149,20 +159,18 @@ class Watcher:
         return need
 
     def _cpu_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
-        one.due_at[CPU] = now + CPU_PERIOD_S
         one.cpu.unchanged(still_at)
-        if not one.cpu.is_held_back(one.cgroup.cpu(), now) or (limit := one.cgroup.limit(CPU)) is None:
-            return None
-        return one.cpu.need(limit, one.member["factors"].get(CPU)) if limit < one.member["most"][CPU] else None
+        limit = one.cgroup.limit(CPU) if one.cpu.may_be_short(one.cgroup.cpu(), now) else None
+        raisable = limit is not None and limit < one.member["most"][CPU]
+        one.due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
+        return one.cpu.need(limit, one.member["factor"]) if limit and raisable else None
 
-    def _recent_usage(self, now: float) -> dict[str, int]:
-        """The CPU usage of the containers that have not been short of CPU lately."""
+    def _usage(self, now: float) -> dict[str, Usage]:
+        """The usage of the containers that may be lowered, and that have not been short of CPU lately."""
         for group in self._groups:
             for one in group.watched:
                 one.cpu.unchanged(group.still_at)
-        usage = {
-            key: one.cpu.recent_usage(now) for key, one in self._watched.items() if CPU in one.member["least"]
-        }
+        usage = {key: one.cpu.usage(now) for key, one in self._watched.items() if CPU in one.member["least"]}
         return {key: used for key, used in usage.items() if used is not None}
 
     def _report(self, change: Change, evidence: Report) -> Report:

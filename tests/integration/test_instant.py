@@ -246,7 +246,7 @@ def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
     other.load = 0.02
     car.wait(3)
     web.load, car.latency["web"] = 3.0, 5000
-    car.until(lambda: car.cpu("web") == 900, 0.3)
+    car.until(lambda: car.cpu("web") == 900, 0.6)
     car.until(lambda: "likely hung" in str(car.plan("web")), 60)
     car.wait(10)
     assert car.cpu("web") <= peak_need < 900, car.history()

@@ -66,17 +66,17 @@ def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, star
     assert not survives_its_peak(twin.podman, "twin")
 
 
-def test_a_throttled_service_gets_a_whole_cpu_and_keeps_its_baseline(system, start):
+def test_a_throttled_service_is_raised_and_keeps_its_baseline(system, start):
     box = start("busy", "sh", "-c", "trap 'while :; do :; done' USR1; /bin/busybox sleep 1000 & wait", cpus=0.1)
     eventually(lambda: psutil.Process(box.pid).create_time() + 3.5 < time.time(), "its start is over")
     mark = system.client.mark()
     box.podman.command("kill", "--signal", "USR1", box.name)
     change = system.client.await_message(f"node/{NODE}/instant", lambda _: True, since=mark)
-    assert (change["before"], change["after"]) == ({"cpu_limit": 100}, {"cpu_limit": 1000})
+    assert (change["before"], change["after"]) == ({"cpu_limit": 100}, {"cpu_limit": 200})
     state = system.client.state(
         NODE,
         "busy",
-        lambda one: one["sync_state"] == "SYNCHRONIZED" and one["desired"]["cpu_limit"] >= 1000,
+        lambda one: one["sync_state"] == "SYNCHRONIZED" and one["desired"]["cpu_limit"] > 400,
         since=mark,
     )
     assert state["baselines"]["cpu_limit"]["value"] == 100

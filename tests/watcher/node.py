@@ -23,6 +23,7 @@ class FakeCgroup:
     group: str = "parent"
     used_us: int = 0
     throttled_us: int = 0
+    queue_us: int = 0
     spent_us: int = 0
     held_us: int = 0
 
@@ -32,7 +33,7 @@ class FakeCgroup:
 
     def set_limit(self, name, value):
         self._check()
-        self.limits[name] = value
+        self.limits[name], self.spent_us = value, 0 if name == CPU else self.spent_us
 
     def memory_total(self):
         self._check()
@@ -55,9 +56,11 @@ class FakeCgroup:
             raise FileNotFoundError
 
     def run(self, *, period_ends):
-        work_us = min(round(self.load * STEP_S * 1000), max(0, self.limits[CPU] * 100 - self.spent_us))
+        self.queue_us += round(self.load * STEP_S * 1000)
+        work_us = min(self.queue_us, round(STEP_S * 1e6), max(0, self.limits[CPU] * 100 - self.spent_us))
+        self.queue_us -= work_us
         self.used_us, self.spent_us = self.used_us + work_us, self.spent_us + work_us
-        self.held_us += round(STEP_S * 1e6) if self.load and not work_us else 0
+        self.held_us += round(STEP_S * 1e6) if self.queue_us and not work_us else 0
         if period_ends:
             self.throttled_us, self.held_us, self.spent_us = self.throttled_us + self.held_us, 0, 0
 
@@ -85,7 +88,7 @@ class Node:
             counts_up_to={},
             most={CPU: self.size[CPU], MEMORY: 4 * memory} if permitted else {},
             least={CPU: cpu} if permitted else {},
-            factors={MEMORY: 2.0},
+            factor=2.0,
             started_at=0.0,
         )
         self.members[name].update(member)

@@ -53,24 +53,46 @@ def test_growth_at_the_expense_of_the_page_cache_is_seen():
     assert node.limits(MEMORY) == {"app": 128}
 
 
-def test_the_first_throttled_period_brings_a_whole_cpu_and_no_more():
+def test_a_queue_after_one_throttled_period_is_raised_in_steps_up_to_a_whole_cpu():
     node = Node()
     web = node.add("web")
     node.run(1)
     web.load = 700
     node.run(0.15)
-    assert node.limits(CPU) == {"web": 1000}
+    throttled_us = web.throttled_us + web.held_us
     node.run(2)
-    assert [(one["after"], one["throttled_ms"]) for one in node.reports] == [({CPU: 1000}, 70)]
+    assert [one["after"][CPU] for one in node.reports] == [400, 800, 1000]
+    assert web.throttled_us - throttled_us < 20_000
+
+
+def test_a_burst_that_ends_in_the_next_period_gets_nothing():
+    node = Node()
+    web = node.add("web")
+    for _ in range(5):
+        node.run(1)
+        web.queue_us = 35_000
+    assert web.throttled_us > 0
+    assert not node.reports
+
+
+def test_services_with_large_bursts_get_only_what_those_need():
+    node = Node(cpu=1800)
+    services = [node.add(f"web-{number}", 50) for number in range(8)]
+    node.run(1)
+    for web in services * 5:
+        web.queue_us = 20_000
+        node.run(0.5)
+    assert all(100 <= limit <= 200 for limit in node.limits(CPU).values())
+    assert not any("for_workload" in one for one in node.reports)
 
 
 def test_a_policy_with_a_factor_takes_its_steps():
     node = Node()
-    web = node.add("web", factors={MEMORY: 2.0, CPU: 1.5})
+    web = node.add("web", factor=1.5)
     node.run(1)
     web.load = 600
     node.run(2)
-    assert [one["after"][CPU] for one in node.reports] == [300, 450, 680]
+    assert [one["after"][CPU] for one in node.reports] == [300, 450, 680, 1000]
 
 
 def test_a_start_and_a_load_within_the_limit_get_no_cpu():
@@ -95,7 +117,7 @@ def test_on_a_full_node_only_unused_cpu_is_taken():
     assert node.limits(CPU) == {"first": 1000, "second": 600, "other": 200}
     first.load = 0
     node.run(0.6)
-    assert node.limits(CPU)["second"] == 1000
+    assert node.limits(CPU)["second"] > 900
     assert 200 <= node.limits(CPU)["first"] <= 600
     assert node.reports[-2]["for_workload"] == "second"
 

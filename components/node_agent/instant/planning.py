@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.runtime import ContainerRuntime, ContainerRuntimeError, Enforced
-from components.watcher.plan import CPU, MEMORY, Member, Plan
+from components.watcher.plan import CPU, Member, Plan
 from schemas.instant import InstantBounds, Permit
 from schemas.limits import ROOMS, rooms
 
@@ -67,7 +67,7 @@ class Planner:
             counts_up_to={} if borrows is None else {CPU: borrows},
             most={},
             least={},
-            factors={},
+            factor=1.0,
             started_at=self._started_at[container.id, container.pid],
         )
 
@@ -104,4 +104,4 @@ class Planner:
 def _permit(member: Member, bounds: InstantBounds) -> None:
     member["most"] = bounds.most.numbers
     member["least"] = {CPU: bounds.least_cpu} if bounds.least_cpu and CPU in member["most"] else {}
-    member["factors"] = {MEMORY: bounds.memory_factor} | ({CPU: bounds.cpu_factor} if bounds.cpu_factor else {})
+    member["factor"] = bounds.factor

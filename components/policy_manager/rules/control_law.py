@@ -95,8 +95,6 @@ def _need_to_keep(facts: Facts) -> int:
     """
     present, peak = facts.cpu_need, max(facts.peak_need, facts.baseline(CPU_LIMIT))
     previous_need, limit = facts.account(CPU_LIMIT).need, facts.limits[CPU_LIMIT]
-    if CPU_LIMIT in facts.instant:  # its next peak is served in time anyway, so it never asks for headroom back
-        peak = max(min(peak, limit), facts.baseline(CPU_LIMIT))
     if present is None or present > peak * tuning.MARGIN:
         peak = max(
             peak,
@@ -104,6 +102,8 @@ def _need_to_keep(facts: Facts) -> int:
             if present is None or abs(present - previous_need) < tuning.DEADBAND * previous_need
             else present,
         )
+    if CPU_LIMIT in facts.instant:  # it gets more at the moment of need, so it keeps headroom but asks for none
+        peak = max(min(peak, limit), facts.baseline(CPU_LIMIT))
     return limit if limit < peak <= limit * tuning.MARGIN else peak
 
 

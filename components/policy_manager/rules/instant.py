@@ -51,8 +51,7 @@ def bounds(
         runtime_id=runtime_id,
         most=Limits.model_validate(most),
         least_cpu=baseline_in_mode(facts, CPU_LIMIT) if CPU_LIMIT in most and policy.reclaim else None,
-        cpu_factor=policy.factor if "factor" in policy.model_fields_set else None,
-        memory_factor=policy.factor,
+        factor=policy.factor,
     )
 
 

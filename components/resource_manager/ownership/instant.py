@@ -7,10 +7,10 @@ from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.limits import ROOMS, Limits, mismatches
 from schemas.resources import ActualReport
 
-MEMORY_SETTLES_S: Final = 0.5
-"""Podman is told of a memory raise only after this long without another one.
+SETTLES_S: Final = 0.5
+"""Podman is told of instant changes only after this long without another one.
 
-Its call takes some milliseconds, and then writes a limit that a growing container may have passed meanwhile.
+A peak takes several raises in a row. A call in between would write a limit that the container has just passed.
 """
 
 
@@ -69,7 +69,7 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     new = mismatches(changes, record.desired_limits)
     if not new and record.confirmed_generation < record.generation:
         return record
-    settles_s = MEMORY_SETTLES_S if "memory_limit" in new else 0.0
+    settles_s = SETTLES_S if new else 0.0
     work.live.retry_at[record.key] = max(work.now.monotonic + settles_s, work.live.retry_at.get(record.key, 0.0))
     names = frozenset(changes.by_name)
     recorded = replace(
