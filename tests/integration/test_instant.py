@@ -101,6 +101,18 @@ def test_a_node_with_room_leaves_a_raise_where_it_is():
     assert (car.memory("a"), car.all(ScalingAction)) == (256, [])
 
 
+@pytest.mark.parametrize("stale", [{"boot_id": 1}, {"problem": "the watcher ended"}])
+def test_memory_is_not_returned_early_without_a_working_watcher(stale):
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("a", "b")
+    assert car.peak("a", 200)
+    car.wait(1.5)
+    car.publish(car.retained[f"node/{NODE}/permit/status"].model_copy(update=stale))
+    car.need("a", memory=10)
+    car.wait(10)
+    assert (car.memory("a"), car.all(ScalingAction)) == (256, [])
+
+
 def test_memory_in_use_is_never_returned():
     car = SmallNode(memory=2 * 64 + 192)
     car.serve("a", "b")

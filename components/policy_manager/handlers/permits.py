@@ -19,7 +19,7 @@ def on_status(state: State, status: PermitStatus, _work: Work) -> None:
     """Record which limits the agent raises by itself."""
     if node := state.node(status.node):
         node.permit = status
-        node.instant = {} if status.problem else {bounds.workload_id: bounds for bounds in status.workloads}
+        node.follow_permit()
         state.changed.add(node.name)
 
 

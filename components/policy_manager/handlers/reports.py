@@ -131,6 +131,9 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     A container's age is computed from the snapshot's timestamp, because the node's clock may differ from ours.
     """
     work.out += state.sizing.identify(snapshot)
+    if snapshot.containers and (node := state.node(snapshot.node)) and node.boot_id != snapshot.boot_id:
+        node.boot_id = snapshot.boot_id
+        node.follow_permit()
     found = _store_reports(state, snapshot.node, snapshot.containers)
     if node := state.nodes.get(snapshot.node):
         at_risk = policy_at_risk(

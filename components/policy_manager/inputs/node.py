@@ -67,10 +67,18 @@ class Node:
     """The request is sent again at that monotonic time, which is so long after its last sending."""
     permit: PermitStatus | None = None
     """The agent's newest answer to a permit."""
+    boot_id: int = 0
+    """The boot of the agent that sent the newest snapshot."""
     instant: dict[str, InstantBounds] = field(default_factory=dict)
     """The workloads whose limits the agent raises by itself now."""
     pool_is_low: bool = False
     """Whether the free memory was too little for an instant peak at the last pass; see `allocation/pool.py`."""
+
+    def follow_permit(self) -> None:
+        """Update `instant`. The retained status of an agent's earlier boot promises nothing."""
+        status = self.permit
+        works = status is not None and status.boot_id == self.boot_id and not status.problem
+        self.instant = {bounds.workload_id: bounds for bounds in status.workloads} if status and works else {}
 
     def instant_limits(self, workload: Workload) -> dict[str, int]:
         """The limits that the agent raises by itself for this container, each with its bound."""
