@@ -88,6 +88,8 @@ def state(bench, name):
         if directory.name == CRUN_SUBGROUP or told["Id"] in directory.name:
             for file in filter(is_setting, directory.iterdir()):
                 found[f"{'inner' if directory.name == CRUN_SUBGROUP else 'outer'}/{file.name}"] = file.read_text()
+    # Empty files come and go with the controllers that the parent cgroup enables.
+    found = {key: value for key, value in found.items() if value != ""}
     with closing(sqlite3.connect(DATABASE, uri=True)) as database:
         (text,) = database.execute("SELECT JSON FROM ContainerConfig WHERE ID = ?", [told["Id"]]).fetchone()
     return found | flat("stored", json.loads(text))
