@@ -2,8 +2,10 @@
 
 import itertools
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
+
+from prometheus_client import Metric
 
 from broker.bus import Subscription
 from components.common.component import CallFailed, Component, Instant, Output
@@ -11,6 +13,7 @@ from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.common.settings.policy import PolicySettings
 from components.node_agent.identity import labelled_policy
+from components.node_agent.instant.exposition import InstantMetrics
 from components.node_agent.instant.permits import Permits
 from components.node_agent.instant.pool import SharedPool
 from components.node_agent.instant.supervisor import WatcherChanged, WatcherHealth
@@ -27,7 +30,7 @@ from components.node_agent.updating.write_queue import ACTIVE_MAX, Settling
 from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
-from schemas.instant import Permit
+from schemas.instant import InstantChange, Permit
 from schemas.metrics import NodeMetrics
 from schemas.node import StatusRequest, UpdateRequest
 from schemas.resources import credible
@@ -120,7 +123,8 @@ class NodeAgent(Component):
             RuntimeFound: self._runtime_found,
             RuntimeLost: self._runtime_lost,
         }
-        self._permits = Permits(mine.node, boot_id, runtime, pool, self._changed) if pool else None
+        self._metrics = InstantMetrics(mine.node)
+        self._permits = Permits(mine.node, boot_id, runtime, pool, self._changed_instantly) if pool else None
         if self._permits is not None:
             self.handlers[Permit] = self._permits.on_permit
             self.handlers[WatcherChanged] = self._permits.on_change
@@ -174,6 +178,10 @@ class NodeAgent(Component):
         parts = (self._commands, self._snapshots, self._info, self._sampler, self._bursts, self._permits)
         return [output for part in parts if part is not None for output in part.tick(now)]
 
+    def samples(self) -> Iterable[Metric]:
+        """The metrics of instant raises."""
+        return self._metrics.families(self._permits.status if self._permits else None)
+
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Answer a request whose handling keeps failing."""
         match item:
@@ -226,8 +234,13 @@ class NodeAgent(Component):
     # Callbacks of the parts: they request an observation, or pass one on.
 
     def _changed(self, now: Instant) -> list[Output]:
-        """An update or the watcher has written."""
+        """An update has written."""
         return self._snapshots.want(SnapshotTrigger.UPDATE, now, fresh=False)
+
+    def _changed_instantly(self, change: InstantChange, now: Instant) -> list[Output]:
+        """The watcher has written."""
+        self._metrics.count(change)
+        return self._changed(now)
 
     def _settled(self, now: Instant) -> list[Output]:
         """A call that lost its caller has ended. A fresh snapshot also shows whether the runtime answers."""

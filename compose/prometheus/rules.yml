@@ -291,6 +291,18 @@ groups:
             {{ with printf `topk(1, piriscale_messages_thinned_total{instance=%q,component=%q,topic!=""})` $labels.instance $labels.component | query }}{{ . | first | label "topic" }}{{ else }}many topics{{ end }}.
           runbook: components/docs/observing.md#alerts
 
+      - alert: PiriscaleWatcherFailed
+        expr: 1 - avg_over_time(piriscale_watcher_healthy[2m]) > 0.5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "There are no instant raises on {{ $labels.node }}"
+          description: >-
+            The watcher of {{ $labels.node }} did not work for {{ $value | humanizePercentage }} of the last 2 minutes.
+            Limits are still raised, but too late for a sudden peak.
+          runbook: components/docs/observing.md#alerts
+
       - alert: PiriscaleNoRoomToWatch
         expr: >-
           sum by (vehicle, job, instance) (

@@ -26,7 +26,7 @@ class Permits:
         boot_id: int,
         runtime: ContainerRuntime,
         pool: SharedPool,
-        changed: Callable[[Instant], list[Output]],
+        changed: Callable[[InstantChange, Instant], list[Output]],
     ) -> None:
         """`changed` is called when the watcher has written a limit."""
         self.status: PermitStatus | None = None
@@ -35,6 +35,8 @@ class Permits:
         self._permit: Permit | None = None
         self._expires_at = math.inf
         """Infinite while there is no permit, or it has expired."""
+        self._lapsed = False
+        """Whether the permit that expired last had workloads. An empty permit is not renewed."""
         self._seen: tuple[Observation, int] | None = None
         """The newest snapshot's observation, and its wall time."""
         self._installed: tuple[Permit, Planned] | None = None
@@ -69,13 +71,15 @@ class Permits:
     def tick(self, now: Instant) -> list[Output]:
         """End an expired permit. The watcher has the same deadline, and has already stopped."""
         if self._permit is not None and now.monotonic >= self._expires_at:
+            self._lapsed = bool(self._permit.workloads)
             self._permit, self._expires_at = self._permit.model_copy(update={"workloads": ()}), math.inf
             self._outdated = True
         return self._begin(now)
 
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
         """Publish what the watcher did. The snapshot that follows has it recorded."""
-        return [InstantChange(node=self._node, **change.fields), *self._changed(now)]
+        message = InstantChange(node=self._node, **change.fields)
+        return [message, *self._changed(message, now)]
 
     def on_health(self, health: WatcherHealth, _now: Instant) -> list[Output]:
         """Publish that the watcher has failed, or works again."""
@@ -118,7 +122,7 @@ class Permits:
             generation=permit.generation if permit else 0,
             workloads=planned.watched if planned else (),
             unwatched=planned.unwatched if planned else {},
-            expired=self._expires_at == math.inf and permit is self._permit,
+            expired=self._lapsed and self._expires_at == math.inf and permit is self._permit,
             problem=self.problem and self.problem[:4096],
         )
         before, self.status = self.status, status

@@ -42,11 +42,11 @@ def update(state: State, node: Node, at: float, now: float) -> Iterator[PermitRe
 
 
 def repeat(node: Node, now: float) -> Iterator[PermitRequest]:
-    """The node's request if it is due. An empty one is sent only to end a permit."""
+    """The node's request if it is due. An empty one is sent only to end a permit, even an expired one."""
     request = node.permit_request
     if request is None or now < node.repeat_permit_at:
         return
-    if request.workloads or node.permit_asked or (node.permit is not None and node.permit.workloads):
+    if request.workloads or node.permit_asked or (node.permit and (node.permit.workloads or node.permit.expired)):
         node.repeat_permit_s = min(REPEAT_S[1], max(REPEAT_S[0], 2 * node.repeat_permit_s))
         node.repeat_permit_at, node.permit_asked = now + node.repeat_permit_s, bool(request.workloads)
         yield request

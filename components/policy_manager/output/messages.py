@@ -305,7 +305,8 @@ def _application_faults(plan: Plan) -> Iterable[str]:
     if growth is not None and growth.leaks and MEMORY_LIMIT in plan.facts.limits:
         rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
         per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
-        how = "within its preallocation" if growth.leak_from_mib else f"through {len(growth.limits) - 1} raises"
+        ahead = "within its preallocation" if plan.facts.is_preallocated(MEMORY_LIMIT) else "beyond its baseline"
+        how = ahead if growth.leak_from_mib else f"through {len(growth.limits) - 1} raises"
         yield (
             f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, {how}. "
             "Mend the application, or create it with more memory"

@@ -5,9 +5,10 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, NamedTuple, TypeVar
+from typing import Annotated, Final, NamedTuple, TypeVar
 
 import typer
 from pydantic import BaseModel
@@ -21,13 +22,17 @@ from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
+from components.tools.episodes.missed_raises import MissedRaise
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
+from components.tools.overview.instant import is_instant
 from components.tools.overview.words import describe_indicators
 from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
 from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
+LATEST_SCALINGS: Final = 20
+"""`why` looks for an instant change among this many of a workload's scalings."""
 
 
 class Decision(NamedTuple):
@@ -53,6 +58,11 @@ class _Scaling(BaseModel):
     def ending(self, at_ms: int) -> Ending:
         about = self.final.model_dump(include={"action_id", "node", "workload_id"})
         return Ending(at_ms, self.final, ScalingAction(**about, current=self.current, target=self.target))
+
+
+class _Kill(BaseModel):
+    killed_at: int | None = None
+    missed_raise: MissedRaise | None = None
 
 
 Dated = TypeVar("Dated", Ending, Decision)
@@ -98,6 +108,22 @@ def read_kills(path: Path, wanted: Filter) -> list[WorkloadHealth]:
     """The newest reports of OOM kills. Raises CliError."""
     parse = WorkloadHealth.model_validate_json
     return read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)]) or []
+
+
+def read_missed_raises(path: Path, wanted: Filter) -> dict[int | None, MissedRaise]:
+    """Why no instant raise prevented the newest OOM kills, by the time of each kill. Raises CliError."""
+    parse = _Kill.model_validate_json
+    kills = read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)])
+    return {one.killed_at: one.missed_raise for one in kills or () if one.missed_raise}
+
+
+def read_last_instant(path: Path, wanted: Filter) -> Ending | None:
+    """The newest instant change, unless many scalings have followed it. Raises CliError."""
+    latest, parse = replace(wanted, limit=LATEST_SCALINGS), _Scaling.model_validate_json
+    endings = read_file(
+        path, lambda: [parse(body).ending(at) for at, body in read_entries(path, Kind.SCALING, latest)]
+    )
+    return next((one for one in endings or () if is_instant(one.final)), None)
 
 
 def incomplete(path: Path) -> str:

@@ -6,20 +6,26 @@ from typing import Final
 from pydantic import ValidationError
 
 from broker.bus import Delivery
+from components.common.messaging.pauses import Pause, pause_of
 from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.errors import CliError, UsageError
+from components.tools.overview.diagnoses import some_of
+from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from components.tools.overview.words import joined
+from components.tools.overview.words import in_order, joined
 from schemas.codec import HEAD_BYTES
 from schemas.enums import ConnectionState
+from schemas.instant import InstantChange, PermitStatus
+from schemas.node import NodeSnapshot
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.scaling import ScalingControl
 from schemas.topics import Role
 
 ECHO_WITHIN_S: Final = 5.0
 REFUSAL_WITHIN_S: Final = 0.5
-FOR_PAUSING: Final = (ScalingControl, ComponentStatus, DeadLetter)
-"""The messages that a session must subscribe to before it calls `switch`."""
+PERMITS_END_WITHIN_S: Final = 5.0
+FOR_PAUSING: Final = (ScalingControl, ComponentStatus, DeadLetter, PermitStatus, InstantChange, NodeSnapshot)
+"""The messages that a session must subscribe to before it calls `switch` and `await_end_of_permits`."""
 
 
 def control_of(node: str | None, workload: str | None, *, paused: bool) -> ScalingControl:
@@ -54,6 +60,43 @@ def switch(session: Session, overview: Overview, wanted: ScalingControl) -> None
         overview.update(letter := delivery.decoded, now_ms())
         if isinstance(letter, DeadLetter) and letter.head == head:
             raise CliError(f"nothing has changed: {letter.message}")
+
+
+def await_end_of_permits(session: Session, overview: Overview, pause: ScalingControl) -> str | None:
+    """Wait until the agents change no paused workload by themselves, and have no change of one left to record.
+
+    Returns a warning if they have not confirmed that.
+    """
+    deadline = time.monotonic() + PERMITS_END_WITHIN_S
+    while (left := unconfirmed(overview, pause)) and _may_confirm(overview, left):
+        if (delivery := next(session.until(deadline), None)) is None:
+            break
+        overview.update(delivery.decoded, now_ms())
+    if not left:
+        return None
+    return (
+        f"the agent has not confirmed the end of instant raises for "
+        f"{some_of([f'{name} on {node}' for node, name in left])}. "
+        "Their limits may still change until the permit expires, within a minute; see `piriscale status`"
+    )
+
+
+def unconfirmed(overview: Overview, pause: ScalingControl) -> list[Key]:
+    """The paused workloads that still have a permit, or an instant change that is not recorded yet."""
+    found: set[Key] = set()
+    for node in overview.permits:
+        permit = overview.permit_of(node)
+        # An agent that has said goodbye has ended its watcher. One that is lost may only lack its connection.
+        if permit and overview.components[Role.NODE_AGENT, node].state is not ConnectionState.DISCONNECTED:
+            names = (*(one.workload_id for one in permit.workloads), *overview.measures.unrecorded_on(node))
+            found.update((node, name) for name in names)
+    scope = (Pause(True, pause.node, pause.workload),)
+    return in_order(key for key in found if pause_of(scope, *key, overview.measures.stable_name_of(key)))
+
+
+def _may_confirm(overview: Overview, keys: list[Key]) -> bool:
+    agents = (overview.components[Role.NODE_AGENT, node] for node, _ in keys)
+    return policy_manager_ready(overview) and any(one.state is ConnectionState.READY for one in agents)
 
 
 def _await_echo(session: Session, overview: Overview, wanted: ScalingControl) -> Delivery:

@@ -10,6 +10,7 @@ from broker.bus import Delivery, Subscription
 from components.common.component import Component, Instant, Output
 from components.common.metrics import counter
 from components.tools.debug_tap.rendering import render
+from components.tools.overview.instant import OF_INSTANT
 from schemas.codec import Frame
 from schemas.topics import DEBUG_PREFIX, TOPICS, Role, lookup
 
@@ -50,7 +51,10 @@ class DebugTap(Component):
 
     def subscriptions(self) -> Sequence[Subscription]:
         """All topics of the registry. Retained ones need QoS 1, because a lost value would stay wrong."""
-        return [Subscription(topic.filter(), 1 if topic.retained else 0) for topic in TOPICS]
+        return [
+            Subscription(one.filter(), 1 if one.retained else 0, optional=one.message in OF_INSTANT)
+            for one in TOPICS
+        ]
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Send no dead letter about a message that was only to be copied."""

@@ -7,6 +7,7 @@ from pydantic import BaseModel, Field
 
 from components.tools.episodes.deployed import BY_HAND
 from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills, is_about_cpu, with_kill_first
+from components.tools.episodes.missed_raises import MissedRaise
 from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.measures import Measures
@@ -138,6 +139,8 @@ class Episode(BaseModel):
     oom_cause: OomCause | None = None
     oom_likely: bool | None = None
     """True if its kills are likely, but not proven."""
+    missed_raise: MissedRaise | None = None
+    """Why no instant raise prevented its newest kill; None: that was not recorded."""
     raised: dict[str, Change] = Field(default_factory=dict)
     """The raises of this workload and of its dependencies, by workload."""
     lowered: dict[str, Change] = Field(default_factory=dict)
@@ -148,12 +151,12 @@ class Episode(BaseModel):
     effect: PerfEffect | None = None
 
     @classmethod
-    def of_kill(cls, health: WorkloadHealth) -> "Episode":
+    def of_kill(cls, health: WorkloadHealth, missed: MissedRaise | None = None) -> "Episode":
         """An OOM kill outside any episode, such as in a container that nothing watches."""
         at_ms = health.killed_at or 0
         about = {"node": health.node, "workload_id": health.workload_id, "since": at_ms}
         episode = cls.model_validate({"episode_id": f"kill-{at_ms}", "state": EpisodeState.ENDED, **about})
-        episode.add_kills(health, health.oom_kills)
+        episode.add_kills(health, health.oom_kills, missed)
         return episode
 
     @property
@@ -272,10 +275,10 @@ class Episode(BaseModel):
         in_time = self.state is EpisodeState.OPEN or at_ms <= self.since + lasted_ms + KILL_SLACK_MS
         return in_time and at_ms >= self.since - KILL_SLACK_MS
 
-    def add_kills(self, health: WorkloadHealth, number: int) -> None:
+    def add_kills(self, health: WorkloadHealth, number: int, missed: MissedRaise | None = None) -> None:
         """Add so many of the OOM kills that the workload's health reports."""
         self.oom_kills = (self.oom_kills or 0) + number
-        self.oom_cause, self.oom_likely = health.oom_cause, health.oom_likely
+        self.oom_cause, self.oom_likely, self.missed_raise = health.oom_cause, health.oom_likely, missed
         self.killed_under_mib = health.oom_limit or self.killed_under_mib
 
     def add_demand(self, demand: WorkloadDemand) -> None:

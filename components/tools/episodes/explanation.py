@@ -157,8 +157,15 @@ def _causes(episode: Episode) -> Iterator[Line]:
         yield "evidence", text
     if second is not None:
         yield "also", listed(name_bottleneck(second), for_people(second.evidence))
+    yield from missed_raise_of(episode)
     if text := what_it_had(episode):
         yield "note", text
+
+
+def missed_raise_of(episode: Episode) -> Iterator[Line]:
+    """Why no instant raise prevented its kill, if that was recorded."""
+    if episode.missed_raise is not None and not episode.switched_off:
+        yield "note", for_people(episode.missed_raise.text)
 
 
 def _actions(episode: Episode) -> Iterator[Line]:

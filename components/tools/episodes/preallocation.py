@@ -3,6 +3,7 @@
 from components.tools.episodes.deployed import Remedy
 from components.tools.episodes.episode import Episode
 from components.tools.episodes.kills import MEMORY_LIMIT
+from components.tools.episodes.missed_raises import Obstacle
 from components.tools.episodes.remedies import label_for
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.limits import ROOMS
@@ -35,6 +36,8 @@ def switch_for(episode: Episode) -> Remedy | None:
         or name in episode.preallocation_target.numbers
         or name in episode.needs_no_switch
         or episode.switched_off
+        # Preallocation has the same maximum, and takes from the same free memory.
+        or (episode.missed_raise and episode.missed_raise.obstacle in (Obstacle.MAXIMUM, Obstacle.POOL_EMPTY))
     ):
         return None
     text = "let piriscale raise its limits from the node's free capacity before a peak: set a policy key, or"

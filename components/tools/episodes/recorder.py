@@ -15,11 +15,14 @@ from components.common.component import Component, Instant, Output
 from components.common.database.storage import StorageError
 from components.common.settings import Settings
 from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.missed_raises import MissedRaises
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.episodes.tracker import Tracker
+from components.tools.overview.instant import OF_INSTANT, as_status, is_instant, only_records, writes_of
 from components.tools.overview.newest import Key, RecentIds
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Decoded, decode_once
+from schemas.instant import InstantChange, Permit, PermitStatus
 from schemas.limits import Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics, AppValue
@@ -44,6 +47,7 @@ PENDING_MAX: Final = 5_000
 RECORDED: Final[tuple[type[Message], ...]] = (
     *(PerfDegraded, PerfRecovered, PerfState, PerfOutcome, PerfEffect, WorkloadHealth, WorkloadDemand),
     *(ScalingAction, SignedAction, ScalingStatus, AppMetrics, AppValue, NodeSnapshot),
+    *(InstantChange, Permit, PermitStatus),
 )
 
 
@@ -70,6 +74,9 @@ class Recorder(Component):
         self._tracker = Tracker(self._find, self._note_change)
         self._actions: dict[str, ScalingAction] = {}
         self._ended: RecentIds[str] = RecentIds(PENDING_MAX)
+        self._instant: RecentIds[tuple[str, str, str, int]] = RecentIds(PENDING_MAX)
+        """The instant changes that are in the history, so that the reconciles which record them stay out."""
+        self._missed = MissedRaises()
         self._episodes: dict[str, Episode] = {}
         self._entries: list[Entry] = []
         self._lost = 0
@@ -89,7 +96,8 @@ class Recorder(Component):
 
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the history is made of."""
-        return [Subscription(topic.filter(), topic.qos) for topic in map(topic_of, RECORDED)]
+        topics = map(topic_of, RECORDED)
+        return [Subscription(one.filter(), one.qos, optional=one.message in OF_INSTANT) for one in topics]
 
     def start(self, now: Instant) -> list[Output]:
         """Plan the first pruning."""
@@ -155,7 +163,11 @@ class Recorder(Component):
             return []
         self._advance(now)
         message: Decoded = decode_once(delivery.topic, delivery.payload)
-        self._tracker.update(message, self._now)
+        self._missed.update(message, now.monotonic)
+        missed = None
+        if isinstance(message, WorkloadHealth) and message.oom_kills and not delivery.retained:
+            missed = self._missed.explain(message, now.monotonic)
+        self._tracker.update(message, self._now, missed)
         match message:
             case ScalingAction() if action := proved(message) if self._signs else message:
                 self._actions.setdefault(action.action_id, action)
@@ -163,12 +175,17 @@ class Recorder(Component):
                     del self._actions[next(iter(self._actions))]
             case ScalingStatus(final=True):
                 self._on_final(message)
+            case InstantChange():
+                self._on_final(as_status(message, now.epoch_ms))
+                self._write_within(NEWS_WITHIN_S)  # no journal has its reason
             case PerfOutcome():
                 self._add(Kind.DECISION, message.event_id, message, message)
             case PerfEffect():
                 self._add(Kind.EFFECT, message.action_id, message, message)
             case WorkloadHealth() if message.oom_kills:
-                self._add(Kind.KILL, f"{message.node}/{message.workload_id}/{message.killed_at}", message, message)
+                body = message.model_dump(mode="json", exclude_none=True)
+                body |= {"missed_raise": missed} if missed else {}
+                self._add(Kind.KILL, f"{message.node}/{message.workload_id}/{message.killed_at}", message, body)
                 self._write_within(NEWS_WITHIN_S)
         return []
 
@@ -177,8 +194,14 @@ class Recorder(Component):
             action_id=final.action_id,
             node=final.node,
             workload_id=final.workload_id,
+            current=final.cause.instant_from,
             target=final.target or final.desired or Limits(),
         )
+        if is_instant(final):
+            for write in writes_of(final):
+                self._instant.add(write)
+        elif only_records(final) and all(write in self._instant for write in writes_of(final)):
+            return
         if self._ended.add(final.action_id):
             self._tracker.add_scaling(action, final)
             asked = action.model_dump(include={"current", "target"}, exclude_none=True)

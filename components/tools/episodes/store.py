@@ -26,6 +26,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",  # an episode has keys for its OOM kills and its preallocation, and each has a default
     "SELECT 1",  # entries have codes beside their sentences; those without them are read by their sentences
     # In the same version, an episode has keys for its deployments and its switch, and each has a default.
+    # An episode and a kill may also have the key `missed_raise`, and a scaling may be an instant change.
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

@@ -8,7 +8,9 @@ from typing import Final
 from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
 from components.tools.episodes.episode import Change, Chart, Episode, EpisodeState
+from components.tools.episodes.missed_raises import MissedRaise
 from components.tools.overview.decisions import BY_PEOPLE, refusal_of
+from components.tools.overview.instant import is_instant
 from components.tools.overview.measures import Measures
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
 from schemas.allocation import WorkloadDemand
@@ -91,8 +93,8 @@ class Tracker:
         self._fixed = set(found)
         return found
 
-    def update(self, message: Decoded, now: Instant) -> None:
-        """Take one message in. Other types are ignored."""
+    def update(self, message: Decoded, now: Instant, missed: MissedRaise | None = None) -> None:
+        """Take one message in. Other types are ignored. `missed` is about the kill that the message reports."""
         self._now_ms = now.epoch_ms
         match message:
             case AppMetrics() | AppValue():
@@ -102,7 +104,7 @@ class Tracker:
             case PerfRecovered() | PerfState(ending=Ending()):
                 self._on_ending(message)
             case PerfDegraded() | PerfState() | WorkloadDemand() | WorkloadHealth():
-                self._on_workload(message, now)
+                self._on_workload(message, now, missed)
             case PerfOutcome() if episode := self.open_episode((message.node, message.workload_id)):
                 episode.refusal = refusal_of(message) if message.reason else ""
                 self._diagnose(episode, message.diagnoses)
@@ -127,7 +129,8 @@ class Tracker:
             self._changed(own, cause.type in BY_PEOPLE)
         served = self._served_by(final)
         # Preallocation answers no episode, and taking it back costs its holder nothing.
-        if served is not None and cause.type not in (*BY_PEOPLE, CauseType.RECONCILE) and not cause.preallocation:
+        answers = cause.type not in (*BY_PEOPLE, CauseType.RECONCILE) and not cause.preallocation
+        if served is not None and (answers or is_instant(final)):
             self._add_change(served, name, before, after)
 
     def _add_change(self, served: Episode, name: str, before: Limits, after: Limits) -> None:
@@ -186,7 +189,10 @@ class Tracker:
         self._workloads.clear()
 
     def _on_workload(
-        self, message: PerfDegraded | PerfState | WorkloadDemand | WorkloadHealth, now: Instant
+        self,
+        message: PerfDegraded | PerfState | WorkloadDemand | WorkloadHealth,
+        now: Instant,
+        missed: MissedRaise | None,
     ) -> None:
         key = (message.node, message.workload_id)
         if key not in self._workloads and len(self._workloads) >= WORKLOADS_MAX:
@@ -195,14 +201,14 @@ class Tracker:
         workload = self._workloads.setdefault(key, _Workload())
         if isinstance(message, WorkloadHealth):
             workload.watched = True
-            self._on_kills(workload, message)
+            self._on_kills(workload, message, missed)
         elif isinstance(message, WorkloadDemand):
             workload.demand = message
             self._take_demand(workload)
         else:
             self._on_degraded(workload, message, now)
 
-    def _on_kills(self, workload: _Workload, health: WorkloadHealth) -> None:
+    def _on_kills(self, workload: _Workload, health: WorkloadHealth, missed: MissedRaise | None) -> None:
         """Add new OOM kills to their episode. The health counts all kills of the last minutes together."""
         (known_at, known), killed_at = workload.kills, health.killed_at or 0
         workload.kills = (killed_at, health.oom_kills)
@@ -210,7 +216,7 @@ class Tracker:
         if not health.oom_kills or killed_at == known_at or episode is None or not episode.covers(killed_at):
             return
         if known or not episode.oom_kills:  # otherwise a retained message repeats what a resumed episode has
-            episode.add_kills(health, max(1, health.oom_kills - known))
+            episode.add_kills(health, max(1, health.oom_kills - known), missed)
             self._changed(episode, True)
 
     def _on_degraded(self, workload: _Workload, message: PerfDegraded | PerfState, now: Instant) -> None:

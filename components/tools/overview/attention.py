@@ -59,6 +59,7 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_components(overview),
         *_agents(overview),
         *_adapters(overview),
+        *_permits(overview),
         *_unhealthy(overview),
         *_workloads(overview, now_ms),
         *_nodes(overview),
@@ -171,6 +172,22 @@ def _adapters(overview: Overview) -> Iterable[Need]:
         if overview.sources[node].sources and (node not in adapters or away(adapters[node])):
             text = f"the metrics_adapter of {node} is {presence_of(adapters.get(node)).word}: no source is read"
             yield Need(text, Level.BAD, f"adapter {node}", node, why="no metrics_adapter")
+
+
+def _permits(overview: Overview) -> Iterable[Need]:
+    """Nodes whose instant raises do not work now. Ordinary raises still do."""
+    for node in sorted(overview.permits, key=natural):
+        if (permit := overview.permit_of(node)) is None or away(overview.components[Role.NODE_AGENT, node]):
+            continue
+        if permit.problem:
+            text = f"there are no instant raises on {node} now: {permit.problem}"
+            yield Need(text, Level.WARN, f"watcher {node}", node, why="the watcher does not work")
+        elif permit.expired:
+            text = (
+                f"there are no instant raises on {node} now: its permit has expired. "
+                "policy_manager and resource_manager renew it when they run and reach its agent"
+            )
+            yield Need(text, Level.WARN, f"permit {node}", node, why="the permit has expired")
 
 
 def _unhealthy(overview: Overview) -> Iterable[Need]:

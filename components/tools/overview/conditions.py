@@ -20,7 +20,7 @@ from components.tools.overview.relief import Relief
 from components.tools.overview.words import describe_indicators, describe_unreadable, dotted, joined, lasting
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, Amount, mismatches
+from schemas.limits import KINDS, Amount, Limits, mismatches
 from schemas.operations import ComponentStatus
 from schemas.performance import PerfState, WorkloadHealth
 from schemas.resources import ResourceState
@@ -95,6 +95,8 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
         ABSENCES.get(state.reason) if state.actual is None else ""
     ):
         return _absent(overview, key, absence)
+    if state.desired is not None and (unrecorded := overview.measures.unrecorded_on(key[0]).get(key[1])):
+        state = _with_instant(state, unrecorded)
     found = _of_state(state, now_ms) if managed else Condition(_care_of(overview, key), Level.QUIET)
     found = replace(found, note=dotted(*(note.text for note in notes_on(overview, key))))
     if key in overview.degraded:
@@ -109,6 +111,12 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     if last is not None and last.outcome is ActionOutcome.INCONSISTENT and found.level is not Level.GOOD:
         return Condition(last.outcome, Level.BAD, f"its last action ended {last.outcome}", last.outcome)
     return found
+
+
+def _with_instant(state: ResourceState, unrecorded: Limits) -> ResourceState:
+    """The state as it will be once the instant changes are recorded. They are no difference from the desired."""
+    update = {name: (getattr(state, name) or Limits()).merged(unrecorded) for name in ("desired", "actual")}
+    return state.model_copy(update=update)
 
 
 def _care_of(overview: Overview, key: Key) -> str:

@@ -37,6 +37,8 @@ def for_whom(change: str, cause: Cause | None) -> str:
 
 def name_of_cause(cause: Cause) -> str:
     """The type of a cause, for people. On the wire, preallocation is a RESTORE and borrowing is a LEND."""
+    if cause.instant_from is not None:
+        return "INSTANT"
     if cause.type is CauseType.LEND:
         return "LENDING" if cause.for_workload else "BORROWING"
     return "PREALLOCATION" if cause.preallocation else cause.type

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 
 from components.common.messaging.aliases import Aliases
 from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
+from schemas.instant import InstantChange
+from schemas.limits import Limits
 from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import STATED_MAX, ContainerReport, Deployment, Heap, NodeSnapshot, UnitReport
 
@@ -27,6 +29,8 @@ class _Node:
     oom_killed: frozenset[str] = frozenset()
     """The stopped containers whose last run ended by an OOM kill."""
     heaps: dict[str, Heap] = field(default_factory=dict)
+    unrecorded: dict[str, Limits] = field(default_factory=dict)
+    """The instant changes that Podman has not been told of yet."""
 
 
 class Measures:
@@ -86,6 +90,16 @@ class Measures:
         """Whether the agent knows that a container has the label piriscale.enabled=false."""
         return key[0] in self._nodes and key[1] in self._nodes[key[0]].switched_off
 
+    def unrecorded_on(self, node: str) -> dict[str, Limits]:
+        """The instant changes of a node that the chain has yet to record, by workload."""
+        return self._nodes[node].unrecorded if node in self._nodes else {}
+
+    def add_unrecorded(self, change: InstantChange) -> None:
+        """Note an instant change until the node's next snapshot, which shows whether it is recorded."""
+        node, name = self._nodes.get(change.node), change.workload_id
+        if node is not None and name in (node.runs or ()):
+            node.unrecorded[name] = node.unrecorded.get(name, Limits()).merged(change.after)
+
     def is_frozen(self, key: Key) -> bool:
         """Whether a container is under `podman pause`."""
         return key[0] in self._nodes and key[1] in self._nodes[key[0]].frozen
@@ -144,7 +158,8 @@ def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | N
     heaps = {one.workload_id: one.heap for one in snapshot.containers if one.heap}
     deployments = {one.workload_id: found for one in snapshot.containers if (found := _deployment(one))}
     off = frozenset(one.workload_id for one in snapshot.containers if one.policy and one.policy.untouchable)
-    return _Node(aliases, runs, codes, names, frozen, units, deployments, off, killed, heaps)
+    unrecorded = {one.workload_id: one.instant for one in snapshot.containers if one.instant}
+    return _Node(aliases, runs, codes, names, frozen, units, deployments, off, killed, heaps, unrecorded)
 
 
 def _deployment(report: ContainerReport) -> Deployment | None:

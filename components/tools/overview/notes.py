@@ -38,6 +38,8 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield from _throttled(overview, key, state.policy or OwnPolicy())
     if key in overview.demands and (policy := overview.demands[key].held_for):
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
+    if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
+        yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
     if isinstance(use, ContainerUse) and use.fills_default_shm:
         text = (
             f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "

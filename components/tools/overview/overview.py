@@ -14,6 +14,7 @@ from components.tools.overview.actions import Actions
 from components.tools.overview.decisions import is_observed
 from components.tools.overview.events import Event
 from components.tools.overview.history import History
+from components.tools.overview.instant import as_status
 from components.tools.overview.measures import Measures
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key, RecentIds
 from components.tools.overview.relief import Relief, relieved
@@ -21,6 +22,7 @@ from components.tools.overview.steps import event_of
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
 from schemas.enums import ActionOutcome, CauseType, WorkloadClass
+from schemas.instant import InstantChange, PermitStatus
 from schemas.message import Message
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
@@ -54,6 +56,7 @@ RETAINED: Final[tuple[type[Message], ...]] = (
     Recommendation,
     NodeSources,
     VehicleMode,
+    PermitStatus,
 )
 """The broker sends these at once. They give the picture of this moment."""
 
@@ -61,6 +64,7 @@ TRANSIENT: Final[tuple[type[Message], ...]] = (
     ScalingAction,
     SignedAction,
     ScalingStatus,
+    InstantChange,
     PerfDegraded,
     PerfRecovered,
     PerfOutcome,
@@ -118,6 +122,8 @@ class Overview:
         """Thresholds and OOM kills. The kills of a job outlive its container."""
         self.recommendations: dict[Key, Recommendation] = {}
         self.sources: dict[str, NodeSources] = {}
+        self.permits: dict[str, PermitStatus] = {}
+        """As the broker retains them. `permit_of` leaves out those of an earlier boot."""
         self.reliefs: dict[Key, Relief] = {}
         """What was done last for each workload, and whether it helped."""
         self.loans: dict[str, NodeLoans] = {}
@@ -156,6 +162,7 @@ class Overview:
             WorkloadHealth: (self.health, WORKLOADS_MAX),
             Recommendation: (self.recommendations, WORKLOADS_MAX),
             NodeSources: (self.sources, NODES_MAX),
+            PermitStatus: (self.permits, NODES_MAX),
             ComponentStatus: (self.components, COMPONENTS_MAX),
         }
         """Where each kind of retained message is kept, and how many."""
@@ -218,6 +225,11 @@ class Overview:
         """The status of each instance of a component. An agent's instance is its node."""
         return {instance: status for (component, instance), status in self.components.items() if component == role}
 
+    def permit_of(self, node: str) -> PermitStatus | None:
+        """What the agent's latest boot has published about its permit; None: that boot has never had one."""
+        permit, agent = self.permits.get(node), self.components.get((Role.NODE_AGENT, node))
+        return permit if permit and agent and permit.boot_id == agent.boot_id else None
+
     def pause_of(self, key: Key) -> Pause | None:
         """The pause that holds back automatic scaling of a workload, as far as it is known."""
         return pause_of(self.pauses, *key, self.measures.stable_name_of(key))
@@ -276,6 +288,9 @@ class Overview:
             case ScalingStatus():
                 self.actions.update(message, now_ms)
                 self._take_relief(message)
+            case InstantChange():
+                self.measures.add_unrecorded(message)
+                self._take_relief(as_status(message, now_ms))
             case ScalingControl():
                 self._take_control(message)
             case DeadLetter():
@@ -356,7 +371,9 @@ class Overview:
                 paused = any(pause.paused for pause in self.pauses)
                 return (kind is ScalingControl and paused) or (kind is VehicleMode and self.mode is not None)
         identity = self._identity_of(message)
-        return isinstance(message, DeadLetter) if identity is None else self._ids.add(hash(identity))
+        return (
+            isinstance(message, DeadLetter | InstantChange) if identity is None else self._ids.add(hash(identity))
+        )
 
     def _identity_of(self, message: Decoded) -> tuple[object, ...] | None:
         """What the messages that make one event have in common. An observed decision is told once an episode."""
@@ -371,6 +388,8 @@ class Overview:
                 return (ScalingAction, message.action_id)  # signed or not
             case ScalingStatus(final=True) | PerfEffect():
                 return (type(message), message.action_id)
+            case InstantChange() if message.id:
+                return (InstantChange, message.id)
         return None
 
 

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 
 from components.tools.overview.codes import refusal_in
 from components.tools.overview.decisions import changed, for_whom, result_of
+from components.tools.overview.instant import is_instant
 from schemas.enums import ActionOutcome, CauseType, Reason
 from schemas.limits import Limits
 from schemas.performance import PerfDegraded, PerfEffect
@@ -47,6 +48,9 @@ def relieved(
     match message:
         case ScalingAction() | ScalingStatus() if message.cause.preallocation:
             return known  # it answers no degradation, and must not hide the scaling that did
+        case ScalingStatus() if is_instant(message):
+            limits = (message.cause.instant_from, message.target, message.actual)
+            return Relief(known.episode_id, message.action_id, *limits, message.outcome, cause=message.cause)
         case PerfDegraded() if message.episode_id != known.episode_id:
             return Relief(message.episode_id)
         case ScalingAction(dry_run=False) if message.action_id != known.action_id:

@@ -13,6 +13,7 @@ from components.tools.overview.decisions import (
     would,
 )
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Event, Level
+from components.tools.overview.instant import as_status, describe_instant, only_records
 from components.tools.overview.words import describe_indicators, joined, listed, within
 from schemas.codec import Cleared, Decoded
 from schemas.enums import (
@@ -26,6 +27,7 @@ from schemas.enums import (
     UpdateResult,
     Verdict,
 )
+from schemas.instant import InstantChange
 from schemas.limits import Limits
 from schemas.message import Message
 from schemas.node import UpdateReply, UpdateRequest
@@ -59,7 +61,7 @@ _Performance = PerfDegraded | PerfRecovered | PerfOutcome | PerfEffect
 _Action = ScalingAction | ScalingStatus | Reconcile
 _Admission = ValidateRequest | ValidateReply | DesiredRequest | DesiredReply
 _Update = UpdateRequest | UpdateReply | ActualReport | ActualReply | ResourceState
-ChainMessage = _Performance | _Action | _Admission | _Update
+ChainMessage = _Performance | _Action | _Admission | _Update | InstantChange
 CHAIN: Final[tuple[type[Message], ...]] = get_args(ChainMessage)
 """The messages that a time line is folded from: subscribe to these."""
 
@@ -94,6 +96,8 @@ def event_of(message: Decoded, now_ms: int) -> Event | None:
     match message:
         case ScalingStatus(outcome=None) | PerfOutcome(outcome=EventOutcome.NOT_REQUIRED, reason=None):
             return None
+        case ScalingStatus() if only_records(message):
+            return None  # the instant change itself tells
         case PerfOutcome() if message.action_id or proposal_of(message):
             return None  # the action itself tells
         case ScalingAction() | ScalingStatus() if is_observed(message) and (text := _proposed(message)):
@@ -103,7 +107,7 @@ def event_of(message: Decoded, now_ms: int) -> Event | None:
             return Event(now_ms, level_of_effect(message), "perf", text, message.node, message.workload_id)
         case PerfDegraded() | PerfRecovered() | PerfOutcome():
             kind = "perf"
-        case ScalingAction() | ScalingStatus():
+        case ScalingAction() | ScalingStatus() | InstantChange():
             kind = "action"
         case ResourceState():
             kind = "state"
@@ -167,8 +171,8 @@ def ids_of(message: ChainMessage) -> list[tuple[str, str]]:
             found = [("action", message.action_id), ("request", message.id)]
         case Reconcile():
             found = [("action", message.action_id)]
-        case ResourceState():
-            found = []
+        case InstantChange() | ResourceState():
+            found = [("instant", message.id)] if isinstance(message, InstantChange) else []
     return [(kind, one) for kind, one in found if one]
 
 
@@ -186,6 +190,8 @@ def step_of(message: ChainMessage) -> Step:
 
 def _words(one: ChainMessage) -> _Words:
     why = joined(getattr(one, "reason", None), getattr(one, "message", None))
+    if isinstance(one, InstantChange):
+        return *describe_instant(as_status(one, 0)), Level.GOOD
     if isinstance(one, _Performance):
         return _of_performance(one)
     if isinstance(one, _Action):
@@ -228,12 +234,15 @@ def _of_action(one: _Action, why: str) -> _Words:
             text += f", for {one.cause.for_workload}" if one.cause.for_workload else ""
             text = listed(text, why_of(one.cause))
             return "dry run requested" if one.dry_run else "action requested", text, Level.BUSY
+        case Reconcile() if one.instant_from is not None:
+            return "instant change recorded", f"generation {one.generation}: {describe(one.desired)}", Level.BUSY
         case Reconcile():
             text = f"{describe(one.desired)} again, generation {one.generation} ({one.cause})"
             return "reconcile requested", text, Level.WARN
         case ScalingStatus() if one.outcome is not None:
             now = f"now {describe_actual(one.actual, one.desired)}" if one.actual and not one.dry_run else ""
             kind = " (dry run)" if one.dry_run else " (preallocation)" if one.cause.preallocation else ""
+            kind = kind if one.cause.instant_from is None else " (recording an instant change)"
             title = name_of_outcome(one.outcome, one.reason) + kind
             return title, listed(why, now), level_of_outcome(one.outcome, one.reason, one.cause)
         case ScalingStatus():

@@ -12,9 +12,11 @@ from typing import Final
 from components.tools.overview.codes import refusal_in
 from components.tools.overview.decisions import BY_PEOPLE, proposal_of
 from components.tools.overview.events import Level
+from components.tools.overview.instant import as_status, only_records
 from components.tools.overview.steps import ChainMessage, Step, ids_of, level_of_effect, level_of_outcome, step_of
 from schemas.codec import Decoded
 from schemas.enums import ActionOutcome, EventOutcome, Phase, Reason
+from schemas.instant import InstantChange
 from schemas.limits import Limits
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import Reconcile, ResourceState
@@ -25,6 +27,8 @@ STEPS_MAX: Final = 100
 """The most steps of one time line. Later ones are counted. The end is always kept."""
 AFTER_END: Final = 10
 """Steps that may follow the end."""
+
+INSTANT: Final = "INSTANT"
 
 IDS_MAX: Final = 300
 """The most ids that lead to one time line."""
@@ -40,7 +44,7 @@ class Timeline:
     workload: str
     began_ms: float
     cause: str
-    """The type of its cause, or RECOVERED for the end of a degradation."""
+    """The type of its cause, INSTANT for an instant change, or RECOVERED for the end of a degradation."""
     asked_for: Cause | None = None
     """Why and for whom its action was asked for."""
     event_id: str | None = None
@@ -143,7 +147,8 @@ class Timelines:
         if isinstance(message, ResourceState):
             line = self._running.get((message.node, message.workload_id))
         else:
-            line = next(filter(None, map(self._by_id.get, ids)), None) or self._begin(message, now_ms)
+            known = next(filter(None, map(self._by_id.get, ids)), None)
+            line = known or self._recorded_by(message) or self._begin(message, now_ms)
         if line is None:
             return None
         for one in ids:
@@ -157,6 +162,17 @@ class Timelines:
             line.add(step, now_ms)
         return line
 
+    def _recorded_by(self, message: ChainMessage) -> Timeline | None:
+        """The workload's newest instant change, if the message belongs to the reconcile that records it."""
+        if not isinstance(message, Reconcile | ScalingStatus):
+            return None
+        if (message.instant_from if isinstance(message, Reconcile) else message.cause.instant_from) is None:
+            return None
+        found = (line for line in self.of(message.node, message.workload_id) if line.cause == INSTANT)
+        line = next(found, None)
+        desired = message.desired or Limits()
+        return line if line and line.target and desired.only(line.target.by_name) == line.target else None
+
     def _begin(self, message: ChainMessage, now_ms: float) -> Timeline | None:
         """A new time line; None: none begins with such a message."""
         match message:
@@ -168,7 +184,11 @@ class Timelines:
                 key = event_id or message.action_id
                 line = Timeline(key, message.node, message.workload_id, now_ms, message.cause.type)
             case Reconcile():
-                line = Timeline(message.action_id, message.node, message.workload_id, now_ms, "RECONCILE")
+                cause = "RECONCILE" if message.instant_from is None else INSTANT
+                line = Timeline(message.action_id, message.node, message.workload_id, now_ms, cause)
+            case InstantChange():
+                key = as_status(message, round(now_ms)).action_id
+                line = Timeline(key, message.node, message.workload_id, now_ms, INSTANT)
             case _:
                 return None
         if line.key in self._lines:  # a stranger gave an action the id of an event
@@ -188,8 +208,7 @@ class Timelines:
         line = self._lines.pop(key)
         for one in line.ids:
             self._by_id.pop(one, None)
-        if self._running.get((line.node, line.workload)) is line:
-            del self._running[line.node, line.workload]
+        self._stop_running(line)
 
     def _apply(self, line: Timeline, message: ChainMessage, now_ms: float) -> None:
         match message:
@@ -202,6 +221,11 @@ class Timelines:
                 line.target = message.target.merged(line.target or message.target)
                 line.event_id = message.cause.event_id or line.event_id
                 line.before, line.asked_for = line.before or message.current, line.asked_for or message.cause
+            case InstantChange():
+                self._apply_status(line, as_status(message, round(now_ms)), now_ms)
+            case Reconcile() if message.instant_from is not None:
+                line.action_id, line.before = message.action_id, line.before or message.instant_from
+                line.target = line.target or message.desired.only(message.instant_from.by_name)
             case Reconcile():
                 line.action_id, line.target = message.action_id, message.desired
                 line.before = line.before or message.actual
@@ -216,6 +240,8 @@ class Timelines:
     def _apply_status(self, line: Timeline, status: ScalingStatus, now_ms: float) -> None:
         line.action_id, line.dry_run = status.action_id, status.dry_run
         line.cause, line.asked_for = status.cause.type, line.asked_for or status.cause
+        if status.cause.instant_from is not None:
+            line.cause, line.before = INSTANT, line.before or status.cause.instant_from
         line.timings_ms = dict(status.timings_ms) or line.timings_ms
         line.target = line.target or status.target or status.desired
         if status.dry_run:
@@ -225,13 +251,18 @@ class Timelines:
         got_more = status.outcome is ActionOutcome.COMPLETED and status.actual != line.actual
         if status.outcome is ActionOutcome.COMPLETED and line.in_force_ms is None:
             line.in_force_ms = now_ms
-        if status.outcome is not None and (line.outcome is None or got_more or status.dry_run):
+        if line.outcome is not None and only_records(status):
+            self._stop_running(line)  # the change has been in force since the agent made it
+        elif status.outcome is not None and (line.outcome is None or got_more or status.dry_run):
             line.actual = status.actual
             self._end(line, str(status.outcome), status, now_ms)
 
     def _end(self, line: Timeline, outcome: str, final: ScalingStatus | PerfOutcome, now_ms: float) -> None:
         line.outcome, line.reason, line.message, line.ended_ms = outcome, final.reason, final.message, now_ms
         line.root_reason = refusal_in(final).root_reason
+        self._stop_running(line)
+
+    def _stop_running(self, line: Timeline) -> None:
         if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
 

@@ -631,3 +631,24 @@ tests:
                 The certificate of node_agent at a expired 10m 0s ago. An open connection may last, but the broker
                 refuses a new one.
               runbook: components/docs/observing.md#alerts
+
+  - name: a watcher that stays down, and one that is started again at once
+    interval: 15s
+    input_series:
+      - series: 'piriscale_watcher_healthy{node="a"}'
+        values: 1x8 0x30
+      - series: 'piriscale_watcher_healthy{node="b"}'
+        values: 1x16 0 1x21
+    alert_rule_test:
+      - alertname: PiriscaleWatcherFailed
+        eval_time: 3m
+      - alertname: PiriscaleWatcherFailed
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a}
+            exp_annotations:
+              summary: There are no instant raises on a
+              description: >-
+                The watcher of a did not work for 100% of the last 2 minutes. Limits are still raised, but too late
+                for a sudden peak.
+              runbook: components/docs/observing.md#alerts

@@ -28,6 +28,7 @@ from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
 from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node
+from components.tools.cli.policies import allows_instant
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.deployed import BY_HAND, describe_switch
 from components.tools.overview.diagnoses import some_of
@@ -71,6 +72,8 @@ class Applied:
     """For a service, the members of its pod or model that are raised for it although `depends_on` lacks them."""
     label_thresholds: dict[str, float]
     """The thresholds that come from its labels, because no entry of the file sets them."""
+    instant: bool
+    """Whether its switches allow instant raises."""
     label_mistakes: int
     """How many of its labels are unknown, cannot be read, or probably mean something else."""
 
@@ -197,6 +200,7 @@ def _applied(
         remarks=[*(_remarks(settings, name, own) if own else ()), *oversized],
         inferred_dependencies=inferred,
         label_thresholds=_label_thresholds(settings, name, own),
+        instant=allows_instant(settings, name, own),
         label_mistakes=len({*(own.unreadable or ()), *(own.warnings or ())}) if own else 0,
     )
 
@@ -276,6 +280,10 @@ def _report(
         show_table(screen, "", heads, rows, none="there are no containers on this machine")
         notes = [*notes, *(f"{one.workload_id}: {remark}" for one in applied for remark in one.remarks)]
         notes += map(_on_inferred, (one for one in applied if one.inferred_dependencies))
+        if without := [one.workload_id for one in applied if one.watched and not one.instant]:
+            notes.append(
+                f"`instant` is off or `observe` is on, so there are no instant raises for {some_of(without)}"
+            )
         if rows and settings.mode:
             notes.append(f"the table shows the entries that apply in the mode {settings.mode}")
     for note in notes:

@@ -13,7 +13,14 @@ from components.common.settings import Settings
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Node, OneWorkload, Scope, Workload, one_workload
-from components.tools.cli.pausing import FOR_PAUSING, control_of, policy_manager_ready, scope_of, switch
+from components.tools.cli.pausing import (
+    FOR_PAUSING,
+    await_end_of_permits,
+    control_of,
+    policy_manager_ready,
+    scope_of,
+    switch,
+)
 from components.tools.cli.screen import printable
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import joined, listed
@@ -52,10 +59,11 @@ def _control(settings: Settings, wanted: ScalingControl) -> None:
     with Session(settings.broker, subscriptions_to(*FOR_PAUSING, *named)) as session:
         overview = session.overview()
         switch(session, overview, wanted)
+        unconfirmed = await_end_of_permits(session, overview, wanted) if wanted.paused else None
     print(joined("automatic scaling is", "paused" if wanted.paused else "resumed", scope_of(wanted)))
     if not policy_manager_ready(overview):
         print("policy_manager is not ready now; this takes effect when it starts")
-    if warning := _unmatched(overview, wanted):
+    for warning in filter(None, (unconfirmed, _unmatched(overview, wanted))):
         print(f"piriscale: warning: {warning}", file=sys.stderr)
 
 

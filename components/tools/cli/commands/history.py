@@ -1,6 +1,7 @@
 """`history`: how scalings ended and what was decided, read from the components' databases on this machine."""
 
 import json
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -45,6 +46,7 @@ from components.tools.overview.decisions import (
     why_of,
     would,
 )
+from components.tools.overview.instant import is_instant, only_records, writes_of
 from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import joined, listed
 from schemas.enums import CauseType, EventOutcome, Reason
@@ -70,6 +72,8 @@ LIMIT: Final = 20
 LIMIT_SINCE: Final = 200
 LIMIT_MAX: Final = 10_000
 """The most rows that are read from a journal."""
+RECORDED_WITHIN_MS: Final = 120_000
+"""A reconcile records an instant change within this time, also after a short absence of the control plane."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -236,7 +240,7 @@ def _read_journals(settings: Settings, selection: Selection) -> dict[str, Any]:
         )
     notices = _notices((controller, manager, database_of(Role.RESOURCE_MANAGER, settings)), selection)
     return {
-        "actions": endings and selection.apply(_scalings(endings, known, effects)),
+        "actions": endings and selection.apply(_scalings(_once_each(endings), known, effects)),
         "decisions": outcomes and selection.apply(_decisions(outcomes, effects)),
     } | ({"notices": notices} if notices else {})
 
@@ -328,6 +332,22 @@ def _notices(paths: Sequence[Path], selection: Selection) -> list[Notice]:
     return sorted(found, key=lambda one: -one.at_ms)[: selection.limit]
 
 
+def _once_each(endings: Sequence[Ending]) -> list[Ending]:
+    """Leave out the reconciles that only record instant changes which are listed themselves."""
+    times: defaultdict[object, list[int]] = defaultdict(list)
+    for one in endings:
+        for write in writes_of(one.final) if is_instant(one.final) else ():
+            times[write].append(one.at_ms)
+
+    def is_listed(record: Ending) -> bool:
+        return record.final.reason is Reason.SUPERSEDED or all(
+            any(abs(record.at_ms - at_ms) <= RECORDED_WITHIN_MS for at_ms in times[write])
+            for write in writes_of(record.final)
+        )
+
+    return [one for one in endings if not (only_records(one.final) and is_listed(one))]
+
+
 def _scalings(
     endings: Sequence[Ending], known: Mapping[str, bool], effects: Mapping[str, PerfEffect]
 ) -> list[Entry]:
@@ -339,7 +359,8 @@ def _scalings(
         before = _before(ending, latest.get((final.node, final.workload_id))).only(action.target.by_name)
         limits = f"asked {describe(action.target)}"
         if final.actual is not None and not final.dry_run:
-            latest[final.node, final.workload_id] = final.actual
+            key = (final.node, final.workload_id)
+            latest[key] = latest.get(key, Limits()).merged(final.actual) if is_instant(final) else final.actual
             stays = f"stays {describe(final.actual.only(action.target.by_name))}"
             limits = changed(before, final.actual, action.target) or stays
         more: dict[str, Any] = {} if before.empty else {"before": _plain(before)}
@@ -365,6 +386,8 @@ def _scalings(
 
 def _before(ending: Ending, previous: Limits | None) -> Limits:
     """The limits before an action. Before a correction they were not those that the previous ending left."""
+    if (instant_from := ending.final.cause.instant_from) is not None:
+        return (ending.action.current or ending.action.target).merged(instant_from)
     if ending.action.current is not None:
         return ending.action.current
     if ending.final.cause.type is CauseType.RECONCILE:

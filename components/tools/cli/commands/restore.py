@@ -9,7 +9,7 @@ import typer
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError, UsageError, ignore_broken_pipe
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
-from components.tools.cli.pausing import control_of, policy_manager_ready, scope_of, switch
+from components.tools.cli.pausing import await_end_of_permits, control_of, policy_manager_ready, scope_of, switch
 from components.tools.cli.restoring.plan import baselines, changes
 from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer, Result, complete_overview
 from components.tools.cli.screen import console
@@ -54,8 +54,10 @@ def restore(
         overview = complete_overview(session)
         pause = _pause_for(overview, node, workload)
         resume = joined("piriscale resume", pause.workload, node and f"--node {node}")
+        unconfirmed = None
         if not dry_run:
             switch(session, overview, pause)
+            unconfirmed = await_end_of_permits(session, overview, pause)
         paused = joined("automatic scaling", "would be paused" if dry_run else "is paused", scope_of(pause))
         show(paused if dry_run else f"{paused}; to switch it on again, run: {resume}")
         gone = _gone(overview, pause)
@@ -64,7 +66,7 @@ def restore(
         for result in restorer.predict() if dry_run else restorer.carry_out("piriscale restore", WITHIN_S):
             results.append(result)
             show(_line(result, dry_run=dry_run), "" if result.restored else "bold red")
-    notes = list(_notes(overview, gone))
+    notes = [*_notes(overview, gone), *([unconfirmed] if unconfirmed else [])]
     complete = all(result.restored for result in results)
     if as_json:
         whole = {"dry_run": dry_run, "restored": complete, "resume": resume, "notes": notes}

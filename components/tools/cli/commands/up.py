@@ -31,6 +31,7 @@ from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
 from components.tools.overview.events import Event, Level
 from components.tools.overview.steps import event_of
+from schemas.instant import InstantChange
 from schemas.message import Message
 from schemas.operations import DeadLetter
 from schemas.resources import ResourceState
@@ -246,7 +247,8 @@ class EventLog:
     def __call__(self, message: Message, topic: str) -> None:
         """Log a message that was sent."""
         fields = vars(message)
-        event = self._new_event(message, fields.get("action_id") or fields.get("event_id"))
+        cause = message.id if isinstance(message, InstantChange) else None
+        event = self._new_event(message, cause or fields.get("action_id") or fields.get("event_id"))
         level = logging.DEBUG
         if event is not None:
             level = logging.WARNING if event.level in _TROUBLE else logging.INFO

@@ -2,7 +2,8 @@
 
 import json
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
+from components.action_controller.journal import Ending
 from components.common.labels.merging import policy_for
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
@@ -20,7 +22,17 @@ from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
-from components.tools.cli.past import Until, incomplete, no_history, read_episodes, read_file, read_kills, remark
+from components.tools.cli.past import (
+    Until,
+    incomplete,
+    no_history,
+    read_episodes,
+    read_file,
+    read_kills,
+    read_last_instant,
+    read_missed_raises,
+    remark,
+)
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import (
@@ -31,9 +43,11 @@ from components.tools.episodes.explanation import (
     headline,
     how_long,
     lines_of,
+    missed_raise_of,
     next_run,
     utc,
 )
+from components.tools.episodes.missed_raises import MissedRaise
 from components.tools.episodes.present import (
     Answer,
     absent_role,
@@ -47,6 +61,7 @@ from components.tools.episodes.recorder import NEWS_WITHIN_S
 from components.tools.episodes.remedies import remedy_for
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.overview.diagnoses import some_of
+from components.tools.overview.instant import describe_instant
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import listed
@@ -62,6 +77,9 @@ RECENT_KILL_MS: Final = 600_000
 """An OOM kill up to this long before an episode is mentioned with it."""
 RESTART_MS: Final = 30_000
 """An episode that begins this soon after an OOM kill, and shows no cause of its own, is the restart."""
+
+Missed = Mapping[int | None, MissedRaise]
+"""Why no instant raise prevented a kill, by the time of that kill."""
 
 
 def why(
@@ -95,7 +113,10 @@ def why(
             kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
         elif until is not None:
             overview = _present(settings, workload)
-    found = answer(key, overview, kept[0] if kept else None, kill, settings)
+    missed, instant = _about_instant_raises(path, wanted)
+    found = answer(key, overview, kept[0] if kept else None, kill, settings, missed=missed)
+    if instant is not None:
+        _add_instant(found, instant)
     if path and (lack := incomplete(path)):
         remark(lack)
     if kept is None:
@@ -125,21 +146,43 @@ def _recorded(
         return None, None
 
 
+def _about_instant_raises(path: Path | None, wanted: Filter) -> tuple[Missed, Ending | None]:
+    """Why the last kill was not prevented, and the last instant change."""
+    with suppress(CliError):  # `_recorded` has reported a history that cannot be read
+        if path is not None:
+            return read_missed_raises(path, wanted), read_last_instant(path, wanted)
+    return {}, None
+
+
+def _add_instant(found: Answer, instant: Ending) -> None:
+    """Put the last instant change before the remedies, unless the episode lists it among its raises."""
+    episode = found.episode
+    if episode is None or not (
+        episode.raised and episode.covers(instant.at_ms) and instant.at_ms >= episode.since
+    ):
+        verb, text = describe_instant(instant.final)
+        place = next((at for at, line in enumerate(found.lines) if line[0] == "you can"), len(found.lines))
+        found.lines.insert(place, ("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
+
+
 def answer(
     key: Key,
     overview: Overview | None,
     last: Episode | None,
     kill: WorkloadHealth | None = None,
     settings: Settings | None = None,
+    *,
+    missed: Missed | None = None,
 ) -> Answer:
     """Explain the open episode. Without one, explain the last episode or OOM kill, or else the present state.
 
     `last` and `kill` are from the history. Without `overview`, nothing is known about the present.
     """
+    missed = missed or {}
     if overview is None:
         if last is not None and last.state is EpisodeState.OPEN:
             last.state = EpisodeState.INTERRUPTED
-        return _past_answer(key, None, last, kill, settings) or Answer(
+        return _past_answer(key, None, last, kill, settings, missed=missed) or Answer(
             key, f"no episode of {key[1]} on {key[0]} is kept for that time"
         )
     if key in overview.degraded:
@@ -152,11 +195,17 @@ def answer(
             crash.lines.insert(1, ("also", f"{how_long(last)} from {utc(last.since)} UTC: {cause_of(last)}"))
             crash.episode = last
         return crash
-    return _present_or_past(key, overview, last, kill, settings)
+    return _present_or_past(key, overview, last, kill, settings, missed=missed)
 
 
 def _present_or_past(
-    key: Key, overview: Overview, last: Episode | None, kill: WorkloadHealth | None, settings: Settings | None
+    key: Key,
+    overview: Overview,
+    last: Episode | None,
+    kill: WorkloadHealth | None,
+    settings: Settings | None,
+    *,
+    missed: Missed,
 ) -> Answer:
     """Explain the last episode or OOM kill with a line on the present, or else the present alone."""
     present, health = present_answer(overview, key, now_ms()), overview.health.get(key)
@@ -164,7 +213,7 @@ def _present_or_past(
         kill = health
     elif health is not None and health.starving:
         return present
-    if (found := _past_answer(key, overview, last, kill, settings)) is None:
+    if (found := _past_answer(key, overview, last, kill, settings, missed=missed)) is None:
         return present
     now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
     is_open = (
@@ -182,37 +231,45 @@ def _past_answer(
     last: Episode | None,
     kill: WorkloadHealth | None,
     settings: Settings | None,
+    *,
+    missed: Missed,
 ) -> Answer | None:
     """Explain the last episode, or the last OOM kill if that came later; None: there is neither."""
     killed_at = (kill and kill.killed_at) or 0
     if kill is not None and (last is None or (killed_at > last.since and not last.covers(killed_at))):
-        return _kill_answer(key, overview, kill, settings)
+        return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
     if last is None:
         return None
     _note_remedies_taken(last, overview, settings)
     earlier: list[Line] = []
-    if kill is not None and not last.oom_kills and last.covers(killed_at):
-        last.add_kills(kill, 1)
+    if kill is not None and last.covers(killed_at):
+        last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or missed.get(killed_at))
     elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
         if (
             last.since - killed_at <= RESTART_MS
             and last.state is not EpisodeState.OPEN
             and not last.cause_is_measured
         ):
-            return _kill_answer(key, overview, kill, settings)
+            return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
         earlier = [("killed", f"before that, by {utc(killed_at)} UTC, {Episode.of_kill(kill).kills_in_words}")]
     lines = [*earlier, *lines_of(last)]
     return Answer(key, headline(last), lines, document_of(last)["cause"], remedy_for(last), last)
 
 
-def _kill_answer(key: Key, overview: Overview | None, kill: WorkloadHealth, settings: Settings | None) -> Answer:
+def _kill_answer(
+    key: Key,
+    overview: Overview | None,
+    kill: WorkloadHealth,
+    settings: Settings | None,
+    missed: MissedRaise | None,
+) -> Answer:
     """Explain an OOM kill that belongs to no episode. Releases before 0.5.0 name its limit only in their text."""
-    episode = Episode.of_kill(kill)
+    episode = Episode.of_kill(kill, missed)
     _note_remedies_taken(episode, overview, settings)
     text = for_people(kill.attention) if kill.attention and not kill.oom_cause else episode.kills_in_words
     desired = overview.workloads[key].desired if overview and key in overview.workloads else None
     done = [("done", raised)] if desired and (raised := next_run(episode, desired.memory_limit)) else []
-    lines = [("killed", text), ("cause", cause_of(episode)), *done, *advice_on(episode)]
+    lines = [("killed", text), ("cause", cause_of(episode)), *missed_raise_of(episode), *done, *advice_on(episode)]
     return Answer(key, headline(episode), lines, document_of(episode)["cause"], remedy_for(episode))
 
 

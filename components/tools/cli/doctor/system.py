@@ -13,12 +13,14 @@ from components.common.settings import Settings
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.doctor.checks import Finding, Level, note, ok, wrong
+from components.tools.cli.doctor.permits import judge_permits
 from components.tools.cli.doctor.rights import identity_of, needed_by
 from components.tools.cli.errors import CliError
 from components.tools.overview import events
 from components.tools.overview.attention import attention
 from components.tools.overview.overview import Overview
 from schemas.enums import ConnectionState
+from schemas.instant import PermitStatus
 from schemas.message import Message
 from schemas.metrics import NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
@@ -104,7 +106,7 @@ def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LIS
 
 def judge(system: System) -> list[Finding]:
     """What is wrong with the system, else one `ok`."""
-    judges = (_judge_picture, _judge_silence, _judge_clocks, _judge_broker)
+    judges = (_judge_picture, _judge_silence, _judge_permits, _judge_clocks, _judge_broker)
     found = [one for check in judges for one in check(system)]
     return found or [ok(f"agents of {', '.join(sorted(system.received))}: all expected messages arrive")]
 
@@ -141,6 +143,12 @@ def _judge_silence(system: System) -> Iterator[Finding]:
                 yield note(
                     text, "see its log: it may hang. Or Mosquitto silently withholds these topics from this user"
                 )
+
+
+def _judge_permits(system: System) -> Iterator[Finding]:
+    """Only an identity that receives the permits of all nodes can tell that one is missing."""
+    if system.may_receive(PermitStatus):
+        yield from judge_permits(system.overview, system.settings)
 
 
 def _judge_clocks(system: System) -> Iterator[Finding]:

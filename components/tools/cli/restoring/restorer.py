@@ -17,13 +17,13 @@ from components.tools.overview.words import listed
 from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Reason, SyncState
 from schemas.limits import MEMORY, Limits
-from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest
+from schemas.node import NodeInfo, StatusReply, StatusRequest
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import Cause, NodeLoans, ScalingAction, ScalingStatus
 from schemas.topics import Role
 
 SUBSCRIPTIONS: Final = subscriptions_to(
-    *FOR_PAUSING, NodeInfo, NodeCapacity, NodeSnapshot, ResourceState, WorkloadDemand, NodeLoans, ScalingStatus
+    *FOR_PAUSING, NodeInfo, NodeCapacity, ResourceState, WorkloadDemand, NodeLoans, ScalingStatus
 )
 AT_ONCE: Final = 50
 """The most actions that are open at a time. ActionController refuses more than 100 from one sender."""

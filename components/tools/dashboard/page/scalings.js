@@ -7,7 +7,7 @@ import { ago, middle } from './words.js';
 const LISTED_MAX = 50;
 const CAUSES = { PERF: '', CLI: 'by hand', EXTERNAL: 'by request', RECONCILE: 'to restore what is desired',
   RESTORE: 'taken back', LEND: 'lending', RETURN: 'lending ends', STARTUP_BOOST: 'while it starts',
-  MODE: 'by the mode of the vehicle' };
+  MODE: 'by the mode of the vehicle', INSTANT: 'instantly' };
 
 let chosen = null;
 let onChoose = () => {};
@@ -63,7 +63,8 @@ function updatePast(made, row) {
   const cause = row.preallocation || (row.for_workload && row.cause === 'RESTORE') ? '' : (CAUSES[row.cause] ?? row.cause);
   const parts = row.observed
     ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]
-    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'borrowing' : cause];
+    : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'borrowing' : cause,
+      row.cause === 'INSTANT' && row.because];
   set(made.button, 'title', row.because || null);
   setText(made.text, ` · ${parts.filter(Boolean).join(' · ')}`);
   set(made.since, 'data-since', timeOf(row));

@@ -1,0 +1,38 @@
+"""What Prometheus sees of instant raises."""
+
+from collections.abc import Iterator
+from itertools import product
+from typing import Final
+
+from prometheus_client import Metric
+
+from components.common.metrics import counter, from_zero, gauges
+from schemas.instant import InstantChange, PermitStatus
+from schemas.limits import ROOMS
+
+_RAISE: Final = "raise"
+_LOWER: Final = "lower"
+
+
+class InstantMetrics:
+    """The metrics of one agent."""
+
+    def __init__(self, node: str) -> None:
+        self._node = node
+        text = "Limits that the agent has changed by itself, within its permit"
+        self._changes = counter("piriscale_instant_changes", text, "node", "resource", "direction")
+
+    def count(self, change: InstantChange) -> None:
+        """Count a change that the watcher has made."""
+        for name, after in change.after.only(ROOMS).numbers.items():
+            direction = _RAISE if after > (change.before.number(name) or 0) else _LOWER
+            self._changes.labels(self._node, ROOMS[name].option, direction).inc()
+
+    def families(self, status: PermitStatus | None) -> Iterator[Metric]:
+        """All metrics. `status` is None until the agent has had a permit."""
+        node, resources = [self._node], [kind.option for kind in ROOMS.values()]
+        yield from from_zero(self._changes, product(node, resources, (_RAISE, _LOWER)))
+        text, permitted = "Workloads that the agent may raise instantly", len(status.workloads) if status else 0
+        yield gauges("piriscale_permitted_workloads", text, ["node"], [(node, permitted)])
+        text, works = "0 while the watcher cannot make instant raises", not (status and status.problem)
+        yield gauges("piriscale_watcher_healthy", text, ["node"], [(node, works)])

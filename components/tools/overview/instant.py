@@ -1,0 +1,75 @@
+"""Instant changes in words. The agent's message is the scaling; the reconcile that records it is no second one."""
+
+from typing import Final
+
+from components.tools.overview.decisions import changed, for_whom
+from components.tools.overview.words import listed
+from schemas.enums import ActionOutcome, CauseType, Phase, Reason, TaskState
+from schemas.instant import InstantChange, Permit, PermitRequest, PermitStatus
+from schemas.limits import CPU, MEMORY, Limits
+from schemas.message import Message
+from schemas.scaling import Cause, ScalingStatus
+
+OF_INSTANT: Final[tuple[type[Message], ...]] = (PermitRequest, Permit, PermitStatus, InstantChange)
+"""Access rules of releases up to 0.5.0 deny these topics, so a subscription to them must be optional."""
+_ID: Final = "instant:"
+
+
+def verb_of(before: Limits, after: Limits) -> str:
+    """Whether an instant change was a raise or a lowering."""
+    return "raised instantly" if after.at_least(before) == after else "lowered instantly"
+
+
+def reason_of(change: InstantChange) -> str:
+    """Why the agent made a change, from what it had measured."""
+    if change.used_memory is not None:
+        growth = f" and grew by {change.growth_mib_s} MiB/s" if change.growth_mib_s else ""
+        return f"it used {MEMORY.words(change.used_memory)}{growth}"
+    if change.used_cpu is not None:
+        return f"it used only {CPU.words(change.used_cpu)}"
+    return "" if change.throttled_ms is None else f"it was throttled for {change.throttled_ms} ms"
+
+
+def as_status(change: InstantChange, now_ms: int) -> ScalingStatus:
+    """The change as a completed scaling. It has the cause that the reconcile which records it has on the wire."""
+    cause = Cause(
+        type=CauseType.RECONCILE,
+        instant_from=change.before,
+        for_workload=change.for_workload,
+        message=reason_of(change),
+    )
+    return ScalingStatus(
+        action_id=f"{_ID}{change.id or now_ms}"[:128],
+        node=change.node,
+        workload_id=change.workload_id,
+        state=TaskState.SUCCEEDED,
+        phase=Phase.DONE,
+        outcome=ActionOutcome.COMPLETED,
+        target=change.after,
+        actual=change.after,
+        cause=cause,
+    )
+
+
+def is_instant(status: ScalingStatus) -> bool:
+    """Whether `as_status` made this status."""
+    return status.cause.instant_from is not None and status.action_id.startswith(_ID)
+
+
+def describe_instant(status: ScalingStatus) -> tuple[str, str]:
+    """The verb and the particulars of a status that `as_status` made."""
+    before, after = status.cause.instant_from or Limits(), status.actual or Limits()
+    change = for_whom(changed(before, after, after), status.cause)
+    return verb_of(before, after), listed(change, status.cause.message)
+
+
+def only_records(status: ScalingStatus) -> bool:
+    """Whether a status only ends the recording of instant changes. A recording that fails is worth showing."""
+    harmless = status.outcome is ActionOutcome.COMPLETED or status.reason is Reason.SUPERSEDED
+    return status.cause.instant_from is not None and harmless and not is_instant(status)
+
+
+def writes_of(status: ScalingStatus) -> set[tuple[str, str, str, int]]:
+    """Node, workload, limit and value of each instant change that a status reports or records."""
+    limits = (status.actual or Limits()).only((status.cause.instant_from or Limits()).by_name)
+    return {(status.node, status.workload_id, *limit) for limit in limits.numbers.items()}

@@ -1,0 +1,48 @@
+"""`doctor` says why a node has no permit for instant raises."""
+
+import pytest
+
+from components.common.settings import Settings
+from components.tools.cli.doctor.permits import judge_permits
+from components.tools.overview.overview import Overview
+from schemas.enums import ConnectionState
+from schemas.instant import PermitStatus
+from schemas.node import NodeInfo
+from schemas.operations import ComponentStatus
+from tests.integration.test_instant import SmallNode
+
+
+def findings(*, manager="9.0.0", status=None, **labels):
+    """`status`: what differs in the agent's PermitStatus. None: there is no such message."""
+    car, overview = SmallNode(), Overview()
+    car.serve("app", **labels)
+    car.wait(2)
+    for message in car.retained.values():
+        if isinstance(message, PermitStatus) and status is not None:
+            overview.update(message.model_copy(update=status))
+        elif not isinstance(message, PermitStatus | NodeInfo):
+            overview.update(message)
+    for role, version in (("policy_manager", manager), ("resource_manager", "9.0.0")):
+        ready = ComponentStatus(component=role, instance="main", state=ConnectionState.READY, version=version)
+        overview.update(ready)
+    return [f"{one.level}: {one.text} → {one.remedy}" for one in judge_permits(overview, Settings())]
+
+
+@pytest.mark.parametrize(
+    ("case", "words"),
+    [
+        ({"manager": "0.4.0"}, "these releases have none: policy_manager 0.4.0 → upgrade them"),
+        ({}, "node/hpc-1/permit → write the access rules again"),
+        ({"status": {"boot_id": 1}}, "hpc-1 has no permit"),
+        ({"status": {"unwatched": {"app": "its cgroup is read-only"}}}, "app: its cgroup is read-only"),
+    ],
+)
+def test_the_cause_is_a_note(case, words):
+    (found,) = findings(**case)
+    assert found.startswith("note: ")
+    assert words in found
+
+
+@pytest.mark.parametrize("case", [{"status": {}}, {"instant": "false"}, {"observe": "true"}, {"enabled": "false"}])
+def test_nothing_is_said_if_there_is_a_permit_or_none_is_wanted(case):
+    assert findings(**case) == []

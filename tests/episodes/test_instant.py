@@ -1,0 +1,248 @@
+"""What a person sees of instant raises. The messages are those of all components with the real watcher."""
+
+import logging
+from contextlib import closing
+
+import pytest
+
+from components.action_controller.journal import Ending
+from components.tools.cli.commands import history
+from components.tools.cli.commands.up import EventLog
+from components.tools.dashboard.picture import timeline_row
+from components.tools.overview.attention import attention, notes
+from components.tools.overview.events import Level
+from components.tools.overview.overview import Overview
+from components.tools.overview.timeline import Timelines
+from schemas.enums import SyncState
+from schemas.instant import InstantChange, PermitStatus
+from schemas.limits import Limits
+from schemas.metrics import OomCause
+from schemas.performance import WorkloadHealth
+from schemas.resources import ResourceState
+from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
+from tests.episodes.drive import NODE, Drive, about
+from tests.integration.test_instant import SmallNode
+from tests.integration.vehicle import EPOCH_S
+
+FIRST = "memory 64 MiB → 128 MiB; it used 40 MiB and grew by 1000 MiB/s"
+SECOND = "memory 128 MiB → 256 MiB; it used 90 MiB and grew by 1000 MiB/s"
+LOWERING = InstantChange(
+    **about("idle"),
+    id="i",
+    before=Limits(cpu_limit=900),
+    after=Limits(cpu_limit=200),
+    used_cpu=20,
+    for_workload="web",
+)
+
+
+@pytest.fixture
+def drive(tmp_path):
+    """Its clock starts with that of the node."""
+    with closing(Drive(tmp_path, epoch_s=EPOCH_S + 1000)) as one:
+        yield one
+
+
+def said(car):
+    return [message for _, message in car.said]
+
+
+def peaked():
+    car = SmallNode()
+    car.serve("app")
+    assert car.peak("app", 180)
+    car.wait(2)
+    return car
+
+
+def seen(messages):
+    overview = Overview()
+    for message in messages:
+        overview.update(message)
+    return overview
+
+
+def record(drive, car, without=()):
+    for at, message in car.said:
+        if (behind_s := EPOCH_S + at - drive.now.epoch_ms / 1000) > 0.1:
+            drive.advance(behind_s)
+        drive.say(*([] if isinstance(message, without) else [message]))
+    drive.advance(0.5)
+
+
+def about_instant(messages):
+    return [one.key for one in attention(seen(messages)) if one.node or one.workload]
+
+
+def test_watch_and_the_log_tell_each_raise_once(caplog):
+    messages = said(peaked())
+    events = list(seen(one for one in messages for _ in range(2)).events)
+    told = [f"raised instantly: {FIRST}", f"raised instantly: {SECOND}"]
+    assert [one.text for one in events if one.kind == "action"] == told
+    assert not [one for one in events if one.level in (Level.WARN, Level.BAD)]
+    log = EventLog()
+    with caplog.at_level(logging.INFO):
+        for message in messages:
+            log(message, "topic")
+    assert [one.message for one in caplog.records if getattr(one, "workload_id", None)] == told
+
+
+def test_a_lowering_names_the_workload_for_which_it_was_made():
+    (event,) = seen([LOWERING]).events
+    assert event.text == "lowered instantly: CPU 0.9 → 0.2, for web; it used only 0.02 CPU"
+
+
+@pytest.mark.parametrize(
+    ("missed", "changes"),
+    [((), ["memory 128 MiB → 256 MiB", "memory 64 MiB → 128 MiB"]), (InstantChange, ["memory 64 MiB → 256 MiB"])],
+)
+def test_the_page_has_one_scaling_for_each_raise_and_no_correction(missed, changes):
+    lines = Timelines()
+    for at, message in peaked().said:
+        if not isinstance(message, missed):
+            lines.update(message, at * 1000)
+    rows = [timeline_row(line) for line in lines]
+    assert [row["change"] for row in rows] == changes
+    assert {(row["cause"], row["outcome"], row["level"], row["scaled"]) for row in rows} == {
+        ("INSTANT", "COMPLETED", Level.GOOD, True)
+    }
+    assert "verified" in [step.title for step in next(iter(lines)).steps]
+
+
+def test_history_and_why_show_each_raise_with_its_reason(drive):
+    record(drive, peaked())
+    drive.advance(31)
+    actions = drive.json("history")["actions"]
+    assert [(one["before"], one["actual"]) for one in actions] == [
+        ({"memory_limit": 128}, {"memory_limit": 256}),
+        ({"memory_limit": 64}, {"memory_limit": 128}),
+    ]
+    row = next(line for line in drive.text("history") if "64 MiB → 128" in line)
+    assert row.endswith("COMPLETED memory 64 MiB → 128 MiB it used 40 MiB and grew by 1000 MiB/s INSTANT")
+    assert drive.json("history", "--needs")["actions"] == []
+
+
+def test_history_shows_the_record_of_raises_that_the_recorder_missed(drive):
+    record(drive, peaked(), without=InstantChange)
+    drive.advance(31)
+    (row,) = [line for line in drive.text("history") if " app " in line]
+    assert row.endswith("COMPLETED memory 64 MiB → 256 MiB INSTANT")
+
+
+def test_history_leaves_out_a_journals_record_of_a_listed_raise(drive, monkeypatch):
+    car = peaked()
+    record(drive, car)
+    drive.advance(1)
+    (final,) = [one for one in car.all(ScalingStatus) if one.final]
+    action = ScalingAction(action_id=final.action_id, **about("app"), target=final.desired)
+    (drive.folder / "action_controller.sqlite3").touch()
+    monkeypatch.setattr(history, "read_endings", lambda *_: [Ending(drive.now.epoch_ms, final, action)])
+    assert len(drive.json("history")["actions"]) == 2
+
+
+def test_an_episode_lists_its_instant_raise_and_what_that_cost(drive):
+    drive.degrade()
+    own = InstantChange(
+        **about(), id="r", before=Limits(cpu_limit=200), after=Limits(cpu_limit=1000), throttled_ms=40
+    )
+    drive.say(LOWERING, own)
+    drive.recover()
+    lines = drive.text("why", "web")
+    assert {"done raised CPU 0.2 → 1", "cost idle CPU 0.9 → 0.2"} <= set(lines)
+    assert not [line for line in lines if line.startswith("instant")]
+
+
+def killed(drive, car, limit):
+    record(drive, car)
+    kill = {"oom_kills": 1, "killed_at": drive.now.epoch_ms, "oom_cause": OomCause.CONTAINER, "oom_limit": limit}
+    drive.say(WorkloadHealth(**about("app"), **kill))
+    drive.advance(2)
+    return "\n".join(drive.text("why", "app"))
+
+
+@pytest.mark.parametrize(
+    ("memory", "labels", "mib_s", "limit", "note", "preallocation_helps"),
+    [
+        (1024, {"instant": "false"}, 1000, 64, "it had no permit for instant raises of its memory", True),
+        (192, {}, 1000, 128, "its node had no memory free for an instant raise", False),
+        (1024, {}, 1000, 256, "instant raises end at its maximum of 256 MiB", False),
+        (1024, {}, 9000, 64, "its node had 896 MiB free, so it probably grew too fast", True),
+    ],
+)
+def test_why_says_what_kept_an_instant_raise_from_preventing_a_kill(
+    drive, *, memory, labels, mib_s, limit, note, preallocation_helps
+):
+    car = SmallNode(memory=memory)
+    car.serve("other")
+    car.serve("app", **labels)
+    assert not car.peak("app", 400, mib_s)
+    assert car.memory("app") == limit
+    text = killed(drive, car, limit)
+    assert note in text
+    assert ("piriscale.preallocate" in text) == preallocation_helps
+    assert ("instant last raised instantly" in text) == (limit > 64)
+
+
+def test_why_names_a_failed_watcher(drive):
+    car = SmallNode()
+    car.serve("app")
+    car.publish(car.all(PermitStatus)[-1].model_copy(update={"problem": "the watcher hangs"}))
+    assert "it could not be raised instantly: the watcher hangs" in killed(drive, car, 64)
+
+
+def test_status_never_complains_while_a_raise_is_recorded():
+    overview = Overview()
+    for at, message in peaked().said:
+        overview.update(message, now_ms := round((EPOCH_S + at) * 1000))
+        assert not [one for one in attention(overview, now_ms + 2000) if one.workload]
+
+
+def test_an_unrecorded_raise_is_no_difference_from_the_desired_limits():
+    messages = said(peaked())
+    state = [one for one in messages if isinstance(one, ResourceState)][-1]
+    higher = Limits(memory_limit=512)
+    differs = state.model_copy(
+        update={"actual": state.actual.merged(higher), "sync_state": SyncState.APPLYING, "since": 0}
+    )
+    change = InstantChange(**about("app"), before=state.desired, after=higher)
+    assert [one.workload for one in attention(seen([*messages, differs]), 9000) if one.workload] == ["app"]
+    assert not [one for one in attention(seen([*messages, change, differs]), 9000) if one.workload]
+
+
+def test_status_tells_of_a_failed_watcher_and_of_unwatched_workloads_but_not_of_an_earlier_boot():
+    car = peaked()
+    bad = car.all(PermitStatus)[-1].model_copy(update={"problem": "it hangs", "unwatched": {"app": "read-only"}})
+    earlier = bad.model_copy(update={"boot_id": bad.boot_id - 1})
+    assert about_instant([*said(car), bad]) == [f"watcher {NODE}"]
+    assert [one.why for one in notes(seen([*said(car), bad]))] == ["no instant raises"]
+    assert (about_instant([*said(car), earlier]), notes(seen([*said(car), earlier]))) == ([], [])
+
+
+def test_status_tells_of_an_expired_permit_until_the_control_plane_is_back():
+    car = SmallNode()
+    car.serve("app")
+    manager = car.components.pop(2)
+    car.idle(62)
+    assert about_instant(said(car)) == [f"permit {NODE}"]
+    car.components.insert(2, manager)
+    car.idle(20)
+    assert about_instant(said(car)) == []
+
+
+def test_a_permit_that_a_pause_has_ended_does_not_count_as_expired():
+    car = SmallNode()
+    car.serve("app")
+    car.publish(ScalingControl(paused=True))
+    car.idle(90)
+    assert not [one for one in car.all(PermitStatus) if one.expired]
+
+
+def test_the_agent_counts_its_instant_changes():
+    families = peaked().components[-1].samples()
+    values = {(one.name, *one.labels.values()): one.value for family in families for one in family.samples}
+    assert {key: value for key, value in values.items() if value} == {
+        ("piriscale_instant_changes_total", NODE, "memory", "raise"): 2,
+        ("piriscale_permitted_workloads", NODE): 1,
+        ("piriscale_watcher_healthy", NODE): 1,
+    }
+    assert values["piriscale_instant_changes_total", NODE, "cpu", "lower"] == 0
