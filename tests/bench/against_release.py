@@ -4,7 +4,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -42,6 +42,7 @@ class Up(NamedTuple):
     pid: int
     port: int
     podman: PrivatePodman
+    configuration: Path
 
 
 @contextmanager
@@ -53,10 +54,15 @@ def up_of(release: Release, folder: Path, configured: dict[str, Any]) -> Iterato
 
 
 @contextmanager
-def up_on(podman: PrivatePodman, release: Release, folder: Path, configured: dict[str, Any]) -> Iterator[Up]:
-    """A release's `up` that is ready, with its own broker, for the containers of this Podman."""
+def up_on(
+    podman: PrivatePodman, release: Release, folder: Path, configured: dict[str, Any], *, agent_apart: bool = False
+) -> Iterator[Up]:
+    """A release's `up` that is ready, with its own broker, for the containers of this Podman.
+
+    With `agent_apart`, each component is a process of its own, and `pid` is the agent's.
+    """
     agent = {"node": NODE, "state_dir": str(folder / "agent"), "podman_url": podman.url}
-    with running_broker() as broker:
+    with running_broker() as broker, ExitStack() as stack:
         body = {
             **configured,
             "broker": {"url": f"mqtt://127.0.0.1:{broker.port}"},
@@ -66,16 +72,17 @@ def up_on(podman: PrivatePodman, release: Release, folder: Path, configured: dic
         for name in COMPONENTS[:3]:
             body[name] = {**body.get(name, {}), "database": str(folder / f"{name}.sqlite3")}
         (folder / "up.toml").write_text(toml(body), encoding="utf-8")
-        command, quiet = release.command("up", "-c", folder / "up.toml"), subprocess.DEVNULL
-        with subprocess.Popen(command, env=release.environment, stdout=quiet, stderr=quiet) as process:
-            try:
-                with ForeignClient(broker.port) as client:
-                    for name in COMPONENTS:
-                        topic = f"component/{name}/{NODE if name == 'node_agent' else 'main'}"
-                        client.await_message(topic, lambda told: told["state"] == "ready", timeout_s=90)
-                yield Up(process.pid, broker.port, podman)
-            finally:
-                process.terminate()
+        apart = [("run", name) for name in sorted(COMPONENTS, key=lambda name: name == "node_agent")]
+        for words in apart if agent_apart else [("up",)]:
+            command, quiet = release.command(*words, "-c", folder / "up.toml"), subprocess.DEVNULL
+            process = subprocess.Popen(command, env=release.environment, stdout=quiet, stderr=quiet)
+            stack.enter_context(process)
+            stack.callback(process.terminate)
+        with ForeignClient(broker.port, subscribe=("component/#",)) as client:
+            for name in COMPONENTS:
+                topic = f"component/{name}/{NODE if name == 'node_agent' else 'main'}"
+                client.await_message(topic, lambda told: told["state"] == "ready", timeout_s=90)
+        yield Up(process.pid, broker.port, podman, folder / "up.toml")
 
 
 @contextmanager

@@ -7,6 +7,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+import psutil
+
 from components.tools.cli.demo.private_podman import PrivatePodman
 
 
@@ -45,6 +47,11 @@ def cpu_seconds(pid: int) -> float:
     """CPU time a process has used, user and system, all threads."""
     fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / 100
+
+
+def with_children(pid: int) -> list[int]:
+    """A process and all that it has started, such as an agent and its watcher."""
+    return [pid, *(child.pid for child in psutil.Process(pid).children(recursive=True))]
 
 
 def resident_mib(pid: int) -> float:

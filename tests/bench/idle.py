@@ -1,12 +1,9 @@
-"""What the agent costs beside idle containers, and how soon a limit that somebody else changed is corrected."""
+"""How soon a limit that somebody else changed is corrected, among idle containers."""
 
 import random
-import subprocess
 import tempfile
 import time
 from pathlib import Path
-
-import psutil
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.footprint import NODE, one_process
@@ -26,7 +23,6 @@ def run(scale, progress):
             for number in range(len(boxes), count):
                 full_id = podman.run(f"box-{number}", cpus=0.5, memory_mib=16)
                 boxes.append(Box(podman, f"box-{number}", full_id))
-            cost(podman, agent, count, scale.of(30, short=2), report)
             drift(boxes, agent, scale.of(20, short=3), report)
     return report
 
@@ -34,27 +30,6 @@ def run(scale, progress):
 def cpu_seconds(pid):
     """Of all threads, to the nanosecond. /proc counts in steps of 10 ms, too coarse here."""
     return time.clock_gettime((~pid << 3) | 2)  # the id of a process's CPU clock, see clock_getcpuclockid(3)
-
-
-def cost(podman, agent, count, seconds, report):
-    """The agent and `podman stats` watch the same containers at the same time, each once a second."""
-    with running_broker() as broker, one_process(broker, "run", agent) as (pid, client):
-        client.await_message(
-            f"metrics/{NODE}/containers", lambda body: len(body["containers"]) == count, timeout_s=60
-        )
-        stats = podman.spawn("stats", "--interval", "1", stdout=subprocess.DEVNULL)
-        try:
-            time.sleep(3)
-            before = cpu_seconds(pid), cpu_seconds(stats.pid)
-            time.sleep(seconds)
-            ours, theirs = (cpu_seconds(pid) - before[0]), (cpu_seconds(stats.pid) - before[1])
-            memory_mib = psutil.Process(pid).memory_full_info().pss / 2**20
-        finally:
-            stats.kill()
-            stats.wait()
-    what = f"node_agent, {count} idle containers"
-    report.add(f"{what}: CPU ÷ podman stats", ours / seconds * 100, "%", baseline=theirs / seconds * 100, most=0.5)
-    report.add(f"{what}: memory", memory_mib, "MiB")
 
 
 def drift(boxes, agent, rounds, report):

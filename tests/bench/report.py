@@ -3,10 +3,19 @@
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from rich.console import Console
 from rich.table import Table
+
+
+class Cell(NamedTuple):
+    """Where a figure stands in the Markdown tables, and of how many runs it is."""
+
+    table: str
+    row: str
+    column: str
+    runs: int
 
 
 @dataclass(frozen=True)
@@ -23,6 +32,9 @@ class Figure:
     """The goal is of the value, not of the ratio."""
     worst: float | None = None
     """Of several runs, whose median is `value`."""
+    of_worst: bool = False
+    """The goal is of the worst run."""
+    cell: Cell | None = None
 
     @property
     def ratio(self) -> float | None:
@@ -31,7 +43,7 @@ class Figure:
     @property
     def met(self) -> bool | None:
         """Whether the goal is met; None: it has none."""
-        judged = self.value if self.absolute else self.ratio
+        judged = self.worst if self.of_worst else self.value if self.absolute else self.ratio
         if judged is None or (self.most is None and self.least is None):
             return None
         return (self.most is None or judged <= self.most) and (self.least is None or judged >= self.least)

@@ -1,5 +1,7 @@
 """The contest of `drive` is fair: loads follow from the seed, and goals judge medians."""
 
+import json
+import math
 import re
 from itertools import chain, pairwise
 from random import Random
@@ -9,7 +11,7 @@ from typer.testing import CliRunner
 
 from tests.bench.drive.__main__ import app
 from tests.bench.drive.figures import report_of
-from tests.bench.drive.results import Run, Slot
+from tests.bench.drive.results import Run, Setup, Slot
 from tests.bench.drive.scenarios import (
     LEAST_CPUS,
     SCENARIOS,
@@ -18,6 +20,7 @@ from tests.bench.drive.scenarios import (
     peaks_with_a_gap,
     read_trace,
 )
+from tests.bench.drive.timeline import Messages
 
 
 def course(seed):
@@ -60,7 +63,7 @@ def test_peaks_overlap_in_again_and_never_in_turns():
 def run_of(contender="piriscale", seed=1, late_at=(), xz=1.5):
     service = [Slot(0.5, 0.7, False, 1024, 0.5, 400 if number / 4 in late_at else 9) for number in range(216)]
     return Run(
-        setup=("again", 5, 54),
+        setup=("again", 5, 54, True),
         contender=contender,
         seed=seed,
         page_kb=50,
@@ -91,8 +94,29 @@ def test_the_median_is_judged_against_a_rival_that_is_never_late_and_a_repeated_
 def test_with_preallocation_all_peaks_together_are_judged_against_weights(late_at, met):
     figures = report_of([run_of("preallocate", late_at=late_at), run_of("weights")]).figures
     assert [(one.what, one.met) for one in figures if one.met is not None] == [
-        ("again, 5 ms, 54 s, preallocate: first late in all peaks", met)
+        ("again, 5 ms, 54 s, probes, preallocate: first late in all peaks", met)
     ]
+
+
+def test_in_heavy_a_single_run_beyond_the_median_of_the_release_misses_the_goal():
+    runs = [run_of(seed=1), run_of(seed=2), run_of(seed=3, late_at=(3, 4)), run_of("0.5.0", late_at=(3,))]
+    heavy = [one.model_copy(update={"setup": Setup("heavy", 20, 36)}) for one in runs]
+    assert [(one.value, one.met) for one in report_of(heavy).figures if one.met is not None] == [(0, False)]
+
+
+def test_an_instant_change_counts_as_one_scaling_even_if_its_reconcile_is_superseded():
+    messages, instant = Messages(), {"cause": {"instant_from": {"cpu_limit": 100}}}
+    for action_id, status in (
+        ("recorded", instant),
+        ("recorded", instant | {"outcome": "COMPLETED"}),
+        ("recorded", instant | {"outcome": "COMPLETED"}),
+        ("superseded", instant | {"outcome": "FAILED"}),
+        ("ordinary", {"outcome": "COMPLETED"}),
+        ("refused", {"outcome": "FAILED"}),
+    ):
+        body = {"action_id": action_id, "workload_id": "web", **status}
+        messages.record("scaling/status", json.dumps(body).encode(), False)
+    assert messages.scalings_by_workload(0, math.inf) == {"web": 3}
 
 
 def test_in_the_crowd_only_the_lowest_priority_has_peaks():

@@ -6,18 +6,29 @@ from typing import Annotated
 
 import typer
 from pydantic import ValidationError
-from rich.console import Console
 
 from components.tools.cli.demo.private_podman import missing
-from tests.bench.compare import idle_services, memory_growth, memory_peaks, one_label, situations
+from tests.bench.compare import (
+    after_peaks,
+    bursts,
+    fastest_growth,
+    idle_services,
+    leak,
+    memory_peaks,
+    one_label,
+    reaction,
+    small_node,
+)
 from tests.bench.compare.comparison import Result
 from tests.bench.compare.one_label import Program
 from tests.bench.drive.contenders import Contender
-from tests.bench.report import show
+from tests.bench.drive.figures import report_of
+from tests.bench.drive.results import read_runs
+from tests.bench.tables import markdown
 
 COMPARISONS = {
     module.COMPARISON.name: module.COMPARISON
-    for module in (memory_peaks, memory_growth, one_label, idle_services, situations)
+    for module in (memory_peaks, leak, reaction, fastest_growth, idle_services, bursts, after_peaks, one_label)
 }
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None, help="The same load under several contenders.")
@@ -30,26 +41,33 @@ def run(
     name: Annotated[str, typer.Argument(help=f"one of: {', '.join(COMPARISONS)}")],
     *,
     contender: Annotated[
-        list[Contender] | None, typer.Option("--contender", "-c", help="none: all that the benchmark has")
+        list[Contender] | None, typer.Option("--contender", "-c", help="none: the benchmark's usual ones")
     ] = None,
     seed: Annotated[list[int] | None, typer.Option("--seed", "-s", help="one run for each; none: 1 to 3")] = None,
     seconds: Annotated[
-        int | None, typer.Option(min=1, help="of a peak in one-label, of idle-services, of the hang in situations")
+        int | None, typer.Option(min=1, help="of a peak in one-label; of the measurement on a calm node")
     ] = None,
-    peaks: Annotated[int | None, typer.Option(min=1, help="their number in one-label")] = None,
+    peaks: Annotated[
+        int | None, typer.Option(min=1, help="their number for each program; in reaction, in all")
+    ] = None,
+    variant: Annotated[list[str] | None, typer.Option("--variant", "-v", help="none: all of them")] = None,
+    pause: Annotated[float | None, typer.Option(min=0, help="between two programs in memory-peaks, s")] = None,
     programs: Annotated[
         list[Program] | None,
         typer.Option("--programs", "-p", help="of one-label, if all are too much for the machine"),
     ] = None,
 ) -> None:
-    """Append runs to the file, each as soon as it has ended. Repeat -c and -s for several values."""
+    """Append runs to the file, each as soon as it has ended. Repeat -c, -s and -v for several values."""
     if name not in COMPARISONS:
         raise typer.BadParameter(f"{name!r} is none of {', '.join(COMPARISONS)}")
     comparison = COMPARISONS[name]
-    if unknown := set(contender or ()) - set(comparison.full.contenders):
-        raise typer.BadParameter(f"{name} has no {min(unknown)}; take {', '.join(comparison.full.contenders)}")
+    contenders = (*comparison.full.contenders, *comparison.further)
+    for chosen, known in ((contender, contenders), (variant, comparison.full.variants)):
+        if known and (unknown := set(chosen or ()) - set(known)):
+            raise typer.BadParameter(f"{name} has no {min(unknown)}; take {', '.join(known)}")
     options = {"contenders": contender, "seeds": seed, "seconds": seconds, "peaks": peaks, "programs": programs}
-    given = {option: value for option, value in options.items() if value}
+    options |= {"variants": variant, "pause": pause}
+    given = {option: value for option, value in options.items() if value not in (None, [])}
     if unknown := [option for option in given if getattr(comparison.full, option) is None]:
         raise typer.BadParameter(f"{name} takes no --{unknown[0]}")
     if lack := missing():
@@ -63,16 +81,21 @@ def run(
 
 
 @app.command()
-def report(results: Results) -> None:
-    """Print medians, the worst runs and the goals. Exit code 1: a run went wrong; a missed goal is only shown."""
+def report(
+    results: Results,
+    drive: Annotated[Path | None, typer.Option(help="the runs of drive, for the table of the small node")] = None,
+) -> None:
+    """Print medians and goals as Markdown. Exit code 1: a run went wrong; a missed goal is only shown."""
     stored = _stored(results)
-    reports = [COMPARISONS[name].report(stored) for name in COMPARISONS.keys() & {one.benchmark for one in stored}]
+    names = {one.benchmark for one in stored}
+    reports = [comparison.report(stored) for name, comparison in COMPARISONS.items() if name in names]
     if not reports:
         raise typer.BadParameter(f"{results} has no runs")
-    screen = Console()
-    screen.width = screen.width if screen.is_terminal else 160
-    for one in sorted(reports, key=lambda one: one.name):
-        show(one, screen)
+    try:
+        summary = [small_node.table([*reports, report_of(read_runs(drive))])] if drive else []
+    except (ValueError, OSError) as error:
+        raise typer.BadParameter(str(error)) from None
+    print(*map(markdown, reports), *summary, sep="\n\n")
     raise typer.Exit(code=1 if any(one.wrong for one in reports) else 0)
 
 

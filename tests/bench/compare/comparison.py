@@ -14,9 +14,9 @@ from pydantic import BaseModel
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up
 from tests.bench.drive.contenders import Contender
-from tests.bench.drive.node import await_preallocation, up_under
+from tests.bench.drive.node import await_permit, await_preallocation, up_under
 from tests.bench.drive.timeline import TOPICS, Messages
-from tests.bench.report import Figure, Report
+from tests.bench.report import Cell, Figure, Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.plain import PlainClient
 
@@ -32,12 +32,16 @@ class Plan(NamedTuple):
     seconds: int | None = None
     peaks: int | None = None
     programs: Sequence[str] | None = None
+    variants: Sequence[str] | None = None
+    """A benchmark's `play` gets one of them at a time."""
+    pause: float | None = None
 
     @property
     def setup(self) -> str:
         """Only runs with the same setup are compared with each other."""
         lengths = (f"{value} {unit}" for value, unit in ((self.peaks, "peaks"), (self.seconds, "s")) if value)
-        return ", ".join((*lengths, *(self.programs or ())))
+        pause = () if self.pause is None else (f"pauses of {self.pause:g} s",)
+        return ", ".join((*(self.variants or ()), *lengths, *pause, *(self.programs or ())))
 
 
 class Result(BaseModel):
@@ -64,12 +68,13 @@ class Result(BaseModel):
             f"{what}: {', '.join(f'{subject} {value:g}'.strip() for subject, value in subjects.items())}"
             for what, subjects in self.values.items()
         )
-        head = f"{self.benchmark}, {self.contender}, seed {self.seed} ({self.took_s:.0f} s)"
+        head = ", ".join(filter(None, (self.benchmark, self.setup, self.contender)))
+        head += f", seed {self.seed} ({self.took_s:.0f} s)"
         return "\n    ".join([head, *values, *self.remarks, *(f"WRONG: {text}" for text in self.wrong)])
 
 
 class Goal(NamedTuple):
-    """With preallocation, the figure is at most `times` × the rival's + `plus`. No rival counts as 0."""
+    """With piriscale's defaults, the figure is at most `times` × the rival's + `plus`. No rival counts as 0."""
 
     rival: Contender | None = None
     times: float = 1
@@ -81,17 +86,20 @@ class Measure(NamedTuple):
     unit: str
     goal: Goal | None = None
     more_is_better: bool = False
+    detail: bool = False
+    """The tables leave it out. `timeline` shows it."""
 
     @property
     def counts_runs(self) -> bool:
-        """Such a measure is 1 or 0 in each run. It is summed, because a median would hide a single kill."""
-        return self.unit == "runs"
+        """Such a measure is summed over the runs, because a median would hide a single kill."""
+        return self.unit == "runs" or self.unit.startswith("of ")
 
     def over(self, values: Sequence[float]) -> float:
         return sum(values) if self.counts_runs else median(values)
 
 
 KILLED = Measure("killed", "runs", Goal())
+SCALINGS = Measure("scalings", "")
 
 
 @dataclass(frozen=True)
@@ -102,16 +110,20 @@ class Comparison:
     play: Callable[[Plan], Iterable[Result]]
     measures: Sequence[Measure]
     full: Plan
-    """The default plan. The benchmark takes no other contenders than these."""
+    """The default plan."""
     short: Plan
     """Enough to see that it runs."""
+    further: Sequence[Contender] = (Contender.NO_INSTANT, Contender.PREALLOCATE)
+    """The contenders that it takes beside those of the default plan."""
 
     def results(self, plan: Plan) -> Iterator[Result]:
         began = time.monotonic()
-        for result in self.play(plan):
-            result.benchmark, result.setup, result.took_s = self.name, plan.setup, time.monotonic() - began
-            yield result
-            began = time.monotonic()
+        for part in [plan._replace(variants=(one,)) for one in plan.variants or ()] or [plan]:
+            for result in self.play(part):
+                result.setup = ", ".join(filter(None, (result.setup, part.setup)))
+                result.benchmark, result.took_s = self.name, time.monotonic() - began
+                yield result
+                began = time.monotonic()
 
     def run(self, scale: Scale, _progress: Progress) -> Report:
         """For `python -m tests.bench NAME`, which keeps no runs."""
@@ -126,24 +138,29 @@ class Comparison:
             report.wrong += [f"{one.contender}, seed {one.seed}: {text}" for text in one.wrong]
             seeds[one.setup, one.contender].append(one.seed)
         for setup, measure in product(dict.fromkeys(setup for setup, _ in seeds), self.measures):
+            if measure.detail:
+                continue
             subjects = defaultdict(lambda: defaultdict(list))
             for one in last.values():
                 for subject, value in one.values.get(measure.what, {}).items() if one.setup == setup else ():
                     subjects[subject][one.contender].append(value)
             for subject, values in sorted(subjects.items()):
-                what = ", ".join(filter(None, (setup, f"{subject} {measure.what}".strip())))
-                report.figures += (_figure(what, measure, one, values) for one in Contender if one in values)
+                row = f"{subject} {measure.what}".strip()
+                report.figures += (_figure(setup, row, measure, one, values) for one in Contender if one in values)
         report.remarks += (
             f"{', '.join(filter(None, group))}: seeds {sorted(own)}" for group, own in seeds.items()
         )
         return report
 
 
-def _figure(what: str, measure: Measure, contender: Contender, values: Mapping[Contender, list[float]]) -> Figure:
+def _figure(
+    setup: str, row: str, measure: Measure, contender: Contender, values: Mapping[Contender, list[float]]
+) -> Figure:
     own, goal = values[contender], measure.goal
     worst = None if measure.counts_runs else (min if measure.more_is_better else max)(own)
-    figure = Figure(f"{what}: {contender}", measure.over(own), measure.unit, worst=worst, absolute=True)
-    if goal is None or not contender.preallocates or (goal.rival and goal.rival not in values):
+    what, cell = ", ".join(filter(None, (setup, row))), Cell(setup, row, contender, len(own))
+    figure = Figure(f"{what}: {contender}", measure.over(own), measure.unit, worst=worst, absolute=True, cell=cell)
+    if goal is None or contender is not Contender.PIRISCALE or (goal.rival and goal.rival not in values):
         return figure
     baseline = goal.rival and measure.over(values[goal.rival])
     return replace(figure, baseline=baseline, most=round(goal.times * (baseline or 0) + goal.plus, 4))
@@ -160,8 +177,9 @@ def start_piriscale(
     """Start the contender's piriscale beside containers that already run, and wait until it has settled."""
     messages, up = Messages(), stack.enter_context(up_under(contender, podman, **sections))
     if up:
-        settled_at = time.monotonic() + SETTLE_S
         stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", messages.record, TOPICS))
+        await_permit(contender, up)
+        settled_at = time.monotonic() + SETTLE_S
         if contender.preallocates:
             await_preallocation(up)
         time.sleep(max(0, settled_at - time.monotonic()))

@@ -1,81 +1,85 @@
-"""Fifty idle services: whether piriscale comes to rest, and how much CPU `up` takes meanwhile.
+"""20 and 110 idle services: whether piriscale is still, and what the agent costs with its watcher.
 
-All runs are measured during the same seconds, each with its own Podman, broker and `up`. That saves time, and a
-drift of the machine's speed hits all alike. The seeds only number the runs.
+The contenders and `podman stats` watch the same containers during the same seconds, so a drift of the machine's
+speed hits all alike. Each component is a process of its own. The seeds only number the measurements.
 """
 
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from itertools import product
 
+import psutil
+
+from tests.bench.baselines import with_children
 from tests.bench.compare.comparison import Comparison, Goal, Measure, Plan, Result, start_piriscale
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.node import new_podman
 from tests.bench.idle import cpu_seconds
-from tests.fixtures.podman import Box
 
-SERVICES = 50
-CREATED_CPUS, CREATED_MIB = 0.02, 32
-"""On two processors, the memory targets of all fit the node, and the CPU targets of about a quarter."""
-REST_S = 5
-"""The start is over when no node has completed a scaling for this long."""
-START_WITHIN_S = 90
-"""Scalings that go on for longer count as scalings after the start."""
+CREATED_CPUS, CREATED_MIB = 0.01, 16
+AWAKE = ("sh", "-c", "while :; do /bin/busybox usleep 20000; done")
+"""While nothing at all runs, the watcher reads only the parent cgroup. This container prevents that."""
 
-AT_START = Measure("scalings at the start", "")
-AFTERWARDS = Measure("scalings after the start", "", Goal())
-UP = Measure("CPU of up", "%", Goal(Contender.PIRISCALE, times=1.2))
-RAISED = Measure("services with raised memory at the end", "", more_is_better=True)
+SCALINGS = Measure("scalings since the start", "", Goal())
+AGENT = Measure("agent and watcher, share of a core", "%")
+STATS = Measure("`podman stats`, share of a core", "%")
+RATIO = Measure("agent and watcher ÷ `podman stats`", "×", Goal(plus=1))
+RSS = Measure("agent and watcher, RSS", "MiB", Goal(Contender.V050, plus=15))
+PSS = Measure("agent and watcher, PSS", "MiB", Goal(Contender.V050, plus=15))
 
 
-def _start_services(podman):
-    def start(name):
+def _start_services(podman, count):
+    def start(number):
         options = ["--label=piriscale.class=service"]
-        return Box(podman, name, podman.run(name, cpus=CREATED_CPUS, memory_mib=CREATED_MIB, options=options))
+        podman.run(f"idle-{number}", cpus=CREATED_CPUS, memory_mib=CREATED_MIB, options=options)
 
-    with ThreadPoolExecutor(4) as pool:
-        return list(pool.map(start, (f"idle-{number}" for number in range(SERVICES))))
-
-
-def _await_rest(of_nodes):
-    began = time.monotonic()
-    time.sleep(REST_S)
-    while (now := time.monotonic()) < began + START_WITHIN_S:
-        if not any(messages.scalings(now - REST_S, now) for messages in of_nodes):
-            return
-        time.sleep(0.5)
+    with ThreadPoolExecutor(12) as pool:
+        list(pool.map(start, range(count)))
 
 
 def play(plan):
-    with ExitStack() as stack:
-        nodes = []
-        for seed, contender in product(plan.seeds, plan.contenders):
-            podman = stack.enter_context(new_podman())
-            boxes = _start_services(podman)
-            up, messages = start_piriscale(stack, contender, podman)
-            nodes.append((Result(contender=contender, seed=seed), boxes, up, messages))
-        _await_rest([messages for *_, messages in nodes])
-        began, before = time.monotonic(), [cpu_seconds(up.pid) for _, _, up, _ in nodes]
-        time.sleep(plan.seconds)
-        ended, after = time.monotonic(), [cpu_seconds(up.pid) for _, _, up, _ in nodes]
-        for (result, boxes, _, messages), first, last in zip(nodes, before, after, strict=True):
-            result.add(AT_START, "", messages.scalings(0, began))
-            result.add(AFTERWARDS, "", messages.scalings(began, ended))
-            result.add(UP, "", 100 * (last - first) / (ended - began))
-            if result.contender.preallocates:
-                result.add(RAISED, "", raised := sum(box.memory > CREATED_MIB << 20 for box in boxes))
-                if raised < SERVICES:
-                    result.wrong.append(f"only {raised} of {SERVICES} services got preallocated memory")
-            result.events = [(at, text) for at, text in messages.events(began) if at >= 0]
-            yield result
+    with new_podman() as podman, ExitStack() as stack:
+        _start_services(podman, int(plan.variants[0].removesuffix("-services")))
+        stats = stack.enter_context(podman.spawn("stats", "--interval", "1", stdout=subprocess.DEVNULL))
+        stack.callback(stats.kill)
+        nodes = {one: start_piriscale(stack, one, podman, agent_apart=True) for one in plan.contenders}
+        asleep = [_measure(nodes, stats, seed, plan.seconds, "all asleep") for seed in plan.seeds]
+        yield from (result for results in asleep for result in results)
+        podman.run("awake", *AWAKE)
+        time.sleep(1)  # the agents' work for the new container is not part of their idle cost
+        for seed in plan.seeds:
+            yield from _measure(nodes, stats, seed, plan.seconds, "one more container awake")
+
+
+def _measure(nodes, stats, seed, seconds, setup):
+    groups = {contender: with_children(up.pid) for contender, (up, _) in nodes.items()} | {None: [stats.pid]}
+    began, before = time.monotonic(), {key: sum(map(cpu_seconds, pids)) for key, pids in groups.items()}
+    time.sleep(seconds)
+    ended = time.monotonic()
+    percent = {key: 100 * (sum(map(cpu_seconds, groups[key])) - before[key]) / (ended - began) for key in groups}
+    results = []
+    for contender, (_, messages) in nodes.items():
+        results.append(result := Result(contender=contender, seed=seed, setup=setup))
+        memory = [psutil.Process(pid).memory_full_info() for pid in groups[contender]]
+        result.add(SCALINGS, "", messages.scalings(0, ended))
+        result.add(AGENT, "", percent[contender])
+        result.add(STATS, "", percent[None])
+        result.add(RATIO, "", percent[contender] / percent[None])
+        result.add(RSS, "", sum(one.rss for one in memory) / 2**20)
+        result.add(PSS, "", sum(one.pss for one in memory) / 2**20)
+        if contender is Contender.PIRISCALE and len(memory) < 2:
+            result.wrong.append("the agent had no watcher")
+        result.events = [(at, text) for at, text in messages.events(began) if at >= 0]
+    return results
 
 
 COMPARISON = Comparison(
     "idle-services",
     play,
-    (AT_START, AFTERWARDS, UP, RAISED),
-    full=Plan((Contender.PREALLOCATE, Contender.PIRISCALE, Contender.V040), seconds=300),
-    short=Plan((Contender.PREALLOCATE,), seeds=(1,), seconds=2),
+    (SCALINGS, AGENT, STATS, RATIO, RSS, PSS),
+    full=Plan((Contender.PIRISCALE, Contender.V050), variants=("20-services", "110-services"), seconds=10),
+    short=Plan((Contender.PIRISCALE,), seeds=(1,), variants=("3-services",), seconds=2),
+    further=(Contender.NO_INSTANT,),
 )
 run = COMPARISON.run

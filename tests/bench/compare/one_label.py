@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from enum import StrEnum
 
-from tests.bench.compare.comparison import Comparison, Goal, Measure, Plan, Result, start_piriscale
+from tests.bench.compare.comparison import SCALINGS, Comparison, Goal, Measure, Plan, Result, start_piriscale
 from tests.bench.drive.contenders import LOWEST_WEIGHT, Contender
 from tests.bench.drive.node import new_podman
 from tests.bench.idle import cpu_seconds
@@ -25,7 +25,6 @@ CALM_SHARE = 0.75
 FIRST, LATER = Measure("late in its first peak", "s"), Measure("late in later peaks", "s")
 ALL_PEAKS = Measure("late in all peaks", "s", Goal(Contender.WEIGHTS, plus=0.25))
 USED = Measure("used during the peaks", "CPU", more_is_better=True)
-SCALINGS = Measure("scalings", "")
 TOO_BUSY = Measure("is no baseline, because the machine was too busy, in", "runs")
 """Without limits, it was late for more than a quarter of a peak. Any contender would look good beside that."""
 
@@ -98,11 +97,11 @@ COMPARISON = Comparison(
     play,
     (FIRST, LATER, ALL_PEAKS, TOO_BUSY, USED, SCALINGS),
     full=Plan(
-        (Contender.WEIGHTS, Contender.PREALLOCATE, Contender.PIRISCALE, Contender.V040),
+        (Contender.WEIGHTS, Contender.PIRISCALE, Contender.V050),
         seconds=8,
         peaks=3,
         programs=tuple(PROGRAMS),
     ),
-    short=Plan((Contender.PREALLOCATE,), seeds=(1,), seconds=2, peaks=1, programs=tuple(PROGRAMS)),
+    short=Plan((Contender.PIRISCALE,), seeds=(1,), seconds=2, peaks=1, programs=tuple(PROGRAMS)),
 )
 run = COMPARISON.run

@@ -16,21 +16,13 @@ from typing import NamedTuple
 
 from tests.bench.drive.counters import CGROUP_V1
 from tests.fixtures import programs
-from tests.fixtures.vehicle_programs import Redis, installed
+from tests.fixtures.vehicle_programs import installed
+from tests.fixtures.waiting import eventually
 
 PYTHON = "/usr/bin/python3"
 ENDS_WITHIN_S = 120
 KILLED_CODE = 137
 """A shell's exit code for a command that got SIGKILL."""
-
-GROWS = """
-import sys, time
-rate, until, kept, began = float(sys.argv[1]), int(sys.argv[2]), [], time.monotonic()
-while len(kept) < until:
-    kept.append(b"x" * (1 << 20))
-    time.sleep(max(0, began + len(kept) / rate - time.monotonic()))
-time.sleep(float(sys.argv[3]))
-"""
 
 
 class Ending(NamedTuple):
@@ -38,30 +30,33 @@ class Ending(NamedTuple):
     took_s: float
 
 
-class Command(contextlib.ExitStack):
-    """A container whose shell runs one command when it is told to. The container stays after the command's end."""
+class Piped(contextlib.ExitStack):
+    """A container that reads orders from /pipes/go, and writes a line to /pipes/done at the end of each."""
 
-    def __init__(self, podman, name, command, *, options=(), **how):
+    def __init__(self, podman, name, *command, options=(), **how):
         super().__init__()
-        folder, self._pipes = Path(tempfile.mkdtemp(dir=podman.directory)), {}
+        self.folder, self._pipes = Path(tempfile.mkdtemp(dir=podman.directory)), {}
         for end in ("go", "done"):
-            os.mkfifo(folder / end)
-            self._pipes[end] = os.open(folder / end, os.O_RDWR)
+            os.mkfifo(self.folder / end)
+            self._pipes[end] = os.open(self.folder / end, os.O_RDWR)
             self.callback(os.close, self._pipes[end])
-        script = f"read _ </pipes/go; {command}; echo $? >/pipes/done; read _ </pipes/go"
-        options = [f"--volume={folder}:/pipes", "--network=none", "--shm-size=512m", *options]
-        self.box = programs.program(podman, name, "/bin/busybox", "sh", "-c", script, options=options, **how)
+        options = [f"--volume={self.folder}:/pipes", "--network=none", "--shm-size=512m", *options]
+        self.box = programs.program(podman, name, *command, options=options, **how)
         self.box.directory("memory")  # it cannot be found after the container's end
-        self._shell = os.pidfd_open(self.box.pid)
-        self.callback(os.close, self._shell)
+        self._process = os.pidfd_open(self.box.pid)
+        self.callback(os.close, self._process)
 
-    def begin(self):
+    @property
+    def has_ended(self):
+        return bool(select.select([self._process], [], [], 0)[0])
+
+    def begin(self, *words):
         self._began = time.monotonic()
-        os.write(self._pipes["go"], b"\n")
+        os.write(self._pipes["go"], " ".join(map(str, words)).encode() + b"\n")
 
     def ending(self, within_s):
-        """How the command ended, or None if it still runs after this time. Ask no more after its end."""
-        ready = select.select([self._pipes["done"], self._shell], [], [], within_s)[0]
+        """How the last order ended, or None if it is still under way after this time."""
+        ready = select.select([self._pipes["done"], self._process], [], [], within_s)[0]
         if not ready:
             return None
         took_s = time.monotonic() - self._began
@@ -69,35 +64,55 @@ class Command(contextlib.ExitStack):
         assert code in (0, KILLED_CODE), f"exit code {code}: {self.box.podman.command('logs', self.box.name)}"
         return Ending(code == KILLED_CODE, took_s)
 
-    def peak(self):
-        self.begin()
+    def finish(self):
         ending = self.ending(ENDS_WITHIN_S)
         assert ending, f"{self.box.name} did not end within {ENDS_WITHIN_S} s"
         return ending
 
+    def do(self, *words):
+        self.begin(*words)
+        return self.finish()
 
-class FilledRedis(Redis):
-    """Redis takes 30,000 values of 4 kB from a client outside its container, 100 at a time."""
+
+class Command(Piped):
+    """A shell runs one command for each order. The kernel's OOM killer prefers that, so the container stays.
+
+    Another process in the container holds `steady_mib` all the time.
+    """
+
+    def __init__(self, podman, name, command, *, steady_mib=0, **how):
+        steady = f"{one_read(steady_mib, '/dev/stdout')} | /bin/busybox sleep 100000 &" if steady_mib else ""
+        once = f"(echo 1000 >/proc/self/oom_score_adj; {command}); echo $? >/pipes/done"
+        script = f"{steady} while read _ </pipes/go; do {once}; done"
+        super().__init__(podman, name, "/bin/busybox", "sh", "-c", script, **how)
+        eventually(lambda: self.box.memory_in_use >= steady_mib << 20, f"{name} holds its steady memory")
+
+    def peak(self):
+        return self.do()
+
+
+class FilledRedis(Command):
+    """Redis starts, takes 30,000 values of 4 kB from a client outside its container, and ends."""
 
     def __init__(self, podman, name, **how):
-        super().__init__(podman, name, **how)
-        self.box.directory("memory")
+        server = _cached("redis-server", "redis-server", "--version")
+        super().__init__(podman, name, f"{server} --port 0 --unixsocket /pipes/redis >/dev/null", **how)
 
     def peak(self):
         request = b"*3\r\n$3\r\nSET\r\n$5\r\n%05d\r\n$4000\r\n" + b"x" * 4000 + b"\r\n"
-        began, answers = time.monotonic(), b"+OK\r\n" * 100
-        with (
-            socket.create_connection(("127.0.0.1", self.port), ENDS_WITHIN_S) as client,
-            client.makefile("rb") as reader,
-        ):
-            try:
+        self.begin()
+        with socket.socket(socket.AF_UNIX) as client:
+            while client.connect_ex(str(self.folder / "redis")):
+                if ending := self.ending(0.002):
+                    return ending
+            client.settimeout(ENDS_WITHIN_S)
+            with contextlib.suppress(ConnectionError), client.makefile("rb") as reader:
                 for first in range(0, 30_000, 100):
                     client.sendall(b"".join(request % key for key in range(first, first + 100)))
-                    if reader.read(len(answers)) != answers:
-                        raise ConnectionResetError
-            except ConnectionError:
-                return Ending(True, time.monotonic() - began)
-        return Ending(False, time.monotonic() - began)
+                    assert (b"+OK\r\n" * 100).startswith(reader.read(500)), "Redis refused a value"
+                client.sendall(b"SHUTDOWN NOSAVE\r\n")
+                reader.read()
+        return self.finish()
 
 
 def highest_mib(box):
@@ -107,14 +122,9 @@ def highest_mib(box):
     return None
 
 
-def grows(mib_per_s, until_mib, hold_s):
-    """The command of a Python that takes memory at a steady rate, holds it for a while, and ends."""
-    return shlex.join([PYTHON, "-c", GROWS, *map(str, (mib_per_s, until_mib, hold_s))])
-
-
-def one_read(mib):
+def one_read(mib, target="/dev/null"):
     """The command that fills this much memory with a single system call."""
-    return f"{installed('dd', 'coreutils')} if=/dev/zero of=/dev/null bs={mib}M count=1"
+    return f"{installed('dd', 'coreutils')} if=/dev/zero of={target} bs={mib}M count=1"
 
 
 @functools.cache
@@ -161,13 +171,15 @@ def _read(podman, name, **how):
 
 
 def _cp(podman, name, **how):
-    command = f"{installed('cp', 'coreutils')} /srv/input /dev/shm/copy"
+    """The copy has no name, so its memory is free again as soon as cp has ended or was killed."""
+    unnamed = "exec 3>/dev/shm/copy; /bin/busybox rm /dev/shm/copy"
+    command = f"{unnamed}; exec {installed('cp', 'coreutils')} /srv/input /proc/self/fd/3"
     return Command(podman, name, command, files={"input": b"x" * (120 << 20)}, **how)
 
 
 class Program(NamedTuple):
     start: Callable
-    """Takes the arguments of `programs.program` without a command. Its result has `box` and `peak()`."""
+    """Takes the arguments of `programs.program` without a command, and returns a `Command`."""
     created_mib: int
     """About half of what its peak needs."""
 

@@ -16,8 +16,8 @@ from tests.bench.drive.run import Contest
 from tests.bench.drive.scenarios import SCENARIOS, read_trace
 from tests.bench.drive.services import NODE_JS
 from tests.bench.drive.timeline import render
-from tests.bench.report import show
 from tests.bench.scale import Progress
+from tests.bench.tables import markdown
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None, help="Real programs share a node.")
 Results = Annotated[Path, typer.Argument(help="the file of runs, one on each line")]
@@ -30,12 +30,15 @@ def run(
     scenarios: Annotated[list[str] | None, typer.Argument(help=f"of: {', '.join(SCENARIOS)}; none: again")] = None,
     *,
     contender: Annotated[
-        list[Contender] | None, typer.Option("--contender", "-c", help="none: piriscale, weights and peak")
+        list[Contender] | None, typer.Option("--contender", "-c", help="none: piriscale, 0.5.0, fit and weights")
     ] = None,
-    seed: Annotated[list[int] | None, typer.Option("--seed", "-s", help="none: 1 to 5")] = None,
-    request_ms: Annotated[list[int] | None, typer.Option(min=2, max=50, help="its CPU time; none: 5")] = None,
+    seed: Annotated[list[int] | None, typer.Option("--seed", "-s", help="none: 1 to 3")] = None,
+    request_ms: Annotated[
+        list[int] | None, typer.Option(min=2, max=50, help="its CPU time; none: the scenario's")
+    ] = None,
     trace: Annotated[list[Path] | None, typer.Option(help="one rate a line; twice for two services")] = None,
     seconds: Annotated[float | None, typer.Option(min=1, help="end each run after this time")] = None,
+    probe: Annotated[bool, typer.Option("--probe", help="priorities and probes instead of one label")] = False,
 ) -> None:
     """Append runs to the file. Repeat an option for several values."""
     chosen = scenarios or (["traces"] if trace else Contest.scenarios)
@@ -61,6 +64,7 @@ def run(
         request_ms or Contest.requests_ms,
         traces,
         seconds,
+        probe,
     )
     earlier, screen, began = _stored(results), Console(soft_wrap=True), time.monotonic()
     with Progress(screen) as progress, results.open("a", encoding="utf-8") as file:
@@ -74,13 +78,9 @@ def run(
 
 @app.command()
 def report(results: Results) -> None:
-    """List runs, medians and goals. Exit code 1: something went wrong; a missed goal is only shown."""
-    runs = _stored(results)
-    for number, one in enumerate(runs, start=1):
-        print(f"{number}: {one}")
-    found = report_of(runs)
-    found.took_s = sum(one.setup.seconds for one in runs)
-    show(found, Console())
+    """Print medians and goals as Markdown. Exit code 1: something went wrong; a missed goal is only shown."""
+    found = report_of(_stored(results))
+    print(markdown(found))
     raise typer.Exit(code=1 if found.wrong else 0)
 
 

@@ -18,6 +18,8 @@ PRIORITIES = {
     "eighth": 1,
 }
 WEIGHTS = {100: 8192, 50: 1024, 25: 512, 20: 448, 15: 384, 10: 320, 5: 256, 1: 192, 0: 128}
+DEFAULT_PRIORITY = 50
+ONE_LABEL = {"piriscale.class": "service"}
 LOWEST_WEIGHT = 2
 AMPLE_FACTOR = 4
 """Ample limits are this many times the created ones, which is also the default target of preallocation."""
@@ -28,6 +30,8 @@ class Contender(StrEnum):
 
     PIRISCALE = "piriscale"
     """This tree, with xz as background."""
+    NO_INSTANT = "no-instant"
+    """As the first, with `instant = false`."""
     JOB = "job"
     """This tree, with xz as an ordinary job."""
     OVERCOMMIT = "overcommit"
@@ -40,10 +44,12 @@ class Contender(StrEnum):
     """That release, with xz as an ordinary job."""
     V040 = "0.4.0"
     """That release, with xz as background."""
+    V050 = "0.5.0"
+    """That release, with xz as background."""
+    FIT = "fit"
+    """Fixed limits with equal shares of the node's free capacity. xz has the lowest weight, and no limit."""
     WEIGHTS = "weights"
-    """Weights by priority, and no CPU limits."""
-    PEAK = "peak"
-    """Fixed limits sized for the peak. xz has the lowest weight, and no limit."""
+    """Weights, and no CPU limits. In the memory scenes, each container has four times its memory."""
     PARTITION = "partition"
     """Fixed limits sized for the peak. xz is limited to the rest."""
     FIXED = "fixed"
@@ -60,7 +66,8 @@ class Contender(StrEnum):
     @property
     def has_background(self) -> bool:
         """Whether piriscale runs, and xz has the class background."""
-        return self.preallocates or self in (Contender.PIRISCALE, Contender.OVERCOMMIT, Contender.V040)
+        others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT, Contender.V040, Contender.V050)
+        return self.preallocates or self in others
 
     @property
     def preallocates(self) -> bool:
@@ -76,6 +83,11 @@ class Contender(StrEnum):
         """Its containers are created with the usual limits times this."""
         return AMPLE_FACTOR if self is Contender.AMPLE else 1
 
+    def memory_mib(self, created_mib: int, share_mib: int) -> int:
+        """The limit of a container on a small node. `share_mib` is its equal share of the node's free memory."""
+        static = {Contender.FIT: created_mib + share_mib, Contender.WEIGHTS: created_mib * AMPLE_FACTOR}
+        return static.get(self, created_mib)
+
     def container(
         self,
         priority: int,
@@ -88,12 +100,12 @@ class Contender(StrEnum):
         if self is Contender.WEIGHTS:
             return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[priority]}"]}
         labels = {f"piriscale.{name.replace('_', '-')}": value for name, value in labels.items()}
-        cpus = round(peak_cpus, 2) if self in (Contender.PEAK, Contender.PARTITION) else created_cpus * self.factor
+        cpus = round(peak_cpus, 2) if self in (Contender.FIT, Contender.PARTITION) else created_cpus * self.factor
         return {"cpus": cpus, "memory_mib": mib, "labels": {"piriscale.priority": priority, **labels}}
 
-    def job(self, mib: int, rest_cpus: float) -> dict[str, Any]:
+    def job(self, mib: int, rest_cpus: float, *, probed: bool) -> dict[str, Any]:
         """The same for xz. `rest_cpus` is what limits that are sized for the peak leave."""
-        if self in (Contender.PEAK, Contender.AMPLE):
+        if self in (Contender.FIT, Contender.AMPLE) or (self is Contender.WEIGHTS and not probed):
             return {"memory_mib": mib, "options": [f"--cpu-shares={LOWEST_WEIGHT}"]}
         if self.has_background:
             return self.container(0, mib) | {"labels": {"piriscale.class": "background"}}

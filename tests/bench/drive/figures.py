@@ -9,10 +9,11 @@ from typing import NamedTuple
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.results import Run, Setup
 from tests.bench.drive.scenarios import SCENARIOS
-from tests.bench.report import Figure, Report
+from tests.bench.report import Cell, Figure, Report
 
 LATE, FIRST, LATER = "late", "late in its first peak", "late in later peaks"
 ALL_PEAKS, SUMMED = "late in all peaks", "all services late"
+NEIGHBOUR = "the latest service without a peak"
 XZ, SCALINGS, UP = "xz used", "scalings", "up used"
 LONG_REQUEST_MS = 20
 
@@ -29,9 +30,16 @@ class Goal(NamedTuple):
     rival: Contender
     times: float = 1
     plus: float = 0
+    of_worst: bool = False
+    """The worst run is judged instead of the median."""
 
 
 def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
+    if not setup.probed:
+        each_service = dict.fromkeys((LATE, NEIGHBOUR), Goal(Contender.WEIGHTS, plus=0.25))
+        heavy = {SUMMED: Goal(Contender.V050, of_worst=True)}
+        goals = {"turns": each_service, "crowd": each_service, "heavy": heavy}
+        return goals.get(setup.scenario, {}).get(what) if contender is Contender.PIRISCALE else None
     as_weights = Goal(Contender.WEIGHTS, plus=1 if setup.request_ms >= LONG_REQUEST_MS else 0.25)
     everywhere = {
         FIRST: Goal(Contender.V030),
@@ -60,12 +68,14 @@ def measures(run: Run) -> dict[Measure, float]:
     found, scenario = {}, SCENARIOS[run.setup.scenario]
     for service, peaks in run.peaks.items():
         if not peaks and any(run.peaks.values()):
-            continue  # a calm neighbour counts only in the sum
+            continue
         first, *later = run.late_s(service)
         found[Measure(FIRST if later else LATE, "s", service)] = first
         if later:
             found[Measure(LATER, "s", service)] = sum(later)
             found[Measure(ALL_PEAKS, "s", service)] = first + sum(later)
+    if any(run.peaks.values()) and (calm := [name for name, peaks in run.peaks.items() if not peaks]):
+        found[Measure(NEIGHBOUR, "s")] = max(sum(run.late_s(name)) for name in calm)
     found[Measure(SUMMED, "s")] = sum(sum(run.late_s(service)) for service in run.peaks)
     if run.setup.scenario == "crowd" and run.contender.preallocates:
         found[Measure("CPU limit before its first peak", "CPU", "eighth")] = run.slots["eighth"][0].limit_cpus
@@ -91,6 +101,7 @@ def report_of(runs: Iterable[Run]) -> Report:
         for measure, own in values[setup, contender].items():
             what = f"{measure.service} {measure.what}".strip()
             figure = Figure(f"{name}: {what}", median(own), measure.unit, worst=(min if what == XZ else max)(own))
+            figure = replace(figure, cell=Cell(str(setup), what, contender, len(own)))
             goal = goal_of(setup, contender, measure.what)
             if goal and (rivals := values.get((setup, goal.rival), {}).get(measure)):
                 figure = _judged(figure, goal, rivals, more_is_better=what == XZ)
@@ -113,5 +124,5 @@ def _by_measure(runs: Iterable[Run]) -> dict[Measure, list[float]]:
 def _judged(figure: Figure, goal: Goal, rivals: Sequence[float], *, more_is_better: bool) -> Figure:
     """The bound is absolute, since a rival that is never late allows no ratio."""
     bound = round(goal.times * median(rivals) + goal.plus, 3)
-    figure = replace(figure, baseline=median(rivals), absolute=True)
+    figure = replace(figure, baseline=median(rivals), absolute=True, of_worst=goal.of_worst)
     return replace(figure, least=bound) if more_is_better else replace(figure, most=bound)

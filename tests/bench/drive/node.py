@@ -15,10 +15,11 @@ from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up, up_on
 from tests.bench.drive.contenders import Contender
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import FIFTH, FOURTH, OURS, Release, install
-from tests.system.foreign import read
+from tests.releases.release import FIFTH, FOURTH, OURS, SIXTH, Release, install
+from tests.system.fleet import NODE
+from tests.system.foreign import ForeignClient, read
 
-RELEASES = {Contender.V030: FOURTH, Contender.V040: FIFTH}
+RELEASES = {Contender.V030: FOURTH, Contender.V040: FIFTH, Contender.V050: SIXTH}
 PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0
 """Preallocation counts as complete when no limit has changed for this long."""
@@ -32,6 +33,10 @@ def _installed(commit: str) -> Release:
     return install(commit, Path(folder))
 
 
+def release_of(contender: Contender) -> Release:
+    return _installed(RELEASES[contender]) if contender in RELEASES else OURS
+
+
 @contextmanager
 def new_podman() -> Iterator[PrivatePodman]:
     with (
@@ -42,23 +47,25 @@ def new_podman() -> Iterator[PrivatePodman]:
 
 
 @contextmanager
-def up_under(contender: Contender, podman: PrivatePodman, **sections: Any) -> Iterator[Up | None]:
+def up_under(
+    contender: Contender, podman: PrivatePodman, *, agent_apart: bool = False, **sections: Any
+) -> Iterator[Up | None]:
     """The contender's `piriscale up` for this Podman, or None if the contender does not run piriscale."""
     if not contender.runs_up:
         yield None
         return
     jobs = ("leak",) if contender.has_background else ("xz", "leak")
+    policy = {"instant": False} if contender is Contender.NO_INSTANT else {}
     sections = {
         "monitoring": {"thresholds": [{"workload": job} for job in jobs]},
         "resource_manager": {"overcommit": {"cpu": contender.overcommit}},
-        "policy_manager": {"preallocate": True} if contender.preallocates else {},
+        "policy_manager": {"preallocate": True} if contender.preallocates else policy,
         "dashboard": {"port": 0},
         **sections,
     }
-    release = _installed(RELEASES[contender]) if contender in RELEASES else OURS
     with (
         tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as folder,
-        up_on(podman, release, Path(folder), sections) as up,
+        up_on(podman, release_of(contender), Path(folder), sections, agent_apart=agent_apart) as up,
     ):
         yield up
 
@@ -68,6 +75,13 @@ def node_under(contender: Contender, **sections: Any) -> Iterator[tuple[PrivateP
     """A Podman without containers, with piriscale if the contender has it."""
     with new_podman() as podman, up_under(contender, podman, **sections) as up:
         yield podman, up
+
+
+def await_permit(contender: Contender, up: Up) -> None:
+    """Wait until the agent watches containers, if the contender makes instant raises."""
+    if contender not in (*RELEASES, Contender.NO_INSTANT):
+        with ForeignClient(up.port, subscribe=(topic := f"node/{NODE}/permit/status",)) as client:
+            client.await_message(topic, lambda one: one.get("workloads") and "problem" not in one, timeout_s=60)
 
 
 def await_preallocation(up: Up) -> None:

@@ -12,12 +12,20 @@ import psutil
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up
-from tests.bench.baselines import cpu_seconds
+from tests.bench.baselines import cpu_seconds, with_children
 from tests.bench.drive import services
-from tests.bench.drive.contenders import CPUS, CREATED_CPUS, PRIORITIES, THRESHOLD_MS, Contender
+from tests.bench.drive.contenders import (
+    CPUS,
+    CREATED_CPUS,
+    DEFAULT_PRIORITY,
+    ONE_LABEL,
+    PRIORITIES,
+    THRESHOLD_MS,
+    Contender,
+)
 from tests.bench.drive.counters import Counters, memory_mib, read_counters
 from tests.bench.drive.load import SLOT_S, Users
-from tests.bench.drive.node import await_preallocation
+from tests.bench.drive.node import await_permit, await_preallocation
 from tests.bench.drive.node import node_under as node_under
 from tests.bench.drive.results import Run, Setup, Slot
 from tests.bench.drive.scenarios import SCENARIOS, Load, Scenario
@@ -62,17 +70,28 @@ class RequestCost:
 
 
 def start_containers(
-    podman: PrivatePodman, scenario: Scenario, contender: Contender, ports: dict[str, int], page_kb: int
+    podman: PrivatePodman,
+    scenario: Scenario,
+    contender: Contender,
+    ports: dict[str, int],
+    page_kb: int,
+    *,
+    probed: bool = True,
 ) -> list[Box]:
-    """Start a service on each port, and then xz."""
+    """Start a service on each port, and then xz. Unless they are `probed`, the services have only one label."""
     shared = CAPACITY_CPUS - CREATED_CPUS * (scenario.leak + scenario.programs.count("proxied"))
-    sized = min(PEAK_HEADROOM * scenario.peak_cpus, (shared - CREATED_CPUS) / len(ports))
+    sized = (shared - CREATED_CPUS) / len(ports)
+    if contender is not Contender.FIT:
+        sized = min(PEAK_HEADROOM * scenario.peak_cpus, sized)
 
     def start(name: str, program: str) -> list[Box]:
         port, priority, mib = ports[name], PRIORITIES[name], services.MEMORY_MIB[program]
         watched = {"latency_ms": THRESHOLD_MS, "probe": f":{port}/health"}
         if program != "proxied":
             how = contender.container(priority, mib, sized, scenario.created_cpus, **watched)
+            if not probed:
+                how = contender.container(DEFAULT_PRIORITY, mib, sized, scenario.created_cpus)
+                how["labels"] = ONE_LABEL
             return [services.SERVERS[program](podman, name, port, page_kb=page_kb, **how)]
         upstream, unlabelled = free_port(), contender.container(priority, mib, sized) | {"labels": {}}
         server = programs.nginx(podman, "server", upstream, page_kb=page_kb, **unlabelled)
@@ -81,7 +100,7 @@ def start_containers(
 
     with ThreadPoolExecutor() as pool:
         boxes = [box for started in pool.map(start, ports, scenario.programs) for box in started]
-    rest = contender.job(64 * CPUS, shared - sized * len(ports))
+    rest = contender.job(64 * CPUS, shared - sized * len(ports), probed=probed)
     return [*boxes, programs.xz(podman, "xz", threads=CPUS, **rest)]
 
 
@@ -112,7 +131,9 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
     with node_under(contender) as (podman, up), ExitStack() as stack:
         if up:
             stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", messages.record, TOPICS))
-        boxes = start_containers(podman, scenario, contender, ports, page_kb)
+        boxes = start_containers(podman, scenario, contender, ports, page_kb, probed=setup.probed)
+        if up:
+            await_permit(contender, up)
         if contender.preallocates:
             await_preallocation(up)
         captains = {box.name: ThrottleRatio() for box in boxes if contender is Contender.CAPTAIN}
@@ -151,8 +172,8 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
 
 
 def _spent_s(up: Up | None) -> tuple[float, float]:
-    """The CPU time of `up`, and that of the machine without `up` and this process."""
-    up_s, machine = cpu_seconds(up.pid) if up else 0, psutil.cpu_times()
+    """The CPU time of `up` with its watcher, and that of the machine without those and this process."""
+    up_s, machine = sum(map(cpu_seconds, with_children(up.pid))) if up else 0, psutil.cpu_times()
     return up_s, sum(machine) - machine.idle - machine.iowait - up_s - cpu_seconds(os.getpid())
 
 

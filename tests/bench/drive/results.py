@@ -34,9 +34,12 @@ class Setup(NamedTuple):
     scenario: str
     request_ms: int
     seconds: float
+    probed: bool = False
+    """Each service has a priority, and a probe with a threshold. Otherwise it has only `piriscale.class`."""
 
     def __str__(self) -> str:
-        return f"{self.scenario}, {self.request_ms} ms, {self.seconds:g} s"
+        labels = "probes" if self.probed else "one label"
+        return f"{self.scenario}, {self.request_ms} ms, {self.seconds:g} s, {labels}"
 
 
 class Run(BaseModel):

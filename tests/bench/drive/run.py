@@ -19,26 +19,30 @@ from tests.fixtures.programs import page_kb_for
 @dataclass(frozen=True)
 class Contest:
     scenarios: Sequence[str] = ("again",)
-    contenders: Sequence[Contender] = (Contender.PIRISCALE, Contender.WEIGHTS, Contender.PEAK)
-    seeds: Sequence[int] = (1, 2, 3, 4, 5)
-    requests_ms: Sequence[int] = (5,)
+    contenders: Sequence[Contender] = (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS)
+    seeds: Sequence[int] = (1, 2, 3)
+    requests_ms: Sequence[int] = ()
+    """Empty: each scenario has its own."""
     traces: Sequence[list[float]] = ()
     seconds: float | None = None
     """Ends each run early."""
+    probed: bool = False
 
     def runs(self, progress: Progress, earlier: Sequence[Run] = ()) -> Iterator[Run]:
         """One after the other, since each needs the whole machine. Requests are those of the `earlier` runs."""
         pages_kb = {run.setup.request_ms: run.page_kb for run in earlier}
-        pages_kb |= {ms: page_kb_for(ms) for ms in self.requests_ms if ms not in pages_kb}
-        turns = product(self.seeds, self.scenarios, self.requests_ms, self.contenders)
-        for seed, name, ms, contender in progress.each(turns, "drive"):
-            whole_s = SCENARIOS[name].seconds
-            yield play(
-                Setup(name, ms, min(self.seconds or whole_s, whole_s)), contender, seed, pages_kb[ms], self.traces
-            )
+        for seed, name in progress.each(product(self.seeds, self.scenarios), "drive"):
+            scenario = SCENARIOS[name]
+            seconds = min(self.seconds or scenario.seconds, scenario.seconds)
+            for ms, contender in product(self.requests_ms or (scenario.request_ms,), self.contenders):
+                pages_kb[ms] = pages_kb.get(ms) or page_kb_for(ms)
+                setup = Setup(name, ms, seconds, self.probed or "proxied" in scenario.programs)
+                yield play(setup, contender, seed, pages_kb[ms], self.traces)
 
 
 def run(scale: Scale, progress: Progress) -> Report:
     """The scenario `again`. `python -m tests.bench.drive` has the others."""
-    short = Contest(("leak", "chain", "mixed"), (Contender.CAPTAIN, Contender.PIRISCALE), (1,), seconds=4)
+    short = Contest(
+        ("leak", "chain", "mixed"), (Contender.CAPTAIN, Contender.PIRISCALE), (1,), seconds=4, probed=True
+    )
     return report_of((short if scale.short else Contest()).runs(progress))

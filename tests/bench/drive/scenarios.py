@@ -75,6 +75,7 @@ class Scenario:
     leak: bool = False
     created_cpus: float = CREATED_CPUS
     calm_cpus: float = CALM_CPUS
+    request_ms: int = 5
 
     def loads(self, seed: int, traces: Sequence[list[float]] = ()) -> list[Load]:
         """The load of each service."""
@@ -95,9 +96,9 @@ class Scenario:
 
 SCENARIOS = {
     "again": Scenario(("nginx", "nginx"), 54, 0.5, peaks_together),
-    "heavy": Scenario(("nginx", "nginx"), 54, 0.65, peaks_together),
-    "turns": Scenario(("nginx", "nginx", "nginx"), 54, 0.7, peaks_in_turns),
-    "crowd": Scenario(("nginx",) * 8, 34, 0.6, peaks_of_the_last, created_cpus=0.1, calm_cpus=LEAST_CPUS),
+    "heavy": Scenario(("nginx", "nginx"), 36, 0.65, peaks_together, request_ms=20),
+    "turns": Scenario(("nginx", "nginx", "nginx"), 19, 0.7, peaks_in_turns),
+    "crowd": Scenario(("nginx",) * 8, 17, 0.6, peaks_of_the_last, created_cpus=0.1, calm_cpus=LEAST_CPUS),
     "two": Scenario(("nginx", "nginx"), 40, 0.5, overlapping_peaks),
     "two-heavy": Scenario(("nginx", "nginx"), 40, 0.65, overlapping_peaks),
     "traces": Scenario(("nginx", "nginx"), 60, 0.55, None),

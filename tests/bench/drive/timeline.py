@@ -2,6 +2,7 @@
 
 import json
 import time
+from collections import Counter
 
 from tests.bench.drive.load import SLOT_S
 from tests.bench.drive.results import Run, Slot
@@ -14,13 +15,15 @@ TOPICS = (
     "scaling/action/#",
     "scaling/status",
     "scaling/demand/#",
+    "node/+/instant",
 )
 _FIELDS = {
+    "node/instant": ("before", "after", "for_workload", "used_memory", "growth_mib_s", "throttled_ms"),
     "perf/degraded": (),
     "perf/recovered": ("reason", "message"),
     "perf/effect": ("helped", "verdict", "message"),
     "scaling/action": ("target", "cause"),
-    "scaling/status": ("outcome", "target", "reason"),
+    "scaling/status": ("outcome", "target", "reason", "cause"),
     "scaling/demand": (
         "phase",
         "need",
@@ -46,13 +49,30 @@ class Messages:
 
     def record(self, topic: str, payload: bytes, _retained: bool) -> None:
         if payload:
-            self._heard.append((time.monotonic(), "/".join(topic.split("/")[:2]), payload))
+            kind = "node/instant" if topic.startswith("node/") else "/".join(topic.split("/")[:2])
+            self._heard.append((time.monotonic(), kind, payload))
 
     def scalings(self, began: float, ended: float) -> int:
-        statuses = (
-            read(body) for at, topic, body in self._heard if topic == "scaling/status" and began <= at < ended
-        )
-        return len({one["action_id"] for one in statuses if one.get("outcome") == "COMPLETED"})
+        return self.scalings_by_workload(began, ended).total()
+
+    def scalings_by_workload(self, began: float, ended: float) -> Counter[str]:
+        """Each completed action counts once, and so does each reconcile that records instant changes.
+
+        Such a reconcile counts however it ends, because its limits were in force before it began.
+        """
+        done = {
+            one["action_id"]: one["workload_id"]
+            for one in self._bodies("scaling/status", began, ended)
+            if one.get("outcome") == "COMPLETED" or ("outcome" in one and "instant_from" in one.get("cause", {}))
+        }
+        return Counter(done.values())
+
+    def instant_changes(self, began: float, ended: float) -> int:
+        """One reconcile may record several of them."""
+        return len(self._bodies("node/instant", began, ended))
+
+    def _bodies(self, kind: str, began: float, ended: float) -> list[dict]:
+        return [read(body) for at, topic, body in self._heard if topic == kind and began <= at < ended]
 
     def events(self, began: float) -> list[tuple[float, str]]:
         events = []

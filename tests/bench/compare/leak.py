@@ -1,0 +1,93 @@
+"""One service leaks memory while its neighbour has a peak, on a node whose memory a parent cgroup bounds.
+
+A third service is large, steady and healthy. All three have one label, so none has a higher priority. The variants
+say which comes first, because the first to ask gets the free memory.
+"""
+
+import time
+from contextlib import ExitStack
+from random import Random
+from typing import NamedTuple
+
+from tests.bench.compare.comparison import Comparison, Measure, Plan, Result, in_turns, start_piriscale
+from tests.bench.compare.machine import LOOK_S, SHARED_MIB, LimitSum, bounded_parent, small_node
+from tests.bench.compare.worker import Worker, start_all
+from tests.bench.drive.contenders import Contender
+from tests.bench.drive.counters import memory_mib
+from tests.bench.drive.node import new_podman
+
+CREATED_MIB = {"store": 512, "decoder": 96, "logger": 96}
+NODE_MIB = sum(CREATED_MIB.values()) + SHARED_MIB
+STORE_HOLDS_MIB = 400
+PEAK_FACTORS = ((1.5, 2), (2, 2.5), (2.5, 3))
+"""The peak is the created limit times a factor from one of these ranges. Three seeds in a row cover all three."""
+PEAK_MIB_PER_S = 500
+LEAK_MIB_PER_S = (40, 80)
+HEAD_START_MIB = 200
+"""If the leak comes first, the peak begins when the leak has taken this much, or has been killed."""
+
+HEALTHY = Measure("a healthy service was killed in", "runs")
+DECODER = Measure("the service with the peak was killed in", "runs")
+STORE = Measure("the steady service was killed in", "runs")
+LEAKED = Measure("the leak took", "MiB")
+LIMITS = Measure("highest sum of the limits", "MiB")
+
+
+class Loads(NamedTuple):
+    """What a seed draws."""
+
+    peak_mib: int
+    leak_mib_per_s: int
+
+    @classmethod
+    def of(cls, seed):
+        chance, factors = Random(seed), PEAK_FACTORS[(seed - 1) % len(PEAK_FACTORS)]
+        return cls(round(CREATED_MIB["decoder"] * chance.uniform(*factors)), chance.randint(*LEAK_MIB_PER_S))
+
+
+def play(contender, seed, plan):
+    loads = Loads.of(seed)
+    result = Result(contender=contender, seed=seed, remarks=[str(loads)])
+    with bounded_parent(NODE_MIB) as parent, new_podman() as podman, ExitStack() as stack:
+
+        def start(name):
+            mib = contender.memory_mib(CREATED_MIB[name], SHARED_MIB // len(CREATED_MIB))
+            return Worker(podman, name, memory_mib=mib, options=[parent])
+
+        store, decoder, logger = start_all(stack, start, CREATED_MIB).values()
+        assert not store.do("grow", "inf", STORE_HOLDS_MIB).killed
+        up, messages = start_piriscale(stack, contender, podman, **small_node(NODE_MIB))
+        began, leaked_mib = time.monotonic(), 0
+        with LimitSum([store.box, decoder.box, logger.box]) as limits:
+            peak = ("grow", PEAK_MIB_PER_S, loads.peak_mib)
+            if "peak-first" in plan.variants:
+                decoder.do(*peak)
+            logger.begin("grow", loads.leak_mib_per_s, 2 * NODE_MIB)
+            if "leak-first" in plan.variants:
+                while leaked_mib < HEAD_START_MIB and not logger.ending(LOOK_S):
+                    leaked_mib = max(leaked_mib, memory_mib(logger.box))
+                decoder.do(*peak)
+            while not logger.ending(LOOK_S):
+                leaked_mib = max(leaked_mib, memory_mib(logger.box))
+        result.add(HEALTHY, "", decoder.has_ended or store.has_ended)
+        result.add(DECODER, "", decoder.has_ended)
+        result.add(STORE, "", store.has_ended)
+        result.add(LEAKED, "", leaked_mib)
+        result.add(LIMITS, "", limits.highest_mib)
+        if up and limits.highest_mib > NODE_MIB:
+            result.wrong.append(f"the limits added up to {limits.highest_mib:g} of {NODE_MIB} MiB")
+        result.events = messages.events(began)
+    return result
+
+
+COMPARISON = Comparison(
+    "leak",
+    in_turns(play),
+    (HEALTHY, DECODER, STORE, LEAKED, LIMITS),
+    full=Plan(
+        (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS),
+        variants=("peak-first", "leak-first"),
+    ),
+    short=Plan((Contender.PIRISCALE, Contender.FIT), seeds=(1,), variants=("leak-first",)),
+)
+run = COMPARISON.run
