@@ -7,6 +7,7 @@ import psutil
 import pytest
 
 from components.tools.cli.demo.twins import CREATED_MIB, SCRIPT, survives_its_peak
+from tests.cli.system import Configuration
 from tests.fixtures.podman import Box
 from tests.fixtures.waiting import eventually
 from tests.system.bench import NODE, running
@@ -91,3 +92,18 @@ def test_a_watcher_that_dies_or_hangs_is_reported_and_replaced(system, start, fa
     system.client.await_message(STATUS, lambda one: "problem" not in one, since=mark)
     assert not watcher.is_running()
     assert survives_its_peak(box.podman, box.name)
+
+
+def test_the_views_show_a_raise_and_a_pause_ends_the_permit(system, start):
+    box, cli = start("shown"), Configuration(system.configuration, system.port).cli
+    assert survives_its_peak(box.podman, box.name)
+    eventually(lambda: "it used" in cli("history", "shown").stdout, "the history has the raise")
+    assert "RECONCILE" not in cli("history", "shown").stdout
+    assert "last raised instantly" in cli("why", "shown").stdout
+    assert system.metric("piriscale_instant_changes_total", resource="memory", direction="raise") >= 1
+    mark, paused = system.client.mark(), cli("pause", "shown")
+    try:
+        assert (paused.exit_code, paused.stderr) == (0, "")
+        system.client.await_message(STATUS, lambda status: not status["workloads"], since=mark)
+    finally:
+        cli("resume")

@@ -8,6 +8,7 @@ import contextlib
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import filterfalse
 from typing import Final
 
 from broker.access import PER_NODE, Person, Principal, component_identity, rights_of
@@ -150,9 +151,12 @@ def _judge(
 ) -> Iterator[Finding]:
     no_write = [one for one in account.publish_topics(principal) if publish_codes.get(one, 0) >= REFUSED_FROM]
     no_read = [one for one in rights_of(principal).subscribe if subscribe_codes[one] >= REFUSED_FROM]
+    only_instant = all(map(_is_of_instant_raises, (*no_write, *no_read)))
+    if not only_instant:
+        no_write, no_read = (list(filterfalse(_is_of_instant_raises, one)) for one in (no_write, no_read))
     lacking = [f"publish {_list(no_write)}"] if no_write else []
     lacking += [f"subscribe to {_list(no_read)}"] if no_read else []
-    if lacking and all(map(_is_of_instant_raises, (*no_write, *no_read))):
+    if lacking and only_instant:
         text = f"the access rules do not know instant raises, so there are none: {account} may not"
         yield note(f"{text} {' or '.join(lacking)}", NEW_RULES)
     elif lacking:
