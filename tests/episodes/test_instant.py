@@ -149,7 +149,8 @@ def test_an_episode_lists_its_instant_raise_and_what_that_cost(drive):
     drive.recover()
     lines = drive.text("why", "web")
     assert {"done raised CPU 0.2 → 1", "cost idle CPU 0.9 → 0.2"} <= set(lines)
-    assert not [line for line in lines if line.startswith("instant")]
+    (last,) = [line for line in lines if line.startswith("instant last raised instantly at ")]
+    assert last.endswith("UTC: CPU 0.2 → 1; it was throttled for 40 ms")
 
 
 def killed(drive, car, limit):

@@ -95,15 +95,17 @@ def test_a_watcher_that_dies_or_hangs_is_reported_and_replaced(system, start, fa
 
 
 def test_the_views_show_a_raise_and_a_pause_ends_the_permit(system, start):
-    box, cli = start("shown"), Configuration(system.configuration, system.port).cli
-    assert survives_its_peak(box.podman, box.name)
-    eventually(lambda: "it used" in cli("history", "shown").stdout, "the history has the raise")
-    assert "RECONCILE" not in cli("history", "shown").stdout
-    assert "last raised instantly" in cli("why", "shown").stdout
-    assert system.metric("piriscale_instant_changes_total", resource="memory", direction="raise") >= 1
-    mark, paused = system.client.mark(), cli("pause", "shown")
+    box = start("shown", "sh", "-c", "trap 'while :; do :; done' USR1; /bin/busybox sleep 1000 & wait", cpus=0.1)
+    cli = Configuration(system.configuration, system.port).cli
+    eventually(lambda: psutil.Process(box.pid).create_time() + 3.5 < time.time(), "its start is over")
+    box.podman.command("kill", "--signal", "USR1", box.name)
+    eventually(lambda: "it was throttled for" in cli("history", "shown").stdout, "the history has the raise")
+    paused = cli("pause", "shown")
     try:
         assert (paused.exit_code, paused.stderr) == (0, "")
-        system.client.await_message(STATUS, lambda status: not status["workloads"], since=mark)
+        assert system.metric("piriscale_permitted_workloads") == 0
+        assert system.metric("piriscale_instant_changes_total", resource="cpu", direction="raise") >= 1
+        assert "RECONCILE" not in cli("history", "shown").stdout
+        assert "last raised instantly" in cli("why", "shown").stdout
     finally:
         cli("resume")

@@ -155,14 +155,10 @@ def _about_instant_raises(path: Path | None, wanted: Filter) -> tuple[Missed, En
 
 
 def _add_instant(found: Answer, instant: Ending) -> None:
-    """Put the last instant change before the remedies, unless the episode lists it among its raises."""
-    episode = found.episode
-    if episode is None or not (
-        episode.raised and episode.covers(instant.at_ms) and instant.at_ms >= episode.since
-    ):
-        verb, text = describe_instant(instant.final)
-        place = next((at for at, line in enumerate(found.lines) if line[0] == "you can"), len(found.lines))
-        found.lines.insert(place, ("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
+    """Put the last instant change and its reason before the remedies."""
+    verb, text = describe_instant(instant.final)
+    place = next((at for at, line in enumerate(found.lines) if line[0] == "you can"), len(found.lines))
+    found.lines.insert(place, ("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
 
 
 def answer(
