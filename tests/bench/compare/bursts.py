@@ -12,6 +12,7 @@ from tests.bench.baselines import with_children
 from tests.bench.compare.comparison import SCALINGS, Comparison, Goal, Measure, Plan, Result, start_piriscale
 from tests.bench.compare.worker import Worker, start_all
 from tests.bench.drive.contenders import Contender
+from tests.bench.drive.counters import read_counters
 from tests.bench.drive.node import new_podman
 from tests.bench.idle import cpu_seconds
 
@@ -22,6 +23,7 @@ BURST_S = (0.0025, 0.01)
 
 MOST = Measure("most scalings of one service", "", Goal(plus=2))
 INSTANT = Measure("instant changes", "")
+THROTTLED = Measure("throttled periods of all services", "")
 UP = Measure("`up` and watcher, share of a core", "%")
 
 
@@ -41,9 +43,14 @@ def _start_node(stack, contender):
     return workers, *start_piriscale(stack, contender, podman)
 
 
+def _throttled(workers):
+    return sum(read_counters(one.box, 0).throttled_periods for one in workers.values() if not one.has_ended)
+
+
 def play(plan):
     with ExitStack() as stack:
         nodes = {run: _start_node(stack, run[1]) for run in product(plan.seeds, plan.contenders)}
+        at_start = {run: _throttled(workers) for run, (workers, _, _) in nodes.items()}
         began, before = time.monotonic(), {}
         for (seed, contender), (workers, up, _) in nodes.items():
             before[seed, contender] = sum(map(cpu_seconds, with_children(up.pid)))
@@ -56,6 +63,7 @@ def play(plan):
             add_scalings(result, messages, SERVICES, began, ended)
             used_s = sum(map(cpu_seconds, with_children(up.pid))) - before[seed, contender]
             result.add(UP, "", 100 * used_s / (ended - began))
+            result.add(THROTTLED, "", _throttled(workers) - at_start[seed, contender])
             result.wrong += [f"{name} has ended" for name, worker in workers.items() if worker.has_ended]
             yield result
 
@@ -63,7 +71,7 @@ def play(plan):
 COMPARISON = Comparison(
     "bursts",
     play,
-    (MOST, SCALINGS, INSTANT, UP),
+    (MOST, SCALINGS, INSTANT, THROTTLED, UP),
     full=Plan((Contender.PIRISCALE, Contender.V050), seconds=300),
     short=Plan((Contender.PIRISCALE,), seeds=(1,), seconds=5),
 )

@@ -181,7 +181,7 @@ def _slots(samples: list[Counters], seconds: float) -> list[Slot]:
     slots = []
     for number in range(int(seconds / SLOT_S)):
         before = next((one for one in reversed(samples) if one.at_s <= number * SLOT_S), samples[0])
-        after = next((one for one in samples if one.at_s >= (number + 1) * SLOT_S), samples[-1])
+        after = next((one for one in samples[1:] if one.at_s >= (number + 1) * SLOT_S), samples[-1])
         limit = after.limit_cpus if after.limit_cpus < math.inf else None
         throttled = after.throttled_periods > before.throttled_periods
         slots.append(Slot(round(after.cpus_since(before), 3), limit, throttled, after.weight))
