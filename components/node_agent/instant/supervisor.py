@@ -64,16 +64,17 @@ class Supervisor:
         self._problem: str | None = None
         self._process: subprocess.Popen[bytes] | None = None
         self._thread = threading.Thread(target=self._supervise, name="watcher", daemon=True)
-        self._closed = threading.Event()
+        self._closed, self._has_reported = threading.Event(), threading.Event()
         self._lock = threading.Lock()
 
     def permit_until(self, expires_at: float) -> None:
-        """Let the watcher act until this monotonic time, and start it if it does not run yet."""
+        """The first call starts the watcher and waits for it, so that the permit is not confirmed too early."""
         with self._lock:
             self._expires_at = expires_at
             if self._thread.ident is None and not self._closed.is_set():
                 self._thread.start()
         self.wake()
+        self._has_reported.wait(SILENT_S)
 
     def wake(self) -> None:
         """A watcher that cannot take the line has died or hangs. Its successor gets the line at its start."""
@@ -85,6 +86,7 @@ class Supervisor:
         """End the watcher, and wait for that."""
         with self._lock:
             self._closed.set()
+            self._has_reported.set()
             if self._process is not None:
                 self._process.kill()
         if self._thread.ident is not None:
@@ -140,3 +142,4 @@ class Supervisor:
             self._problem = problem
             _log.warning("%s", problem or "the watcher works again")
             self._post(WatcherHealth(problem))
+        self._has_reported.set()
