@@ -68,8 +68,8 @@ class Pool:
             if member is None or (before := self.cgroups[key].limit(name)) is None:
                 return []
             held = self._held(state, name, now)
-            # An ordinary update that is under way already has its capacity, and must not be undercut.
-            wanted = max(min(_rounded_up(name, wanted), member["most"].get(name, 0)), held[key])
+            # An ordinary update that is under way already has its capacity, and is not undercut within the permit.
+            wanted = min(max(_rounded_up(name, wanted), held[key]), member["most"].get(name, 0))
             lowered = self._lower_idle(state, key, name, wanted, idle, held=held, now=now)
             after = min(wanted, self._attainable(key, name, held))
             if not _is_worth(name, before, after):
@@ -138,19 +138,23 @@ class Pool:
         with self._store.locked() as state:
             return state["unrecorded"]
 
-    def claim(self, key: str, target: Amounts, now: float, until: float) -> Claimed:
+    def claim(self, key: str, target: Amounts, now: float, until: float, *, is_reconcile: bool = False) -> Claimed:
         """Take the capacity for an ordinary update, until `release` is called or `until` has come.
 
         The update may have been decided before an instant change was known. So it can raise such a limit further,
-        but never undo the change.
+        but never undo the change. A reconcile has no new decision, so it does not undo a lowering either.
         """
         with self._store.locked() as state:
             self._follow(state)
-            if key not in self.plan["members"]:
+            if key not in self.plan["members"]:  # the next plan may have it, while the update is still under way
+                state["claims"][key] = Claim(limits=target, until=until)
+                self._store.save(state)
                 return Claimed({}, frozenset(), {})
             instant = self._still_in_force(state, key)
             lacks = {name: self._lacks(state, key, name, wanted, now) for name, wanted in target.items()}
             kept = {name: value for name, value in instant.items() if target.get(name, 0) < value or lacks[name]}
+            if is_reconcile and CPU in instant and target.get(CPU) != instant[CPU]:
+                kept[CPU] = instant[CPU]
             lacks = {name: amount for name, amount in lacks.items() if amount and name not in kept}
             if not lacks:
                 state["claims"][key] = Claim(limits=target | kept, until=until)
@@ -187,9 +191,11 @@ class Pool:
             if claim is None:
                 return
             for name, values in list(noted.items()):
-                if recorded.get(name, 0) >= values[-1]:
+                told, limit = recorded.get(name, 0), self._limit(key, name) if key in self.cgroups else None
+                # Podman may report a higher limit as written, and leave the instant one in force.
+                if told == values[-1] or (told > values[-1] and limit not in values):
                     del noted[name]
-                elif key in self.cgroups and values[-1] > (self._limit(key, name) or values[-1]):
+                elif values[-1] > (limit or values[-1]):
                     with suppress(OSError):
                         self.cgroups[key].set_limit(name, values[-1])
             if not noted:

@@ -296,3 +296,30 @@ def test_the_reply_to_a_failure_names_the_rollback(bench: ResourceManagerDriver)
     assert reply.sync_state is SyncState.FAILED
     assert reply.desired == Limits(cpu_limit=2000)
     assert reply.generation == bench.state().generation
+
+
+@pytest.mark.parametrize("busy", [False, True], ids=["recorded", "not recorded yet"])
+def test_a_rollback_keeps_an_instant_raise_that_was_not_confirmed_yet(
+    bench: ResourceManagerDriver, busy: bool
+) -> None:
+    bench.scaled("a-0", memory_limit=1500)
+    bench.snapshot(container("cam", memory=3000, instant=Limits(memory_limit=3000), busy=busy))
+    recorded = bench.recorded(memory_limit=4000)
+    partly = Limits(cpu_limit=2000, memory_limit=4000)
+
+    bench.fails(generation=recorded.generation, reason=Reason.PARENT_LIMIT, actual=partly)
+
+    assert bench.state().desired == Limits(memory_limit=3000)
+
+
+def test_a_failed_action_does_not_leave_an_instant_raise_to_the_owner(bench: ResourceManagerDriver) -> None:
+    bench.snapshot(container("cam", memory=2048, instant=Limits(memory_limit=2048), busy=True))
+    fail(bench, memory_limit=4000)
+    bench.snapshot(container("cam", memory=2048, instant=Limits(memory_limit=2048)))
+    bench.advance(0.5)
+
+    bench.reconciled(bench.only(Reconcile), actual=Limits(cpu_limit=2000, memory_limit=2048))
+    bench.snapshot(container("cam", memory=2048))
+
+    state = bench.state()
+    assert (state.desired, state.baselines["memory_limit"].value) == (Limits(memory_limit=2048), 1024)

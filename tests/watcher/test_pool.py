@@ -79,6 +79,7 @@ def test_an_update_never_undoes_an_unrecorded_raise(target, kept):
     node.grow("app", 100, 100)
     claimed = node.claim("app", **target)
     assert (claimed.kept.get(MEMORY), claimed.unrecorded) == (kept, {MEMORY})
+    node.cgroups["app"].limits |= target | claimed.kept
     node.agent.release("app", {name: value for name, value in target.items() if name not in claimed.kept})
     assert node.agent.unrecorded() == ({"app": {MEMORY: [128]}} if kept else {})
 
@@ -91,6 +92,15 @@ def test_a_raise_that_podman_overwrote_is_written_again():
     app.limits[MEMORY] = 64
     node.agent.release("app", {MEMORY: 64, CPU: 400})
     assert (app.limits[MEMORY], node.agent.unrecorded()) == (128, {"app": {MEMORY: [128]}})
+
+
+def test_a_raise_stays_unrecorded_if_podman_only_claims_to_have_replaced_it():
+    node = Node()
+    node.add("app")
+    node.grow("app", 100, 100)
+    node.claim("app", memory_limit=200)
+    node.agent.release("app", {MEMORY: 200})
+    assert node.agent.unrecorded() == {"app": {MEMORY: [128]}}
 
 
 def test_the_owners_later_change_replaces_an_instant_one():
@@ -117,3 +127,37 @@ def test_a_withdrawn_permit_ends_before_the_watcher_is_told():
     node.members["app"]["most"] = {}
     node.install(wake=False)
     assert not node.grow("app", 100, 100)
+
+
+@pytest.mark.parametrize(("most", "limit"), [({MEMORY: 256}, 256), ({}, 64)])
+def test_an_update_under_way_does_not_widen_the_permit(most, limit):
+    node = Node()
+    node.add("app")
+    node.claim("app", memory_limit=500)
+    node.run(0.3)
+    node.members["app"]["most"] = most
+    node.install(wake=False)
+    node.cgroups["app"].used = 60
+    node.run(0.1)
+    assert node.limits(MEMORY) == {"app": limit}
+
+
+def test_an_update_that_began_before_its_container_was_planned_keeps_its_capacity():
+    node = Node(memory=300)
+    node.add("app")
+    node.claim("new", memory_limit=200)
+    node.add("new", permitted=False)
+    node.grow("app", 99, 100)
+    assert node.limits(MEMORY)["app"] == 100
+
+
+@pytest.mark.parametrize(("is_reconcile", "kept"), [(True, {CPU: 200}), (False, {})])
+def test_only_a_new_decision_undoes_a_lowering(is_reconcile, kept):
+    node = Node(cpu=1200)
+    node.add("idle", cpu=1000, least={CPU: 200})
+    node.add("web").load = 900
+    node.run(1)
+    assert node.limits(CPU) == {"idle": 200, "web": 1000}
+    node.size = {**node.size, CPU: 2000}
+    node.install()
+    assert node.agent.claim("idle", {CPU: 1000}, node.now, node.now + 60, is_reconcile=is_reconcile).kept == kept

@@ -31,7 +31,7 @@ class Permits:
         """`changed` is called when the watcher has written a limit."""
         self.status: PermitStatus | None = None
         self._node, self._boot_id = node, boot_id
-        self._pool, self._planner, self._changed = pool, Planner(runtime), changed
+        self._pool, self._planner, self._changed = pool, Planner(runtime, pool.members), changed
         self._permit: Permit | None = None
         self._expires_at = math.inf
         """Infinite while there is no permit, or it has expired."""

@@ -1,6 +1,6 @@
 """Joins a permit with the containers that run. The result is the watcher's plan."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
@@ -23,9 +23,10 @@ class Planned(NamedTuple):
 class Planner:
     """Remembers the members of the last plan. Its method blocks, and must not run twice at once."""
 
-    def __init__(self, runtime: ContainerRuntime) -> None:
-        self._runtime = runtime
-        self._members: dict[str, Member] = {}
+    def __init__(self, runtime: ContainerRuntime, inherited: Callable[[], Mapping[str, Member]]) -> None:
+        """`inherited` returns the members of an earlier agent's plan. They count while they cannot be read."""
+        self._runtime, self._inherited = runtime, inherited
+        self._members: Mapping[str, Member] | None = None
         self._ended: dict[str, int] = {}
         """The first snapshot that showed each member as no longer running."""
         self._started_at: dict[tuple[str, int], float] = {}
@@ -47,8 +48,8 @@ class Planner:
                 if not (most := bounds.most.only(ROOMS.keys() - obstacles.keys())).empty:
                     watched.append(bounds.model_copy(update={"most": most}))
                     _permit(member, watched[-1])
-        self._members = self._still_counted(members, permit, seen) | members
-        plan = Plan(ceiling=rooms(permit.ceiling), grantable=rooms(permit.grantable), members=self._members)
+        self._members = members = self._still_counted(members, permit, seen) | members
+        plan = Plan(ceiling=rooms(permit.ceiling), grantable=rooms(permit.grantable), members=members)
         return Planned(plan, tuple(watched), unwatched)
 
     def _member(self, sample: ContainerSample, reading: Enforced, permit: Permit) -> Member | None:
@@ -92,12 +93,12 @@ class Planner:
         because ResourceManager may hold that capacity, and then lowers the ceiling.
         """
         alive = {one.id for one in seen.containers if one.alive or one.restarting}
-        unread = self._members.keys() - running.keys()
+        earlier = self._inherited() if self._members is None else self._members
+        unread = earlier.keys() - running.keys()
         ended = {key: self._ended.get(key, seen.seq) for key in unread - alive}
         self._ended = {key: at for key, at in ended.items() if at > permit.seq}
         return {
-            key: self._members[key] | {"most": {}, "least": {}}
-            for key in sorted(self._ended.keys() | unread & alive)
+            key: earlier[key] | {"most": {}, "least": {}} for key in sorted(self._ended.keys() | unread & alive)
         }
 
 

@@ -3,13 +3,13 @@
 import logging
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from components.common.component import Refusal
 from components.node_agent.instant.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
-from components.watcher.plan import Plan
+from components.watcher.plan import Amounts, Member, Plan
 from components.watcher.pool import Pool
 from schemas.enums import Reason
 from schemas.limits import ROOMS, Limits
@@ -41,6 +41,8 @@ class SharedPool:
         self._lock = threading.Lock()
         self._watched: dict[str, frozenset[str]] = {}
         self._expires_at = 0.0
+        self._early_claims: dict[str, tuple[Amounts, float]] = {}
+        """The limits and the end of each claim from before the files were in use, by container id."""
 
     @contextmanager
     def _shared(self) -> Iterator[Pool]:
@@ -52,10 +54,19 @@ class SharedPool:
                 f"the agent cannot use the files that it shares with its watcher: {error}"
             ) from error
 
+    def members(self) -> Mapping[str, Member]:
+        """The members of the plan in force, which may be from an earlier agent."""
+        with self._lock, suppress(OSError):  # a plan that cannot be read is about to be replaced
+            self._pool.refresh()
+        return self._pool.plan["members"]
+
     def install(self, plan: Plan) -> None:
         """Replace the watcher's plan. When this returns, the watcher no longer acts on the earlier one."""
         self._watched = {}
         with self._shared() as pool:
+            for key, (limits, until) in self._early_claims.items():
+                pool.claim(key, limits, self._clock(), until)
+            self._early_claims.clear()
             if plan != pool.plan:
                 pool.install(plan, self._clock())
             self._in_use = True
@@ -83,14 +94,15 @@ class SharedPool:
         }
         return {key: part for key, part in parts.items() if not part.empty}
 
-    def claim(self, container: Container, target: Limits) -> Claim:
+    def claim(self, container: Container, target: Limits, *, is_reconcile: bool = False) -> Claim:
         """Take the capacity for an update. Unless the claim has a refusal, `release` must follow."""
-        now = self._clock()
+        now, limits = self._clock(), target.only(ROOMS).numbers
         try:
             with self._lock:
                 if not self._in_use:
+                    self._early_claims[container.id] = (limits, now + CLAIM_S)
                     return Claim(target)
-                found = self._pool.claim(container.id, target.only(ROOMS).numbers, now, now + CLAIM_S)
+                found = self._pool.claim(container.id, limits, now, now + CLAIM_S, is_reconcile=is_reconcile)
         except OSError as error:
             return Claim(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
         for name, amount in found.lacks.items():
@@ -106,6 +118,8 @@ class SharedPool:
             with self._shared() as pool:
                 if self._in_use:
                     pool.release(container.id, recorded.only(ROOMS).numbers, ended=ended)
+                elif ended:
+                    self._early_claims.pop(container.id, None)
         except QueryFailedError as error:
             _log.warning("%s", error)
         self._watcher.wake()

@@ -170,7 +170,9 @@ class UpdateProcedure:
         ):
             return self._update_without_weight(order, container, refusal, wrote=wrote)
         # The claim comes after the reading, so it knows of each instant change that the reading shows.
-        claim = self._pool.claim(container, order.target) if self._pool else Claim(order.target)
+        claim = Claim(order.target)
+        if self._pool is not None:
+            claim = self._pool.claim(container, order.target, is_reconcile=order.is_reconcile)
         if claim.refusal is not None:
             return seen.failed(claim.refusal)
         changes = self._changes(container, claim, present)
@@ -278,8 +280,10 @@ class UpdateProcedure:
             if refusal := refuse_container(now, ran.id):
                 return done.failed(_limits_unknown(refusal, failure))
             done, present = self._read(replace(done, restarted=now.restarts and now.pid != ran.pid), now)
-        # An instant change that came during the write is no failure of the write.
-        return judge(target.merged(done.instant or NO_LIMITS), changes, failure, done, present.limits)
+        # An instant raise beyond the target is no failure of the write.
+        instant = (done.instant or NO_LIMITS).numbers
+        beyond = {name: value for name, value in instant.items() if value > (target.number(name) or 0)}
+        return judge(target.merged(Limits.model_validate(beyond)), changes, failure, done, present.limits)
 
 
 def _limits_to_write(target: Limits, present: Limits) -> Limits:

@@ -5,6 +5,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.resource_manager.actions.admission import why_bound_unreadable, why_no_capacity
 from components.resource_manager.completion import close_action, defer_to_next_start, roll_back, start_lease
+from components.resource_manager.ownership import instant
 from components.resource_manager.records import (
     ActionRow,
     Ended,
@@ -13,6 +14,7 @@ from components.resource_manager.records import (
     Stage,
     SyncEvent,
     WorkloadRecord,
+    equal_part,
     failed,
     replace,
     verdict_of,
@@ -128,6 +130,7 @@ def _own_cpu(record: WorkloadRecord, request: DesiredRequest) -> int | None:
 def _record_granted(
     work: UnitOfWork, request: DesiredRequest, row: ActionRow, record: WorkloadRecord
 ) -> ActionRow:
+    record = instant.record_changes(work, record)  # a failure must neither undo nor release them
     rollback, unlimited = rollback_of(work, record, request.target)
     generation = work.ledger.next_generation(record)
     work.live.contests.pop(record.key, None)
@@ -169,18 +172,23 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
     Each limit returns to its last synchronized desired value, else to the value in force. While an earlier failure
     is rolled back, that rollback is used, since the value in force may be the failed target. Unlimited is desired
     as the node's total; the agent then lifts a limit that nobody had asked for before.
+
+    An instant change is never rolled back, so it counts as synchronized from the start.
     """
     total = work.node(record.node).total or Amount()
     held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
+    changed = (equal_part(record.instant, record.desired) or Limits()).by_name
     present = (record.actual or record.created_with or Limits()).by_name  # a crash loop may never have been read
     desired = record.desired_limits.by_name
     written = {n for n in record.unlimited if n in present and present[n] == desired.get(n, present[n])}
     values = {}
     unlimited = set()
     for name in target.by_name:
-        if name in settled:
+        if name in changed:
+            was_unlimited, values[name] = False, changed[name]
+        elif name in settled:
             was_unlimited, values[name] = name in record.unlimited, settled[name]
         else:
             was_unlimited = name not in present or name in written
