@@ -86,7 +86,7 @@ def uncovered(kernels: Mapping[str, Kernel], ledger: Any, released: set[Key]) ->
         for truth in kernel.containers_by_name.values():
             if truth.running and (truth.ours or kernel.writing):
                 forced = [truth.limits.only(set(truth.ours))]
-                forced += [w.changes for w in kernel.writing if w.truth is truth and _commanded(w)]
+                forced += [_commanded(w) for w in kernel.writing if w.truth is truth]
                 key = known_as(ledger, node, truth)
                 if key not in released or (key in ledger.workloads and ledger.workloads[key].managed):
                     yield from _beyond(ledger, key, forced)
@@ -115,5 +115,8 @@ def _beyond(ledger: Any, key: Key, forced: list[Limits]) -> Iterator[str]:
             yield f"{key}: {limits} in force or under way, allocated {has}"
 
 
-def _commanded(write: Write) -> bool:
-    return write.order is not None and write.order.generation is not None
+def _commanded(write: Write) -> Limits:
+    """The part of a write that ResourceManager has asked for."""
+    if write.order is None or write.order.generation is None:
+        return Limits()
+    return write.changes.only(write.changes.by_name.keys() - write.kept)

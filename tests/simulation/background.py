@@ -63,7 +63,7 @@ class Background:
         self._system.requester.ask(ScalingAction(action_id=action_id, node=node, workload_id=JOB, target=target))
 
     def _yields(self, job, others):
-        return yields(job, others, are_services=self._system.policies.preallocates)
+        return yields(job, others, are_services=self._system.policies.preallocates or self._system.peaks.plays)
 
     def unbacked(self, ledger):
         """Those whose limit is not allocated whole, though what was reported does not show that they yield."""

@@ -94,6 +94,8 @@ class Faults:
         weather.slow, weather.doubled, weather.aims = 0.0, 0.0, []
         for kernel in system.kernels.values():
             kernel.mood, kernel.tells_late = Mood.WELL, False
+        for watcher in system.peaks.watchers.values():
+            watcher.dies = None
         for process in system.processes:
             process.kill_in = process.kill_on = None
             process.resume()

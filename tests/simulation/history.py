@@ -59,7 +59,10 @@ def _container(body: dict[str, Any]) -> str:
     state = "" if body["running"] else " stopped"
     busy = " busy" if body["busy"] else ""
     fenced = f" fence {fence['generation']}.{fence['attempt']}" if fence else ""
-    return f"[{body['workload_id']} {body['runtime_id']} {_limits(body.get('actual'))}{state}{busy}{fenced}]"
+    instant = f" instant {_limits(body['instant'])}" if body.get("instant") else ""
+    return (
+        f"[{body['workload_id']} {body['runtime_id']} {_limits(body.get('actual'))}{state}{busy}{fenced}{instant}]"
+    )
 
 
 def _value(value: Any) -> str:

@@ -24,6 +24,7 @@ from tests.simulation.carried import Carried
 from tests.simulation.episodes import Episodes
 from tests.simulation.fences import Fences
 from tests.simulation.grants import Grants
+from tests.simulation.instant import Instant
 from tests.simulation.owners import Owners
 from tests.simulation.processes import Process
 from tests.simulation.retained import Retained
@@ -58,7 +59,7 @@ class Monitor:
         self._confirmed: dict[Key, tuple[int, Stamp]] = {}
         """The last generation that was confirmed, and by what."""
         self.wished: dict[Key, set[str]] = defaultdict(set)
-        """Limits that an action asked for which ended well."""
+        """Limits that an action asked for which ended well, or that an instant change has set."""
         self.spoken = Spoken(system)
         self.transitions = Transitions(system)
         self.carried = Carried(system)
@@ -73,6 +74,7 @@ class Monitor:
         self.fences = Fences()
         self.episodes = Episodes()
         self.owners = Owners(system)
+        self.instant = Instant(system)
         self._before: tuple[dict[Key, WorkloadRecord], dict[str, ActionRow]] = ({}, {})
         self._returned: set[Key] = set()
         """Workloads that have their desired limits again since this turn."""
@@ -105,6 +107,7 @@ class Monitor:
             self.episodes.after(process.component, item)
         elif process.name != "client":
             self.fences.take(process.component, item, outputs)
+            self.instant.heard(process, item, outputs)
 
     def _after_turn(self, process: Process, item: object, outputs: list[Output]) -> None:
         step = Step(process, item, outputs, self.ledger, *self._before)
@@ -126,6 +129,7 @@ class Monitor:
             self.fail("2 (only a job that yields borrows)", text)
         self.grants.take(step)
         self.owners.take(step)
+        self.instant.take(step)
         while self._returned:
             for text in overfull(self.ledger, self.system.settings, self._returned.pop()):
                 self.fail("1 (who returns fits)", text)
@@ -139,6 +143,8 @@ class Monitor:
         kernel = self.system.kernels[key[0]]
         if old is not None and old.desired is not None and (truth := kernel.containers_by_name.get(key[1])):
             kernel.released_with[truth.name].add(truth.limits.cpu_limit)
+            if "cpu_limit" in truth.instant:  # ResourceManager may not know of that change yet
+                kernel.released_with[truth.name].add(old.in_force.cpu_limit)
 
     def _record_changed(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
         before = old.generation if old else 0
@@ -274,6 +280,8 @@ class Monitor:
         if others:
             self.fail("4 (one write at a time)", f"{key}: {write.changes} while {others[0].changes} is under way")
         self.carried.begins(write, first=all(last[1] is not order for last in self._last_write.values()))
+        self.instant.write_begins(write, first=not getattr(write.call, "wrote", False))
+        write.call.wrote = True
         if order is None or order.generation is None:
             return
         assert kernel.process is not None

@@ -22,7 +22,7 @@ from components.node_agent.runtime import (
     RuntimeUnavailableError,
     UnknownContainerError,
 )
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount, Limits, mismatches
 from schemas.units import BYTES_PER_MIB
 from tests.simulation.processes import Process
 from tests.simulation.truth import Mood, Truth, Write
@@ -56,6 +56,8 @@ class Kernel(ContainerRuntime):
         self.tells_ends = world.chance(0.7)
         self.tells_late = False
         """Whether the proof that a call has ended is on its way until another has broken."""
+        self.unreadable: set[str] = set()
+        """The names of the containers that the agent cannot read."""
         self._monitor = monitor
         self._ids = 0
         self.given: set[tuple[str, str, object]] = set()
@@ -104,7 +106,7 @@ class Kernel(ContainerRuntime):
         truth = self.containers_by_name.get(name)
         if truth is not None and truth.running:
             truth.running = False
-            truth.ours = {}
+            truth.ours, truth.instant = {}, {}
             self._told()
 
     def begin(self, name: str) -> None:
@@ -113,6 +115,7 @@ class Kernel(ContainerRuntime):
         if truth is not None:
             truth.running = True
             truth.limits, truth.ours, truth.by_hand = truth.born_with, {}, set()
+            truth.instant = {}
             self._monitor.owners.may_wish(truth, truth.born_with)
             most = truth.limits.memory_limit
             if most is not None and truth.usage.memory > most:  # its memory begins anew, and never exceeds a limit
@@ -130,6 +133,7 @@ class Kernel(ContainerRuntime):
         if truth is not None and truth.running:
             truth.limits = truth.limits.merged(changes)
             truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.by_name}
+            truth.instant = {k: v for k, v in truth.instant.items() if k not in changes.by_name}
             truth.by_hand |= changes.by_name.keys()
             self._monitor.owners.may_wish(truth, changes)
             self.given |= {(name, limit, value) for limit, value in changes.by_name.items()}
@@ -175,16 +179,17 @@ class Kernel(ContainerRuntime):
     def read(self, container: Container) -> Enforced:
         """What is in force."""
         self._takes(0.001)
-        if self.mood is Mood.UNREADABLE and self.world.chance(0.7):
+        if container.name in self.unreadable or (self.mood is Mood.UNREADABLE and self.world.chance(0.7)):
             raise QueryFailedError("cannot read")
-        truth = self._truth(container)
+        truth = self.with_id(container.id)
         if truth is None or not truth.running or truth.started_at != container.started_at:
             raise NotRunningError(f"{container.name} does not run, or is another process by now")
-        self._meter(truth)
+        self.meter(truth)
         used = truth.usage.memory * BYTES_PER_MIB
         return Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
 
-    def _meter(self, truth: Truth) -> None:
+    def meter(self, truth: Truth) -> None:
+        """Bring its CPU time up to date."""
         truth.cpu_time_us += (self.world.now - truth.metered_at) * truth.usage.cpu * 1000
         truth.metered_at = self.world.now
 
@@ -192,13 +197,13 @@ class Kernel(ContainerRuntime):
         """Write, as the mood is."""
         if self.mood is Mood.AWAY:
             raise RuntimeUnavailableError("no answer from the runtime")
-        truth = self._truth(container)
+        truth = self.with_id(container.id)
         if truth is None or not truth.running:
             raise RuntimeRefusedError(f"{container.name} does not run")
         assert self.process is not None
         call = getcurrent()
         order, deadline = getattr(call, "order", None), getattr(call, "deadline", None)
-        write = Write(self.node, truth, changes, order, self.origin, deadline)
+        write = Write(self.node, truth, changes, order, self.origin, deadline, call=call)
         self.writing.append(write)
         self._monitor.write_begins(write)
         mood = self.mood if self.world.chance(self.moody) else Mood.WELL
@@ -212,19 +217,23 @@ class Kernel(ContainerRuntime):
         says_done = applied == changes if mood is not Mood.LYING else applied.empty
         if not says_done:
             raise RuntimeRefusedError("failed: exit status 1")
+        if applied.empty:  # nobody can notice that it lied about a limit that is already in force
+            self._monitor.instant.told(
+                write, changes.only(changes.by_name.keys() - set(mismatches(changes, truth.limits)))
+            )
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
         """Take limits away at once."""
-        truth = self._truth(container)
+        truth = self.with_id(container.id)
         if truth is not None:
             truth.limits = truth.limits.only(set(truth.limits.by_name) - names)
 
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """What it used so far; nothing ever falls short."""
-        truth = self._truth(container)
+        truth = self.with_id(container.id)
         if truth is None or not truth.running:
             return QuickReading()
-        self._meter(truth)
+        self.meter(truth)
         return QuickReading(cpu_time_us=int(truth.cpu_time_us))
 
     def await_start(self, container: Container, within_s: float) -> Container:
@@ -265,7 +274,7 @@ class Kernel(ContainerRuntime):
 
     def _hang(self, write: Write) -> None:
         assert self.process is not None
-        write.waits = True
+        write.waits = write.hung = True
         self.process.sleep(self.timeout_s)
         self._settle(write)
         raise RuntimeTimeoutError(f"no answer within {self.timeout_s} s")
@@ -285,6 +294,8 @@ class Kernel(ContainerRuntime):
             applied = applied.only({"cpu_limit"})
         if here and not applied.empty:
             truth.limits = truth.limits.merged(applied)
+            self._monitor.instant.told(write, applied)
+            applied = applied.only(applied.by_name.keys() - write.kept)
             generation = getattr(write.order, "generation", None)
             for name in applied.by_name:
                 truth.ours.pop(name, None)
@@ -306,9 +317,9 @@ class Kernel(ContainerRuntime):
         if write in self.writing:
             self.writing.remove(write)
 
-    def _truth(self, container: Container) -> Truth | None:
-        there = self.containers_by_name.values()
-        return next((truth for truth in there if truth.id == container.id), None)
+    def with_id(self, container_id: str) -> Truth | None:
+        """The container that has this id now."""
+        return next((truth for truth in self.containers_by_name.values() if truth.id == container_id), None)
 
     def _takes(self, seconds: float) -> None:
         assert self.process is not None

@@ -36,6 +36,9 @@ class Policies:
 
     def settings(self):
         """The sections of the configuration. Extra returns soon, so that a history comes to rest soon."""
+        others = "service" if self._system.peaks.plays else None
+        if self._system.staged:
+            return {"policy": (PolicySettings(**{"class": others}),)} if others else {}
         policies = (
             PolicySettings(
                 workload=name,
@@ -46,16 +49,12 @@ class Policies:
                 startup=BOOST if self._boosts and name != "*" else None,
                 restore_after_s=RESTORE_AFTER_S,
                 **MODES.get(mode, {}),
-                **{"class": "background" if name == JOB and self._system.background.plays else None},
+                **{"class": "background" if name == JOB and self._system.background.plays else others},
             )
             for mode in (None, *(MODES if self.has_modes else ()))
             for name, priority in PRIORITIES.items()
         )
-        return (
-            {}
-            if self._system.staged
-            else {"policy": tuple(policies), "monitoring": MonitoringSettings(repeat_s=5)}
-        )
+        return {"policy": tuple(policies), "monitoring": MonitoringSettings(repeat_s=5)}
 
     def plan(self, until):
         """Change the mode now and then, whatever else goes wrong, and publish it again after the last fault."""

@@ -85,7 +85,8 @@ class Process:
         self._inbox.clear()
         self._arrived.clear()
         self.world.note("{} starts (life {})", self.name, self.life)
-        self._monotonic_offset = self.world.rng.random() * 100_000 - self.world.now
+        if self.life == 1 or not self.machine.keeps_monotonic:
+            self._monotonic_offset = self.world.rng.random() * 100_000 - self.world.now
         try:
             self.component = self._build(self)
         except StorageError as error:

@@ -35,6 +35,7 @@ def unrest(system: "System") -> Iterator[str]:
     yield from _loans(system)
     yield from system.policies.unrest()
     yield from system.monitor.owners.unrest()
+    yield from system.monitor.instant.unrest()
     yield from system.background.unrest()
 
 

@@ -59,7 +59,7 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
     _prepare()
     violation = None
     scene = scene_of(seed)
-    system = System(world, directory, scene.drift if scene else ())
+    system = System(world, directory, scene.drift if scene else (), instant=bool(scene and scene.instant))
     try:
         _run(system, scene)
     except Violation as found:
@@ -97,6 +97,7 @@ def _run(system: System, scene: Scene | None) -> None:
         system.monitor.owners.until = faults.until
         system.policies.plan(faults.until)
         system.background.plan(faults.until)
+        system.peaks.plan(faults.until)
         system.world.run(faults.until)
     else:
         Stage(faults).play(scene)

@@ -34,6 +34,7 @@ from tests.simulation.bus import Broker, once
 from tests.simulation.disk import Disk
 from tests.simulation.invariants import Monitor
 from tests.simulation.kernel import Kernel
+from tests.simulation.peaks import Peaks
 from tests.simulation.policies import Policies
 from tests.simulation.processes import Process
 from tests.simulation.requester import Requester
@@ -53,8 +54,13 @@ SMALL_CPU: Final = 2000
 class System:
     """All processes and nodes of one simulation."""
 
-    def __init__(self, world: World, directory: Path, staged: tuple[str, ...] = ()) -> None:
-        """`staged`: what may be done about drift in a scene, for which the system is plain; none: all is drawn."""
+    def __init__(
+        self, world: World, directory: Path, staged: tuple[str, ...] = (), *, instant: bool = False
+    ) -> None:
+        """`staged`: what may be done about drift in a scene, for which the system is plain; none: all is drawn.
+
+        `instant`: the scene is about instant raises.
+        """
         self.staged = bool(staged)
         self.world = world
         self.directory = directory
@@ -75,6 +81,7 @@ class System:
         agent = self.settings.node_agent.model_copy(update={"settle_s": rng.choice((8.0, 8.0, 25.0))})
         self.settings = self.settings.model_copy(update={"resource_manager": ledger, "node_agent": agent})
         self.background = Background(self)
+        self.peaks = Peaks(self, staged=instant)
         self.policies = Policies(self)
         self.settings = self.settings.model_copy(update=self.policies.settings())
         for number in range(1, 2 if staged else rng.randint(2, 3)):
@@ -248,10 +255,13 @@ class System:
                 born_with = born_with.merged(Limits(cpu_shares=USUAL))
             kernel.create(f"w{number}", "image-a", born_with, Amount(cpu=rng.choice((100, 300)), memory=100))
         store = MemoryStore()
-        machine = Machine(node)
+        watcher = self.peaks.add_watcher(kernel)
+        machine = Machine(node, keeps_monotonic=watcher is not None)
 
         def died() -> None:
             kernel.connection_breaks()
+            if watcher is not None:
+                watcher.close()
             self.monitor.memory_is_lost()
 
         def build(process: Process) -> Component:
@@ -268,6 +278,7 @@ class System:
                 boot_id,
                 node_use=_idle,
                 clock=lambda: process.now().monotonic,
+                pool=watcher and watcher.pool_for_agent(),
             )
 
         self.agents[node] = self._process(f"agent {node}", machine, build)

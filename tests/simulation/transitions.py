@@ -228,11 +228,15 @@ class Transitions:
                     "9 (asked before it fails)", f"{row.action_id}: its agent was not asked what is in force"
                 )
         fence = item.fence if isinstance(item, ActualReport) and row.reason is Reason.SUPERSEDED else None
-        if fence is not None and fence.generation == row.generation and fence.key not in self._forged:
+        overtaken = isinstance(item, ActualReport) and item.instant is not None
+        if fence and fence.generation == row.generation and fence.key not in self._forged and not overtaken:
             self._fail("6 (not superseded by itself)", f"{row.action_id}: {fence}")
 
     def _rollback_is_right(self, row: ActionRow, before: WorkloadRecord | None) -> None:
-        """Per limit: what was synchronized last, else what is in force; beside a failure, what desired is."""
+        """Per limit: what was synchronized last, else what is in force; beside a failure, what desired is.
+
+        An instant change comes before all of these.
+        """
         known = self._synchronized.get(row.key)
         if before is None or known is None:
             return
@@ -245,6 +249,8 @@ class Transitions:
         settled = (before.desired or Limits()).by_name if held else known
         settled = {} if before.withheld else settled
         in_force = (before.actual or Limits()).by_name
+        recorded = (before.instant or Limits()).by_name.items() & before.desired_limits.by_name.items()
+        settled = {**settled, **dict(recorded), **(before.unrecorded or Limits()).by_name}
         for name in row.target.by_name:
             goes_to = row.rollback.by_name.get(name)
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)
@@ -325,7 +331,8 @@ class Transitions:
             return
         before, given = (old.desired or Limits()).by_name, self._system.kernels[key[0]].given
         for name, value in (new.desired or Limits()).by_name.items():
-            if before.get(name) != value and (key[1], name, value) not in given:
+            instant = (new.runtime_id, name, value) in self._system.monitor.instant.values
+            if before.get(name) != value and (key[1], name, value) not in given and not instant:
                 self._fail("12 (lost limits return)", f"{key}: {name} {value} was adopted, nobody gave it")
 
 

@@ -46,6 +46,9 @@ class Truth:
     metered_at: float = 0.0
     ours: dict[str, int] = field(default_factory=dict)
     """Generation of our write that each limit in force comes from; absent: not from us."""
+    instant: dict[str, tuple[int, float]] = field(default_factory=dict)
+    """The value and the time of each instant change that the runtime was not told of as a desired limit."""
+    throttled_us: int = 0
 
     def seen(self) -> Container:
         """What the runtime tells of it."""
@@ -69,3 +72,13 @@ class Write:
     """True time until when the command may begin."""
     waits: bool = False
     """Hangs, and takes effect, or not, some time after its connection broke."""
+    hung: bool = False
+    """Whether its caller gave up waiting for it."""
+    call: Any = None
+    """The greenlet of the agent's update."""
+
+    @property
+    def kept(self) -> set[str]:
+        """The limits that have an instant value in place of the command's own."""
+        own = self.order.limits.by_name if self.order is not None else self.changes.by_name
+        return {name for name, value in self.changes.by_name.items() if own.get(name) != value}

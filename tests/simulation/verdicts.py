@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Final
 
 from components.resource_manager.records import ActionRow, Stage, WorkloadRecord
 from schemas.enums import Reason, SyncState, Verdict
-from schemas.limits import mismatches
+from schemas.limits import Limits, mismatches
 from schemas.node import StatusReply
 from schemas.resources import ActualReply, ActualReport
 from tests.simulation.allocation import rows_of
@@ -56,7 +56,7 @@ class Verdicts:
             return
         confirms = before.confirmed_generation not in (before.generation, now.confirmed_generation)
         wished = before.desired_limits if reply.verdict is Verdict.SYNCHRONIZED else now.desired_limits
-        if confirms and (told.actual is None or mismatches(wished, told.actual)):
+        if confirms and (told.actual is None or mismatches(wished.merged(told.instant or Limits()), told.actual)):
             raise Violation("8 (confirmed by a look)", f"{told.id} shows {told.actual}, not {wished}")
         again = before.reconcile and now.reconcile and now.reconcile.failures > before.reconcile.failures
         if again and told.reason is Reason.EXPIRED:

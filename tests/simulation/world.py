@@ -29,6 +29,8 @@ class Machine:
     epoch_offset: float = 0.0
     set_back: bool = False
     """Whether its clock ever went backwards."""
+    keeps_monotonic: bool = False
+    """Whether all lives of a process share one monotonic clock, as an agent and its watcher's files need."""
 
     def jump(self, seconds: float) -> None:
         """Set the clock forth, or back."""

@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from tests.simulation.scenes import actions, containers, losses, writes
+from tests.simulation.scenes import actions, containers, losses, peaks, writes
 from tests.simulation.scenes.stage import Scene
 
-SCENES: Final = (*actions.SCENES, *writes.SCENES, *containers.SCENES, *losses.SCENES)
+SCENES: Final = (*actions.SCENES, *writes.SCENES, *containers.SCENES, *losses.SCENES, *peaks.SCENES)
 
 
 def scene_of(seed: int) -> Scene | None:

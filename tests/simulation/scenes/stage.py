@@ -11,12 +11,15 @@ from tests.simulation.faults import Faults
 from tests.simulation.processes import Process
 from tests.simulation.system import BORN_WITH
 from tests.simulation.truth import Mood
+from tests.simulation.watcher import STEP_S
 
 Script = Iterator[float | str]
 """Yields what it waits for: seconds, or a cue. That is the end of a topic, on which the broker gets a frame."""
 
 CUE_WITHIN_S: Final = 50.0
 """Then a scene goes on without it."""
+PERMITTED_AT_S: Final = 8.0
+"""By then the agent has its first permit."""
 DISTURBED: Final = 0.2
 """In so many seeds of a scene other faults strike beside it."""
 TOLD: Final = ("n1/actual", "n1/info", "status/reply")
@@ -29,6 +32,8 @@ class Scene:
 
     script: Callable[["Stage"], Script]
     drift: tuple[str, ...] = ("enforce", "report", "adopt")
+    instant: bool = False
+    """Whether w1 and w2 are services with a permit."""
 
 
 class Stage:
@@ -49,6 +54,8 @@ class Stage:
         world.note("SCENE {}", scene.script.__name__)
         self.faults.plan_few(self.rng.randint(1, 3) if world.chance(DISTURBED) else 0)
         world.run(4.0)
+        if scene.instant:
+            world.run(PERMITTED_AT_S)
         for awaited in scene.script(self):
             self._cue = awaited if isinstance(awaited, str) else None
             seconds = CUE_WITHIN_S if isinstance(awaited, str) else awaited * self.rng.uniform(1.0, 1.1)
@@ -83,6 +90,11 @@ class Stage:
         """Ask for limits, and wait for as long as that takes when all is well."""
         self.ask(name, cpu=cpu, memory=memory)
         yield 1
+
+    def peak(self, limit: str, name: str = "w1", *, steps: int = 1, lasts_s: float = 3.0) -> Script:
+        """Let a container press against a limit so many times, and wait for the last."""
+        self.system.peaks.watchers["n1"].peak(name, limit, steps, lasts_s)
+        yield steps * STEP_S
 
     def kill(self, process: Process, away_s: float = 0.5) -> None:
         """Kill a process now."""

@@ -1,0 +1,185 @@
+"""Invariants 25 to 28: instant changes fit the node, keep their meaning, are recorded, and obey their permit."""
+
+from collections import defaultdict
+
+from schemas.enums import SyncState
+from schemas.instant import Permit, PermitStatus
+from schemas.limits import ROOMS, Limits
+from schemas.node import NodeSnapshot
+from tests.simulation.world import Violation
+
+FITS = "25 (the limits in force fit)"
+KEPT = "26 (an instant change stays what it is)"
+PERMITTED = "28 (only within the permit)"
+PLANNED_AFTER_S = 0.1
+"""The watcher counts a container this long after the agent has first reported it."""
+OVERTAKES_S = 100.0
+"""In the simulation, no ordinary raise is written later than this after its grant."""
+
+
+class Instant:
+    """Sees each write of a watcher, and judges it and what follows from it. Raises Violation."""
+
+    def __init__(self, system):
+        self._system, self._world = system, system.world
+        self._permits = defaultdict(list)
+        """By node, the permits that its agent may still apply, each with its expiry."""
+        self._reported_at = {}
+        """By container id and start."""
+        self._changed_at = {}
+        """By node."""
+        self.values = set()
+        """Container id, limit and value of each instant change."""
+
+    def heard(self, process, item, outputs):
+        """Follow a step of an agent."""
+        node, now = process.component.instance, self._world.now
+        permits = self._permits[node]
+        if isinstance(item, Permit) and item.boot_id == process.component.boot_id:
+            permits.append((item, now + item.valid_ms / 1000))
+        for said in outputs:
+            if isinstance(said, PermitStatus) and said.generation:
+                # This confirms that the earlier permits have ended, which is what a pause waits for.
+                del permits[: [one.generation for one, _ in permits].index(said.generation)]
+            elif isinstance(said, NodeSnapshot):
+                for one in (one for one in said.containers if one.running and one.actual is not None):
+                    self._reported_at.setdefault((one.runtime_id, one.started_at), now)
+
+    # What the watcher and the agent write to a cgroup.
+
+    def noted(self, kernel, truth, name, value):
+        """The watcher is about to write a limit."""
+        before, boot_id = truth.limits.number(name), kernel.process.component.boot_id
+        valid = (one for one, until in self._permits[kernel.node] if self._world.now < until)
+        bounds = [b for one in valid if one.boot_id == boot_id for b in one.workloads if b.runtime_id == truth.id]
+        if value > before:
+            allowed = any(value <= (one.most.number(name) or 0) for one in bounds)
+        else:
+            allowed = name == "cpu_limit" and any(value >= (one.least_cpu or before) for one in bounds)
+        if not allowed:
+            raise Violation(PERMITTED, f"{truth.id}: {name} from {before} to {value}, permitted: {bounds}")
+        self.values.add((truth.id, name, value))
+
+    def written(self, kernel, truth, name, value):
+        """The watcher writes a limit."""
+        self._must_fit(kernel, truth, name, value)
+        self._changed_at[kernel.node] = self._world.now
+        self._set(kernel, truth, name, value)
+
+    def written_again(self, kernel, truth, name, value):
+        """The agent repeats a raise that came during a call to the runtime."""
+        if (truth.id, name, value) not in self.values:
+            raise Violation(
+                PERMITTED, f"{truth.id}: the agent wrote {name} {value}, which the watcher never chose"
+            )
+        self._set(kernel, truth, name, value)
+
+    def _set(self, kernel, truth, name, value):
+        truth.limits = truth.limits.merged(Limits(**{name: value}))
+        truth.instant[name] = (value, self._world.now)
+        truth.ours.pop(name, None)
+        truth.by_hand.discard(name)
+        self._world.note("kernel {}: {} instantly has {}", kernel.node, truth.name, truth.limits)
+
+    def _must_fit(self, kernel, raised, name, value, but=None):
+        """A raise must fit beside the limits in force, and beside the writes under way, except for `but`."""
+
+        def held(truth, at_least=0):
+            writes = (one.changes for one in kernel.writing if one.truth is truth and one is not but)
+            most = max(at_least, *(one.number(name) or 0 for one in (truth.limits, *writes)))
+            own = (one.borrowers.get(truth.name, most) for one, _ in self._permits[kernel.node])
+            return min([most, *own]) if name == "cpu_limit" else most
+
+        known_since = self._world.now - PLANNED_AFTER_S
+        others = {
+            one.name: held(one)
+            for one in kernel.containers_by_name.values()
+            if one.running and one is not raised
+            if self._reported_at.get((one.id, one.started_at), self._world.now) <= known_since
+        }
+        reserved = self._system.settings.resource_manager.reserved.of(kernel.total)
+        grantable = ROOMS[name].room(kernel.total.less(reserved))
+        if held(raised) < held(raised, value) > grantable - sum(others.values()):
+            raise Violation(FITS, f"{raised.id}: {name} {value} beside {others}, of {grantable}")
+
+    # What the runtime writes.
+
+    def write_begins(self, write, *, first):
+        """A write enters the runtime; `first` of its command."""
+        kernel, truth = self._system.kernels[write.node], write.truth
+        overtaken = self._world.now - self._changed_at.get(write.node, -OVERTAKES_S) < OVERTAKES_S
+        for name, value in write.changes.only(ROOMS).numbers.items() if first else ():
+            instant = truth.instant.get(name, (0,))[0]
+            reconciles_cpu = name == "cpu_limit" and (write.order.action_id or "").startswith("reconcile")
+            if instant == truth.limits.number(name) and (value < instant or (reconciles_cpu and value > instant)):
+                raise Violation(KEPT, f"{truth.id}: {write.order.id} writes {name} {value} over {truth.instant}")
+            if overtaken and (truth.id, truth.started_at) in self._reported_at:
+                self._must_fit(kernel, truth, name, value, but=write)
+
+    def told(self, write, limits):
+        """The runtime has accepted these limits. It may overwrite a raise that came during its call."""
+        truth = write.truth
+        for name in limits.by_name.keys() & truth.instant.keys():
+            if limits.number(name) < truth.instant[name][0]:
+                self._must_return(write, name, self._system.agents[write.node].life)
+            elif name not in write.kept:
+                del truth.instant[name]
+
+    def _must_return(self, write, name, life):
+        """When the call has returned, the agent writes the raise again. After a broken call it cannot."""
+        truth, agent = write.truth, self._system.agents[write.node]
+        if name not in truth.instant:
+            return
+        if write.hung or not agent.alive or agent.life != life or not write.call:
+            if truth.limits.number(name) < truth.instant[name][0]:
+                if not write.hung and write.call.dead and agent.alive and agent.life == life:
+                    raise Violation(KEPT, f"{truth.id}: {write.order.id} has undone {truth.instant}")
+                del truth.instant[name]
+        else:
+            self._world.after(0.02, self._must_return, write, name, life)
+
+    # What ResourceManager makes of it.
+
+    def take(self, step):
+        """Judge the records that a turn of ResourceManager has changed."""
+        for old, record in step.changed_records if self.values else ():
+            if record.instant is not None and (old is None or record.instant is not old.instant):
+                recorded = record.instant.by_name.items() & record.desired_limits.by_name.items()
+                self._system.monitor.wished[record.key].update(name for name, _ in recorded)
+            drifts = record.sync_state is SyncState.DRIFT_DETECTED and (
+                old is None or old.sync_state is not record.sync_state
+            )
+            for name in record.mismatched if drifts else ():
+                if self._is_only_instant(record, name, record.in_force.number(name)):
+                    raise Violation(KEPT, f"{record.key}: {name} is called drift: {record.message}")
+            released = old is not None and old.managed and not record.managed and old.start == record.start
+            for name, baseline in (record.baselines or {}).items():
+                is_new = old is None or (old.baselines or {}).get(name) != baseline
+                if is_new and released:  # its owner takes over the limits in force
+                    self.values.discard((record.runtime_id, name, baseline.value))
+                elif is_new and self._is_only_instant(record, name, baseline.value):
+                    raise Violation(KEPT, f"{record.key}: {name} has become its baseline: {baseline}")
+
+    def _is_only_instant(self, record, name, value):
+        """Whether nobody but the watcher gave this value.
+
+        After a lost ledger, a change that was already recorded is like any other limit that piriscale has set.
+        """
+        system, kernel = self._system, self._system.kernels[record.node]
+        if (record.runtime_id, name, value) not in self.values or (record.name, name, value) in kernel.given:
+            return False
+        asked = (one.target for one in system.requester.asked.values() if one.node == record.node)
+        if any(one.number(name) == value for one in (kernel.births[record.runtime_id], *asked)):
+            return False
+        truth = kernel.with_id(record.runtime_id)
+        return system.monitor.ledger_lost_at is None or (truth and truth.instant.get(name, (0,))[0] == value)
+
+    def unrest(self):
+        """The instant changes that are not recorded, or that the runtime was not told of."""
+        for node, kernel in self._system.kernels.items():
+            for truth in kernel.containers_by_name.values():
+                record = self._system.monitor.ledger.workloads.get((node, truth.name))
+                if record is None or not truth.running or record.sync_state is SyncState.FAILED:
+                    continue  # `rest.py` checks that the cause of a failure exists
+                if truth.instant or record.unrecorded:
+                    yield f"27: {node}/{truth.name} has the unrecorded change {truth.instant or record.unrecorded}"

@@ -1,0 +1,68 @@
+"""The seeds with instant raises: peaks, pauses, and kills between an instant change and its record."""
+
+from random import Random
+
+from components.watcher.plan import CPU, MEMORY
+from schemas.scaling import ScalingControl
+from tests.simulation.watcher import WatcherProcess
+from tests.simulation.world import some
+
+SHARE = 0.35
+"""In this share of the seeds without a scene, the workloads are services and the agents have a watcher."""
+MOMENTS = (
+    *(("agent", one) for one in ("WatcherChanged", "snapshot", "UpdateRequest", "update", "Permit")),
+    *(("resource_manager", one) for one in ("NodeSnapshot", "ActualReport")),
+    *(("action_controller", one) for one in ("Reconcile", "UpdateReply")),
+    ("policy_manager", "ResourceState"),
+)
+
+
+class Peaks:
+    """Draws them for one seed."""
+
+    def __init__(self, system, *, staged):
+        """`staged`: the seed's scene is about instant raises."""
+        self._system = system
+        self._rng = Random(f"peaks {system.world.seed}")
+        self.plays = staged or (not system.staged and self._rng.random() < SHARE)
+        self.watchers = {}
+
+    def add_watcher(self, kernel):
+        """A watcher for a node; None: this seed has none."""
+        if self.plays:
+            self.watchers[kernel.node] = WatcherProcess(kernel, self._system.monitor.instant)
+        return self.watchers.get(kernel.node)
+
+    def plan(self, until):
+        if not self.plays:
+            return
+        world, rng = self._system.world, self._rng
+        for _ in range(rng.randint(4, 12)):
+            world.at(rng.uniform(5, until - 5), self._peak)
+        if rng.random() < 0.3:
+            name, at = rng.choice(("w1", "w2")), rng.uniform(5, until - 5)
+            world.at(at, self.pause, name, True)
+            world.at(rng.uniform(at, until), self.pause, name, False)
+
+    def _peak(self):
+        rng, system = self._rng, self._system
+        node = rng.choice(sorted(self.watchers))
+        running = [name for name, one in system.kernels[node].containers_by_name.items() if one.running]
+        name = rng.choice(running or ["w1"])
+        if rng.random() < 0.15:
+            self.watchers[node].dies = rng.choice(("before", "after"))
+        elif rng.random() < 0.15:
+            self.kill_between(node, *rng.choice(MOMENTS))
+        self.watchers[node].peak(name, rng.choice((CPU, MEMORY)), rng.randint(1, 3), some(rng, 0.5, 20))
+
+    def kill_between(self, node, kind, moment):
+        """Have a process killed when it has handled its next item of this kind."""
+        process = self._system.agents[node] if kind == "agent" else getattr(self._system, kind)
+        if process.starts_again:
+            self._system.world.note("FAULT {} will be killed after its next {}", process.name, moment)
+            process.kill_between(moment, some(self._rng, 0.1, 5))
+
+    def pause(self, name, paused):
+        """Pause the scaling of a workload, or resume it."""
+        client, control = self._system.client, ScalingControl(paused=paused, workload=name)
+        client.perform(lambda: client.dispatcher.publish([control]))

@@ -1,0 +1,116 @@
+"""Scenes about instant raises: they race with actions, and processes die before they are recorded."""
+
+from typing import Final
+
+from components.watcher.plan import CPU, MEMORY
+from tests.simulation.peaks import MOMENTS
+from tests.simulation.scenes.stage import Scene, Script, Stage
+from tests.simulation.truth import Mood
+
+
+def peak_overtakes_a_raise(stage: Stage) -> Script:
+    """A neighbour's peak takes what was granted: once before the command arrives, once during its write."""
+    stage.hold("/update")
+    stage.ask("w2", memory=2800)
+    yield "/update"
+    yield from stage.peak(MEMORY, steps=2)
+    stage.let_through()
+    yield 2
+    stage.runtime(Mood.SLOW)
+    stage.ask("w2", cpu=2400)
+    yield "/update"
+    yield 0.4
+    yield from stage.peak(CPU, steps=2)
+    stage.runtime(Mood.WELL)
+
+
+def peak_meets_a_write(stage: Stage) -> Script:
+    """A peak comes while a decrease is on its way, and while slow calls write a lower and a higher limit."""
+    stage.hold("/update")
+    stage.ask(memory=400)
+    yield "/update"
+    yield from stage.peak(MEMORY)
+    stage.let_through()
+    yield 3
+    stage.runtime(Mood.SLOW)
+    for cpu in (700, 1100):
+        stage.ask(cpu=cpu)
+        yield "/update"
+        yield from stage.peak(CPU, steps=2)
+        yield 5
+    stage.ask("w2", memory=2200)
+    yield "/update"
+    yield from stage.peak(MEMORY, "w2")
+
+
+def peak_meets_a_rollback(stage: Stage) -> Script:
+    """An action fails while a peak awaits its reconcile. Another peak comes before the rollback."""
+    yield from stage.scale(memory=400)
+    stage.hold("resources/reconcile")
+    yield from stage.peak(MEMORY, lasts_s=0.1)
+    yield 0.2
+    stage.runtime(stage.rng.choice((Mood.FAILING, Mood.LYING)))
+    stage.ask(cpu=1500, memory=1500)
+    yield 6
+    stage.runtime(Mood.WELL)
+    yield from stage.peak(CPU)
+
+
+def death_before_the_record(stage: Stage) -> Script:
+    """The watcher dies around its write. Then each component dies between an instant change and its record."""
+    for dies in ("before", "after"):
+        stage.system.peaks.watchers["n1"].dies = dies
+        yield from stage.peak(CPU, "w2")
+        yield 2
+    for kind in ("agent", "resource_manager", "action_controller", "policy_manager"):
+        stage.system.peaks.kill_between("n1", *stage.rng.choice([one for one in MOMENTS if one[0] == kind]))
+        yield from stage.peak(stage.rng.choice((CPU, MEMORY)), stage.rng.choice(("w1", "w2")), lasts_s=1)
+        yield 6
+
+
+def services_take_turns(stage: Stage) -> Script:
+    """A new agent cannot read a container whose peak is unrecorded. Then the services take CPU from each other."""
+    stage.system.peaks.kill_between("n1", "agent", "WatcherChanged")
+    stage.kernel.unreadable = {"w1"}
+    yield from stage.peak(MEMORY, lasts_s=30)
+    yield "permit/status"
+    yield 1
+    stage.kernel.unreadable = set()
+    stage.kernel.events()
+    yield 3
+    stage.hold("/update")
+    for name in ("w1", "w2"):
+        yield from stage.peak(CPU, name)
+        yield 0.5
+    stage.let_through()
+    yield from stage.peak(CPU, steps=2)
+    stage.system.peaks.pause("w2", True)
+    yield "permit/status"
+    yield from stage.peak(CPU, "w2")
+    stage.system.peaks.pause("w2", False)
+
+
+def ledger_is_lost_before_the_record(stage: Stage) -> Script:
+    """The ledger is lost or replaced by an old copy, while an instant change waits for its reconcile."""
+    yield from stage.scale("w2", memory=600)
+    stage.system.copy_database("resource_manager")
+    stage.hold("resources/reconcile")
+    yield from stage.peak(MEMORY)
+    yield from stage.peak(MEMORY, "w2")
+    stage.system.lose_database("resource_manager", old_copy=stage.rng.random() < 0.5)
+    if stage.rng.random() < 0.5:
+        stage.faults.broker("nothing", 0.2)
+    yield 2
+
+
+SCENES: Final = tuple(
+    Scene(script, instant=True)
+    for script in (
+        peak_overtakes_a_raise,
+        peak_meets_a_write,
+        peak_meets_a_rollback,
+        death_before_the_record,
+        services_take_turns,
+        ledger_is_lost_before_the_record,
+    )
+)
