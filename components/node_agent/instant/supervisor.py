@@ -19,6 +19,8 @@ _log = logging.getLogger(__name__)
 
 SILENT_S: Final = 5.0
 """A watcher without a heartbeat for this long hangs. It sends one each second."""
+START_S: Final = 30.0
+"""The first heartbeat may take this long. On a slow and busy board, Python needs seconds to start."""
 RESTART_S: Final = (0.5, 30.0)
 """The first and the longest wait before a new start. The wait doubles while no watcher gets to a heartbeat."""
 _PROGRAM: Final = (
@@ -74,7 +76,7 @@ class Supervisor:
             if self._thread.ident is None and not self._closed.is_set():
                 self._thread.start()
         self.wake()
-        self._has_reported.wait(SILENT_S)
+        self._has_reported.wait(START_S)
 
     def wake(self) -> None:
         """A watcher that cannot take the line has died or hangs. Its successor gets the line at its start."""
@@ -115,27 +117,28 @@ class Supervisor:
                 self._process = process
             try:
                 self.wake()
-                hangs = not self._closed.is_set() and self._relay(process.stdout.fileno())
+                silent_s = None if self._closed.is_set() else self._relay(process.stdout.fileno())
             finally:
                 with self._lock:
                     self._process = None
                 process.kill()
-        return f"did not answer for {SILENT_S:g} s" if hangs else f"ended with exit code {process.returncode}"
+        return f"did not answer for {silent_s:g} s" if silent_s else f"ended with exit code {process.returncode}"
 
-    def _relay(self, output: int) -> bool:
-        """Pass the watcher's lines on. Returns whether it hangs; otherwise it has ended."""
-        poller, unfinished = select.poll(), b""
+    def _relay(self, output: int) -> float | None:
+        """Pass the watcher's lines on. Returns for how long it has been silent if it hangs; None: it has ended."""
+        poller, unfinished, patience_s = select.poll(), b"", START_S
         poller.register(output, select.POLLIN)
-        while poller.poll(SILENT_S * 1000):
+        while poller.poll(patience_s * 1000):
             if not (read := os.read(output, 65_536)):
-                return False
+                return None
+            patience_s = SILENT_S
             *lines, unfinished = (unfinished + read).split(b"\n")
             for fields in map(json.loads, lines):
                 if "problem" in fields:
                     self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
                 else:
                     self._post(WatcherChanged(fields))
-        return True
+        return patience_s
 
     def _report(self, problem: str | None) -> None:
         if problem != self._problem:
