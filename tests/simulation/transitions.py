@@ -228,7 +228,8 @@ class Transitions:
                     "9 (asked before it fails)", f"{row.action_id}: its agent was not asked what is in force"
                 )
         fence = item.fence if isinstance(item, ActualReport) and row.reason is Reason.SUPERSEDED else None
-        overtaken = isinstance(item, ActualReport) and item.instant is not None
+        record = self._system.monitor.ledger.workloads.get(row.key)
+        overtaken = record is not None and record.unrecorded is not None  # by an instant change
         if fence and fence.generation == row.generation and fence.key not in self._forged and not overtaken:
             self._fail("6 (not superseded by itself)", f"{row.action_id}: {fence}")
 
