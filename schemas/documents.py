@@ -43,7 +43,8 @@ for machines. A client in any language needs nothing else, and MQTT 3.1.1 is eno
 - An empty payload deletes a retained message.
 - CPU is in millicores, memory in MiB. Absent values are left out, never null. A limit that is absent in `target`
   or `desired` is not asked for. In `actual` it is unlimited. Without `actual` the limits are not known.
-- `anyone` is any client that the [access rules](security.md) allow. The generated rules allow none.
+- `anyone` is any client that the [access rules](../../broker/README.md#who-may-do-what) allow.
+  The generated rules allow none.
 - Fields may be added. To rename or remove one, or to change its meaning, takes a new `v`.
 
 A field in **bold** is required on input. Every message also has these fields:
@@ -212,7 +213,7 @@ def _recurring(schemas: Mapping[str, Any]) -> dict[str, str]:
 def _reasons() -> Iterator[str]:
     for one in Reason:
         yield f"- `{one}`: {one.short}{'; a failed update is retried' if one.retried else ''}"
-    yield "\n[Troubleshooting](troubleshooting.md) has the remedies."
+    yield "\nThe [reference](reference.md#reasons) has the remedies."
 
 
 def _section(

@@ -10,7 +10,7 @@ class Reason(StrEnum):
     """Why something was refused, failed or not done. The `message` next to it has the numbers."""
 
     short: str
-    """What it means. troubleshooting.md says what to do."""
+    """What it means. reference.md says what to do."""
     retried: bool
     """Whether the cause may pass by itself, so that a failed update is tried again."""
 

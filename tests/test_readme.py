@@ -122,7 +122,7 @@ def test_every_command_and_option_that_a_page_shows_exists(page):
 
 
 def test_every_command_is_explained():
-    page = MANUAL / "commands.md"
+    page = MANUAL / "reference.md"
     named = {name for name, _ in commands(page)} | {span.partition(" ")[0] for span in spans(page)}
     assert set(COMMANDS) - named == set()
 
@@ -165,5 +165,5 @@ def test_every_key_and_label_that_a_page_names_exists(page):
 
 
 def test_every_key_is_explained():
-    words = set(re.findall(r"\w+", read(MANUAL / "configuration.md")))
+    words = set(re.findall(r"\w+", read(MANUAL / "reference.md")))
     assert sorted(key for key in keys(Settings) if key.rpartition(".")[2] not in words) == []

@@ -9,7 +9,7 @@ import pytest
 from components.common.settings import PolicySettings, Settings, keys_of, load_settings
 
 ROOT = Path(__file__).parents[1]
-PAGE = (ROOT / "components/docs/configuration.md").read_text()
+PAGE = (ROOT / "components/docs/reference.md").read_text()
 PLACES = {
     "broker": {"url", "tls"},
     "node_agent": {"node", "podman_url", "state_dir"},

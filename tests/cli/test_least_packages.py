@@ -16,8 +16,8 @@ from tests.cli.system import NODE, configuration, get, status, until
 from tests.fixtures.broker import free_port, running_broker
 
 ROOT = Path(__file__).parents[2]
-MANUAL = (ROOT / "components/docs/deployment.md").read_text(encoding="utf-8")
-LEAST = dict(re.findall(r"\| `([a-z0-9-]+)` \| ([\d.]+) \|", MANUAL.partition("### Python packages of a node")[2]))
+MANUAL = (ROOT / "compose/README.md").read_text(encoding="utf-8")
+LEAST = dict(re.findall(r"\| `([a-z0-9-]+)` \| ([\d.]+) \|", MANUAL.partition("## Python packages of a node")[2]))
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 ALL = dict(re.match(r"([a-z0-9-]+)>=([\d.]+)", one).groups() for one in PROJECT["dependencies"])
 

@@ -33,7 +33,7 @@ def test_it_holds_command_units_user_configuration_and_broker_files(package: Pat
         *(f"/usr/lib/systemd/system/piriscale{name}" for name in ("@.service", "-agent.service", ".target")),
         *("/usr/lib/sysusers.d/piriscale.conf", "/usr/share/piriscale/mosquitto/locked.conf"),
         "/usr/lib/systemd/system/piriscale@metrics-adapter.service.d/metrics.conf",
-        "/usr/share/doc/piriscale/sources.md",
+        "/usr/share/doc/piriscale/reference.md",
         "/usr/share/man/man1/piriscale.1.gz",
     }
     assert wanted <= paths

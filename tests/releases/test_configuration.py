@@ -95,7 +95,7 @@ def differences(before, now, path=""):
 
 
 def test_the_example_with_every_key_means_the_same(mixable, tmp_path):
-    (page,) = mixable.folder.rglob("configuration.md")
+    (page,) = (*mixable.folder.rglob("configuration.md"), *mixable.folder.rglob("reference.md"))
     example = page.read_text().split("```toml")[1].split("```")[0]
     example += ENTRIES.get(mixable.name, "")
     optional = r"(?m)^# (?=(mode|data_dir|podman_url|state_dir|node|database|restore_after_s|max_factor|names) = )"

@@ -4,6 +4,7 @@ import re
 from typing import NamedTuple
 
 import pytest
+import yaml
 
 from tests.system.test_readme_example import typed
 from tests.test_readme import MANUAL, blocks
@@ -25,18 +26,15 @@ kernel() {  # waits for a condition, as a reader would
     echo "kernel: $web_cpu $web_weight $web_memory $job_cpu $job_weight $job_memory"
 }
 """
+BORROWS = "job_cpu > 100 && job_weight <= 2"
 STEPS = {
-    "start": "1",
-    "check": "1",
-    "up": "1",
-    "observe": "1",
-    "recommend": "1",
+    "up": None,
+    "stack": BORROWS,
+    "load": "web_cpu > 100",
+    "advice": BORROWS,
+    "undo": "1",
     "scale": "1",
     "message": "web_cpu == 250",
-    "switch on": "web_cpu > 250",
-    "borrow": "job_cpu > 100 && job_weight <= 2",
-    "preallocate": "web_memory == 256",
-    "undo": "1",
     "remove": None,
 }
 """Each block of commands, and what to wait for after it."""
@@ -53,6 +51,12 @@ def in_kernel(output):
     return Limits(*numbers[:3]), Limits(*numbers[3:])
 
 
+def advised(file):
+    """The millicores and MiB of each service in an override file."""
+    limits = {name: one["deploy"]["resources"]["limits"] for name, one in yaml.safe_load(file)["services"].items()}
+    return {name: (round(float(one["cpus"]) * 1000), int(one["memory"][:-1])) for name, one in limits.items()}
+
+
 def test_the_page_starts_piriscale_only_once():
     """A second `up` would find the ports taken."""
     assert sum("piriscale up" in step for step in blocks(PAGE, "sh")) == 1
@@ -61,24 +65,27 @@ def test_the_page_starts_piriscale_only_once():
 @pytest.mark.alone
 @pytest.mark.extended
 @pytest.mark.timeout(300)
-def test_each_step_has_its_effect_in_the_kernel_and_the_last_one_undoes_them(tmp_path):
-    steps = zip(blocks(PAGE, "sh"), STEPS.values(), strict=True)
-    script = [f"{step}kernel '{awaited}'\n" if awaited else step for step, awaited in steps]
-    *outputs, afterwards = typed([KERNEL + script[0], *script[1:], "command piriscale status || true\n"], tmp_path)
-    printed = dict(zip(STEPS, outputs, strict=True))
+def test_a_stack_is_raised_gets_the_advised_limits_and_returns_to_them(tmp_path):
+    steps = zip(STEPS.items(), blocks(PAGE, "sh"), strict=True)
+    script = {name: f"{step}kernel '{awaited}'\n" if awaited else step for (name, awaited), step in steps}
+    script["up"] = KERNEL + script["up"]
+    script["message"] += "sleep 2\n"  # the action ends while the reader types
+    script |= {"file": "cat advice.yaml\n", "afterwards": "command piriscale status || true\n"}
+    printed = dict(zip(script, typed(script.values(), tmp_path), strict=True))
     web, job = ({step: in_kernel(printed[step])[one] for step in STEPS if STEPS[step]} for one in (0, 1))
 
-    created = web["start"]
-    assert (created.cpu, created.memory) == (100, 64)
-    assert "piriscale.toml is valid" in printed["check"]
-    assert "would" in printed["observe"]
-    assert re.search(r"web .*CPU", printed["recommend"])
-    assert web["observe"] == web["recommend"] == job["observe"] == job["message"] == created
+    assert (web["stack"].memory, job["stack"].memory) == (64, 64)
+    for step in ("stack", "advice"):
+        assert job[step].cpu > 100
+        assert job[step].weight <= 2
+    assert web["load"].cpu > 100
+    assert re.search(r"web .*CPU", printed["load"])
+
+    advice = advised(printed["file"])
+    assert advice["web"][0] > 100
+    assert advice["job"][0] == 100
+    assert advice["job"][1] < 64
+    assert {name: (one["undo"].cpu, one["undo"].memory) for name, one in (("web", web), ("job", job))} == advice
+    assert web["undo"].weight == job["undo"].weight > 2
     assert (web["scale"].cpu, web["message"].cpu) == (200, 250)
-    assert web["switch on"].cpu > 250
-    assert job["switch on"] == created
-    assert job["borrow"].cpu > 100
-    assert job["borrow"].weight <= 2
-    assert (web["preallocate"].memory, job["preallocate"].memory) == (256, 64)
-    assert (web["undo"], job["undo"]) == (created._replace(cpu=250), created)
-    assert "paused" not in afterwards
+    assert "paused" not in printed["afterwards"]

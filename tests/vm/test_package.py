@@ -154,9 +154,9 @@ def test_started_as_services_all_is_well(machine: Machine) -> None:
 def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -> None:
     do(machine, f"systemctl stop {ALL}")
     assert set(of_units(machine, "Result")) == {"success"}, do(machine, "journalctl -n 80")
-    lock = blocks(DOCUMENT, "### Locked units")[0].replace("WORKLOAD", "navigation")
+    lock = blocks(DOCUMENT, "## Lock the broker")[0].replace("WORKLOAD", "navigation")
     do(machine, lock)
-    configuration = blocks(DOCUMENT, "### Locked units", "toml")[0] + THRESHOLD
+    configuration = blocks(DOCUMENT, "## Lock the broker", "toml")[0] + THRESHOLD
     machine.check("tee", CONFIGURATION, stdin=configuration)
     do(machine, f"{PATIENT} {CONFIGURATION}; systemctl restart piriscale.target")
     until_healthy(machine)
@@ -168,7 +168,7 @@ def test_an_application_that_is_slow_gets_more_cpu_in_the_kernel(machine: Machin
     machine.check("install", "-D", "/dev/stdin", "/etc/containers/systemd/navigation.container", stdin=QUADLET)
     do(machine, "systemctl daemon-reload; systemctl start navigation")
     until_enforced(machine, 50)
-    until_enforced(machine, 100, blocks(DOCUMENT, "### Locked units")[1].replace("WORKLOAD", "navigation"))
+    until_enforced(machine, 100, blocks(DOCUMENT, "## Lock the broker")[1].replace("WORKLOAD", "navigation"))
     until_confirmed(machine)
     agent = "$(systemctl show --property=MainPID --value piriscale-agent)"
     do(machine, f"nsenter --target {agent} --mount test -w /sys/fs/cgroup/system.slice")

@@ -151,7 +151,7 @@ class Overrides:
     def _warn(self, container: Container, text: str) -> None:
         if container.id not in self._warned:
             self._warned.add(container.id)
-            _log.warning("%s; see 'Workloads from quadlets' in deployment.md", text)
+            _log.warning("%s; see 'Workloads from quadlets' in integrations.md", text)
 
 
 def _active_drop_ins(loaded: Loaded) -> dict[str, DropIn]:
