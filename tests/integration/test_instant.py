@@ -214,6 +214,23 @@ def test_a_manual_action_after_an_instant_raise_sets_the_baseline():
     assert car.permitted()["app"]["memory_limit"] == 1024
 
 
+def test_an_instant_raise_right_after_a_restart_does_not_replace_a_higher_desired_limit():
+    car = SmallNode()
+    car.serve("app")
+    car.scale("app", memory_limit=200)
+    car.wait(1)
+    manager = car.components.pop(0)
+    car.runtime.restart("app")
+    car.changed()
+    car.wait(0.25)
+    assert car.peak("app", 60, mib_s=100)
+    assert car.memory("app") == 128
+    car.components.insert(0, manager)
+    car.changed()
+    car.wait(1)
+    assert (car.memory("app"), car.changes("app", "memory_limit")) == (200, [200])
+
+
 def turns(car, services, rounds, load=0.7):
     for service in services * rounds:
         service.load = load

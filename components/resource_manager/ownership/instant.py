@@ -66,6 +66,12 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """
     if (changes := record.unrecorded) is None:
         return record
+    desired_mib, is_new_run = record.desired_limits.memory_limit or 0, record.confirmed_start != record.start
+    if is_new_run and (changes.memory_limit or desired_mib) < desired_mib:
+        # A restart has lost the desired memory limit. The reconcile that restores it also covers this raise.
+        changes = changes.only(changes.by_name.keys() - {"memory_limit"})
+        if changes.empty:
+            return record
     new = mismatches(changes, record.desired_limits)
     if not new and record.confirmed_generation < record.generation:
         return record
