@@ -22,7 +22,7 @@ _WHY: Final = {
     MEMORY_LIMIT: "its memory grew, and was raised instantly",
 }
 _LOWERED: Final = "another service took the CPU that it did not use"
-_RETURNED: Final = "it no longer uses this memory, and the node needs it free for the next peak"
+_RETURNED: Final = "its unused memory returns to the node, which needs it for the next peak"
 
 
 def bounds(
