@@ -89,7 +89,7 @@ def test_a_watcher_that_dies_or_hangs_is_reported_and_replaced(system, start, fa
     mark, watcher = system.client.mark(), watcher_of(system)
     watcher.send_signal(fault)
     system.client.await_message(STATUS, lambda one: "it is started again" in one.get("problem", ""), since=mark)
-    system.client.await_message(STATUS, lambda one: "problem" not in one, since=mark)
+    eventually(lambda: "problem" not in system.client.heard(STATUS, mark)[-1], "a watcher works again")
     assert not watcher.is_running()
     assert survives_its_peak(box.podman, box.name)
 

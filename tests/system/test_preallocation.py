@@ -49,9 +49,9 @@ def await_limits(box, wanted):
 
 
 def test_a_service_survives_the_peak_that_kills_its_twin(system, start):
-    how = {"cpus": None, "labels": SERVICE}
-    camera = start("camera", "sh", "-c", SCRIPT, **how)
-    twin = start("twin", "sh", "-c", SCRIPT, **how | {"labels": SERVICE | {"piriscale.preallocate": "false"}})
+    labels = SERVICE | {"piriscale.instant": "false"}
+    camera = start("camera", "sh", "-c", SCRIPT, cpus=None, labels=labels)
+    twin = start("twin", "sh", "-c", SCRIPT, cpus=None, labels=labels | {"piriscale.preallocate": "false"})
     system.client.state(NODE, "twin", lambda state: state["actual"]["memory_limit"] == CREATED_MIB)
     eventually(lambda: camera.memory >> 20 == TARGET[1], "camera has its target")
     assert (twin.memory >> 20, camera.quota_and_period[0]) == (CREATED_MIB, -1), "a missing limit stays missing"

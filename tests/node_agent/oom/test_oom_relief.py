@@ -1,4 +1,4 @@
-"""From a real OOM kill to more memory, through the whole system with its defaults."""
+"""From a real OOM kill to more memory, through the whole system. Instant raises would prevent the kill."""
 
 import pytest
 
@@ -14,7 +14,7 @@ NEEDS_40_MIB = "/bin/busybox dd if=/dev/zero of=/dev/null bs=40M count=1"
 
 @pytest.fixture(scope="module")
 def client(private_podman, tmp_path_factory):
-    sections = {"monitoring": {"thresholds": [{"workload": "oom-*"}]}}
+    sections = {"monitoring": {"thresholds": [{"workload": "oom-*"}]}, "policy_manager": {"instant": False}}
     agent, folder = {"podman_url": private_podman.url}, tmp_path_factory.mktemp("oom")
     with (
         running_broker() as broker,
