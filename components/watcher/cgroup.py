@@ -72,6 +72,10 @@ class CgroupFiles:
             return CpuCounters(used_us, max(_field(stat, b"throttled_time") for stat in stats) // 1000)
         return CpuCounters(_field(stats[0], b"usage_usec"), max(_field(stat, b"throttled_usec") for stat in stats))
 
+    def activity(self) -> bytes:
+        """Its CPU time, as text."""
+        return self._poll(self._place["cpu_time"], "cpuacct.usage" if self._v1 else "cpu.stat")
+
     def group_activity(self) -> bytes:
         """The CPU time of the parent cgroup, as text."""
         return self._poll(self.group, "cpuacct.usage" if self._v1 else "cpu.stat")

@@ -117,6 +117,9 @@ class Cgroup(Protocol):
     def cpu(self) -> CpuCounters:
         """Its CPU counters."""
 
+    def activity(self) -> object:
+        """A value that changes whenever the container has run."""
+
     def group_activity(self) -> object:
         """A value that changes whenever the container, or one with the same `group`, has run."""
 

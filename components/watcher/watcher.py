@@ -1,7 +1,7 @@
 """Reads the permitted containers when that is due, and raises a limit when a rule calls for it."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from components.watcher.plan import CPU, MEMORY, Cgroup, Member, Plan
@@ -23,6 +23,29 @@ Report = dict[str, Any]
 """One change, as the fields of the message `InstantChange`."""
 
 
+class _Rest:
+    """Follows the CPU time of a cgroup. While that stands still, nothing in the cgroup needs to be read."""
+
+    def __init__(self, activity: Callable[[], object]) -> None:
+        self._read = activity
+        self._activity: object = None
+        self._active_until = math.inf
+        self.still_at = -math.inf
+        """When it was last found that nothing had run."""
+
+    def is_still(self, now: float) -> bool:
+        try:
+            activity = self._read()
+        except OSError:
+            activity = now
+        if activity != self._activity:
+            # Each limit is looked at once more, even one that has the longest period.
+            self._activity, self._active_until = activity, now + 2 * MEMORY_PERIOD_S[1]
+        elif now > self._active_until:
+            self.still_at = now
+        return now > self._active_until
+
+
 class _Watched:
     """One run of a permitted container."""
 
@@ -30,7 +53,9 @@ class _Watched:
         self.key, self.member, self.cgroup = key, member, cgroup
         self.memory = MemoryRule()
         self.cpu = CpuRule(member["place"]["period_us"] / 1e6, member["started_at"])
-        self.due_at = {MEMORY: 0.0, CPU: 0.0}
+        self.rest = _Rest(cgroup.activity)
+        self.due_at = 0.0
+        self.limit_due_at = {MEMORY: 0.0, CPU: 0.0}
         self.memory_limit: int | None = None
         """The limit at the last reading; None: it must be read again."""
         self.memory_period_s = MEMORY_PERIOD_S[1]
@@ -39,12 +64,9 @@ class _Watched:
 class _Group:
     """The watched containers below one parent cgroup. While nothing runs below it, only the parent is read."""
 
-    def __init__(self) -> None:
-        self.watched: list[_Watched] = []
-        self.activity: object = None
-        self.still_at = -math.inf
-        """When it was last found that nothing had run."""
-        self.active_until = math.inf
+    def __init__(self, watched: list[_Watched]) -> None:
+        self.watched = watched
+        self.rest = _Rest(watched[0].cgroup.group_activity)
         self.rest_s = 0.0
         """The time between two readings of the parent while nothing runs; 0: something runs."""
         self.due_at = 0.0
@@ -76,7 +98,7 @@ class Watcher:
         return [report for group in self._groups if now >= group.due_at for report in self._look_at(group, now)]
 
     def _regroup(self) -> None:
-        self._plan, before, groups = self._pool.plan, self._watched, dict[str, _Group]()
+        self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[_Watched]]()
         self._watched = {}
         for key, member in self._plan["members"].items():
             if member["most"]:
@@ -86,41 +108,37 @@ class Watcher:
                     if key in before and before[key].cgroup is cgroup
                     else _Watched(key, member, cgroup)
                 )
-                one.member, one.memory_limit, one.due_at[MEMORY] = member, None, 0.0
+                one.member, one.memory_limit, one.rest = member, None, _Rest(cgroup.activity)
+                one.due_at = one.limit_due_at[MEMORY] = 0.0
                 self._watched[key] = one
-                groups.setdefault(cgroup.group, _Group()).watched.append(one)
-        self._groups = list(groups.values())
+                groups.setdefault(cgroup.group, []).append(one)
+        self._groups = list(map(_Group, groups.values()))
 
     def _look_at(self, group: _Group, now: float) -> Iterator[Report]:
-        if self._is_still(group, now):
+        if group.rest.is_still(now):
             group.rest_s = group.rest_s or min(one.memory_period_s for one in group.watched)
-            group.still_at, group.due_at = now, now + group.rest_s
+            group.due_at = now + group.rest_s
             return
         group.rest_s = 0.0
         for one in group.watched:
+            if now < one.due_at:
+                continue
+            if one.rest.is_still(now):
+                one.due_at = now + one.memory_period_s
+                continue
             for name in one.member["most"]:
-                if now >= one.due_at[name]:
-                    yield from self._look_at_limit(one, name, group.still_at, now)
-        group.due_at = min(one.due_at[name] for one in group.watched for name in one.member["most"])
+                if now >= one.limit_due_at[name]:
+                    yield from self._look_at_limit(one, name, max(group.rest.still_at, one.rest.still_at), now)
+            one.due_at = min(one.limit_due_at[name] for name in one.member["most"])
         # One wake-up serves all containers that are due within the shortest period.
-        group.due_at = max(group.due_at, now + MEMORY_PERIOD_S[0])
-
-    def _is_still(self, group: _Group, now: float) -> bool:
-        try:
-            activity = group.watched[0].cgroup.group_activity()
-        except OSError:
-            activity = now
-        if activity != group.activity:
-            # Each container is read at least once more, even one that has the longest period.
-            group.activity, group.active_until = activity, now + 2 * MEMORY_PERIOD_S[1]
-        return now > group.active_until
+        group.due_at = max(min(one.due_at for one in group.watched), now + MEMORY_PERIOD_S[0])
 
     def _look_at_limit(self, one: _Watched, name: str, still_at: float, now: float) -> Iterator[Report]:
         try:
             need = self._memory_need(one, still_at, now) if name == MEMORY else self._cpu_need(one, still_at, now)
         except (OSError, ValueError):
             one.cgroup.close()
-            one.due_at[name] = now + ENDED_RETRY_S
+            one.limit_due_at[name] = now + ENDED_RETRY_S
             return
         if need is not None and name == CPU:
             yield from self._raise_cpu(one, need, now)
@@ -138,7 +156,7 @@ class Watcher:
         for change in changes:
             if change.container_id == one.key:
                 one.cpu.changed_limit(change.after, now, raised_for=need)
-                one.due_at[CPU] = now + one.cpu.period_s
+                one.limit_due_at[CPU] = now + one.cpu.period_s
                 yield self._report(change, need.evidence)
             else:
                 self._watched[change.container_id].cpu.changed_limit(change.after, now)
@@ -155,21 +173,21 @@ class Watcher:
             one.memory_period_s = one.memory.period_s(limit) if raisable else MEMORY_PERIOD_S[1]
             need = need if raisable else None
         one.memory.unchanged(now)
-        one.due_at[MEMORY] = now + one.memory_period_s
+        one.limit_due_at[MEMORY] = now + one.memory_period_s
         return need
 
     def _cpu_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
         one.cpu.unchanged(still_at)
         limit = one.cgroup.limit(CPU) if one.cpu.may_be_short(one.cgroup.cpu(), now) else None
         raisable = limit is not None and limit < one.member["most"][CPU]
-        one.due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
+        one.limit_due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
         return one.cpu.need(limit, one.member["factor"]) if limit and raisable else None
 
     def _usage(self, now: float) -> dict[str, Usage]:
         """The usage of the containers that may be lowered, and that have not been short of CPU lately."""
         for group in self._groups:
             for one in group.watched:
-                one.cpu.unchanged(group.still_at)
+                one.cpu.unchanged(max(group.rest.still_at, one.rest.still_at))
         usage = {key: one.cpu.usage(now) for key, one in self._watched.items() if CPU in one.member["least"]}
         return {key: used for key, used in usage.items() if used is not None}
 

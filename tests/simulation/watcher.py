@@ -45,8 +45,10 @@ class Cgroup:
         self._kernel.meter(truth := self._truth())
         return CpuCounters(int(truth.cpu_time_us), truth.throttled_us)
 
-    def group_activity(self):
+    def activity(self):
         return object()
+
+    group_activity = activity
 
     def close(self):
         pass

@@ -47,6 +47,9 @@ class FakeCgroup:
         self._check()
         return CpuCounters(self.used_us, self.throttled_us)
 
+    def activity(self):
+        return self.used_us, self.used, self.cache
+
     def close(self):
         pass
 
@@ -79,7 +82,7 @@ class Node:
     def add(self, name, cpu=200, memory=64, *, permitted=True, **member):
         limits = {CPU: cpu, MEMORY: memory}
         cgroup = self.cgroups[name] = FakeCgroup(dict(limits))
-        cgroup.group_activity = lambda: [(one.used_us, one.used, one.cache) for one in self.cgroups.values()]
+        cgroup.group_activity = lambda: [one.activity() for one in self.cgroups.values()]
         self.members[name] = Member(
             name=name,
             place=Place(version=2, cpu=[], memory=[], cpu_time="", period_us=100_000),

@@ -33,7 +33,7 @@ def test_version_1_keeps_its_swap_allowance_and_its_period(tmp_path):
     }
     box = cgroup(tmp_path, 1, {"box": texts}, period_us=50_000)
     assert (box.limit(CPU), box.limit(MEMORY), box.memory_total(), box.memory_used()) == (200, 64, 60, 12)
-    assert box.cpu() == (5000, 7000)
+    assert (box.cpu(), box.activity()) == ((5000, 7000), b"5000000\n")
     box.set_limit(MEMORY, 128)
     box.set_limit(CPU, 1000)
     box.close()
@@ -51,6 +51,7 @@ def test_version_2_writes_each_level_that_has_the_limit(tmp_path):
     scope = {"memory.max": "max", "cpu.max": "20000 100000", "cpu.stat": "usage_usec 90\nthrottled_usec 40"}
     box = cgroup(tmp_path, 2, {"scope/container": inner, "scope": scope})
     assert (box.memory_used(), box.cpu()) == (10, (90, 40))
+    assert b"usage_usec 90" in box.activity()
     box.set_limit(MEMORY, 128)
     box.set_limit(CPU, 1000)
     box.close()

@@ -118,17 +118,21 @@ def test_on_a_full_node_only_unused_cpu_is_taken():
     first.load = 0
     node.run(0.6)
     assert node.limits(CPU)["second"] > 900
-    assert 200 <= node.limits(CPU)["first"] <= 600
+    assert node.limits(CPU)["first"] >= 200
+    assert sum(node.limits(CPU).values()) <= 1800
     assert node.reports[-2]["for_workload"] == "second"
 
 
-def test_containers_are_not_read_while_none_of_them_runs():
+@pytest.mark.parametrize("load", [0, 50])
+def test_a_container_is_not_read_while_it_does_not_run_and_still_gets_its_raise(load):
     node = Node()
-    idle = [node.add(f"idle-{number}", 10, 8) for number in range(20)]
+    node.add("neighbour").load = load
+    idle = [node.add(f"idle-{number}", 10, 32) for number in range(20)]
     node.run(1)
     before = [one.reads for one in idle]
     node.run(5)
     assert [one.reads for one in idle] == before
+    assert node.grow("idle-7", 100, 500)
 
 
 def test_a_container_that_has_gone_stops_nothing():
