@@ -34,6 +34,8 @@ class Plan:
     """For each of those limits: the workloads that hold the missing capacity."""
     unmet: dict[str, int] = field(default_factory=dict)
     """The limits that the workload would get if its node had more capacity, with headroom and preallocation."""
+    pod_is_full: bool = False
+    """Whether it lacks memory that the other members of its pod or slice hold."""
     pinned_with: tuple[str, ...] = ()
     """If its cpuset is too small for all that is claimed on it: the other workloads there."""
     not_preallocated: dict[str, str] = field(default_factory=dict)

@@ -5,14 +5,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from components.policy_manager.allocation.plan import Move, Plan
+from components.policy_manager.allocation.pods import parents_of
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
-from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.preallocation import target, why_denied
 from schemas.enums import CauseType
 from schemas.limits import KINDS, ROOMS
-from schemas.node import Parent
 from schemas.scaling import Cause
 
 RAISES_AT_ONCE: Final = 4
@@ -29,7 +28,7 @@ def levels(node: Node, name: str, plans: Sequence[Plan], *, informed: bool) -> d
     found, left = {}, _left_in_parents(node, name, plans) if holders else {}
     for plan in holders:
         level, note = _level(node, plan, name, informed=informed)
-        demand, parents = plan.demands[name].limit, [one.id for one in _parents(plan.workload, name)]
+        demand, parents = plan.demands[name].limit, [one.id for one in parents_of(plan.workload, name)]
         if parents and (most := demand + max(0, min(left[one] for one in parents))) < level:
             level, note = most, "the limit of its pod, unit or slice leaves no room"
         for parent in parents:
@@ -63,11 +62,6 @@ def _level(node: Node, plan: Plan, name: str, *, informed: bool) -> tuple[int, s
     return aim, f"{node.name} has no free {KINDS[name].noun} left"
 
 
-def _parents(workload: Workload, name: str) -> list[Parent]:
-    """The pods, units and slices above a container that limit this resource."""
-    return [one for one in (workload.report and workload.report.parents) or () if one.limits.number(name)]
-
-
 def _left_in_parents(node: Node, name: str, plans: Sequence[Plan]) -> dict[str, int]:
     """What the limit of each pod or slice leaves after the demands of its members.
 
@@ -78,9 +72,9 @@ def _left_in_parents(node: Node, name: str, plans: Sequence[Plan]) -> dict[str, 
     for one in (one for one in node.workloads.values() if one.reported and not one.stopped):
         used = ROOMS[name].room(one.used) if one.used else 0
         takes = demands.get(one) or (one.reported and one.reported.held[name]) or used
-        for parent in _parents(one, name):
+        for parent in parents_of(one, name):
             left[parent.id] = left.get(parent.id, (parent.limits.number(name) or 0) - 1) - takes
-    return {parent.id: 0 for plan in plans for parent in _parents(plan.workload, name)} | left
+    return {parent.id: 0 for plan in plans for parent in parents_of(plan.workload, name)} | left
 
 
 def hand_out(node: Node, name: str, shares: Mapping[Plan, int], free: int) -> None:

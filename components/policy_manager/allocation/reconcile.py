@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, pinning, pool, preallocation
+from components.policy_manager.allocation import background, pinning, pods, pool, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
@@ -55,9 +55,13 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float, *, inf
 def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Plan, int], now: float) -> None:
     """Find the moves of one kind of limit. `levels` has the limits that preallocation allows."""
     free, sharing = node.free(name, now), {}
-    for plan in plans:
-        if (name == CPU_LIMIT and plan.facts.borrows) or (wanted := _attainable_demand(plan, name, now)) is None:
-            continue
+    asked = {
+        plan: limit
+        for plan in plans
+        if not (name == CPU_LIMIT and plan.facts.borrows)
+        and (limit := _attainable_demand(plan, name, now)) is not None
+    }
+    for plan, wanted in (pods.within_parents(node, asked, now) if name == MEMORY_LIMIT else asked).items():
         if free is None or node.in_full_pod(plan.workload, name):  # there is no capacity to share
             _move(plan, name, max(wanted, min(levels.get(plan, 0), plan.facts.limits[name])))
         else:

@@ -236,6 +236,7 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         reason, text = Reason.UNSUPPORTED, f"a label is unreadable: {workload.labels.unreadable}"
     elif plan.lacks:
         reason = next(kind.shortage or reason for name, kind in ROOMS.items() if name in plan.lacks)
+        reason = Reason.PARENT_LIMIT if plan.pod_is_full else reason
         outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())
     elif workload.refusals:
         refused = max(workload.refusals.values(), key=lambda refusal: refusal.retry_at)

@@ -8,7 +8,7 @@ from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.measurement.tuning import DRAIN_S
@@ -126,6 +126,9 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         return _diagnosis(
             Bottleneck.PARENT_LIMIT, evidence, name, detail=_lowest_parent(plan.workload.report, name)
         )
+    if name == MEMORY_LIMIT and plan.pod_is_full:
+        detail = _lowest_parent(plan.workload.report, name)
+        return _diagnosis(Bottleneck.PARENT_LIMIT, plan.lacks[name], name, *plan.holders[name], detail=detail)
     if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
         return _diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
     if name == CPU_LIMIT and facts.starved and not facts.service and (starvation := facts.record.starvation):
