@@ -111,7 +111,7 @@ class CpuRule:
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[tuple[float, CpuCounters]] = deque()
         self._busy_at = -math.inf
-        """When the container was last held back, or got another limit."""
+        """When the container was last held back, or raised."""
         self._suspicion: _Suspicion | None = None
         self._busiest = (0, -math.inf)
         """The CPU time of the busiest recent period in microseconds, and when that was."""
@@ -150,7 +150,8 @@ class CpuRule:
     def changed_limit(self, limit: int, now: float, raised_for: Need | None = None) -> None:
         """Note a new limit. The write has also given the container a fresh quota."""
         # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
-        self._deaf_until, self._busy_at = max(self._deaf_until, now + self._period_s / 2), now
+        self._deaf_until = max(self._deaf_until, now + self._period_s / 2)
+        self._busy_at = self._busy_at if raised_for is None else now
         if raised_for is not None and _is_below_whole_cpu(limit):
             used_us, throttled_ms = self._readings[-1][1].used_us, raised_for.evidence["throttled_ms"]
             self._suspicion = _Suspicion(now + self._period_s, used_us, throttled_ms)

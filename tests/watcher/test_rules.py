@@ -140,3 +140,17 @@ def test_a_container_that_has_gone_stops_nothing():
     node.add("gone").gone = True
     node.add("app")
     assert node.grow("app", 100, 100)
+
+
+@pytest.mark.parametrize("peak", [600, 800, 900])
+def test_a_neighbour_that_was_just_lowered_a_little_gives_the_rest_at_once(peak):
+    node = Node(cpu=1800)
+    first, second = node.add("first", cpu=1400, least={CPU: 200}), node.add("second")
+    node.add("other", permitted=False)
+    first.load = peak
+    node.run(1)
+    first.load = 0
+    node.run(1)
+    second.load = 700
+    node.run(0.35)
+    assert node.limits(CPU)["second"] >= 800
