@@ -127,8 +127,8 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
             Bottleneck.PARENT_LIMIT, evidence, name, detail=_lowest_parent(plan.workload.report, name)
         )
     if name == MEMORY_LIMIT and plan.pod_is_full:
-        detail = _lowest_parent(plan.workload.report, name)
-        return _diagnosis(Bottleneck.PARENT_LIMIT, plan.lacks[name], name, *plan.holders[name], detail=detail)
+        parent = _lowest_parent(plan.workload.report, name)
+        return _diagnosis(Bottleneck.PARENT_LIMIT, plan.lacks[name], name, *plan.holders[name], detail=parent)
     if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
         return _diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
     if name == CPU_LIMIT and facts.starved and not facts.service and (starvation := facts.record.starvation):
