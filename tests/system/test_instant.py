@@ -73,7 +73,8 @@ def test_a_throttled_service_is_raised_and_keeps_its_baseline(system, start):
     mark = system.client.mark()
     box.podman.command("kill", "--signal", "USR1", box.name)
     change = system.client.await_message(f"node/{NODE}/instant", lambda _: True, since=mark)
-    assert (change["before"], change["after"]) == ({"cpu_limit": 100}, {"cpu_limit": 200})
+    # A throttled start may already have caused an ordinary raise.
+    assert change["after"] == {"cpu_limit": 2 * change["before"]["cpu_limit"]}
     state = system.client.state(
         NODE,
         "busy",
