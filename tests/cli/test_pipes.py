@@ -89,3 +89,24 @@ def test_a_mistake_is_one_though_nobody_reads_of_it(alone: Configuration, argume
 def test_or_though_there_is_no_room_to_say_so(alone: Configuration) -> None:
     with Path("/dev/full").open("w") as full:
         assert finished(alone, *MISTAKES[0], errors=full.fileno()).returncode == 2
+
+
+def test_a_line_is_written_once_although_ctrl_c_arrives_right_behind_it() -> None:
+    program = """
+import sys
+from components.tools.cli.main import _prepare_streams
+
+def interrupt(frame, event, called):
+    if event == "c_return" and called.__name__ == frame.f_code.co_name == "write":
+        raise KeyboardInterrupt
+
+_prepare_streams()
+try:
+    sys.setprofile(interrupt)
+    print("waiting", file=sys.stderr)
+except KeyboardInterrupt:
+    print("skipped", file=sys.stderr)
+"""
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+
+    assert result.stderr == "waiting\nskipped\n"

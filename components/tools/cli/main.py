@@ -5,6 +5,7 @@ its help. It returns its exit code, or None for 0. Only the module of the comman
 """
 
 import atexit
+import contextlib
 import errno
 import gc
 import importlib
@@ -177,14 +178,16 @@ def _prepare_streams() -> None:
         sys.stdout.reconfigure(errors="replace")  # a terminal without Unicode shows ? instead of a trace
     if isinstance(sys.stderr, io.TextIOWrapper):
         raw = _Unfailing(os.dup(sys.stderr.fileno()), "w", closefd=False)  # open until the process ends
-        sys.stderr = io.TextIOWrapper(io.BufferedWriter(raw), sys.stderr.encoding, "replace", line_buffering=True)
+        # There is no buffer in between. After a Ctrl-C within `write`, a buffer would write the same line again.
+        sys.stderr = io.TextIOWrapper(raw, sys.stderr.encoding, "replace", line_buffering=True)
 
 
 class _Unfailing(io.FileIO):
-    """A file that ignores write errors."""
+    """A file that writes all that it is given, and ignores write errors."""
 
     def write(self, data: "ReadableBuffer", /) -> int:
-        try:
-            return super().write(data)
-        except OSError:  # there is no other place to report it
-            return memoryview(data).nbytes
+        rest = memoryview(data).cast("B")
+        with contextlib.suppress(OSError):  # there is no other place to report it
+            while rest and (written := super().write(rest)):
+                rest = rest[written:]
+        return memoryview(data).nbytes
