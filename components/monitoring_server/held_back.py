@@ -62,8 +62,11 @@ class HeldBack:
         """Whether samples are judged. For a workload that is no service, that begins once its start is slow."""
         self.window.reset()
 
-    def add(self, use: ContainerUse, now: float, span_s: float) -> None:
-        """Add a sample. `span_s` is the time since the previous one."""
+    def add(self, use: ContainerUse, now: float, span_s: float, *, repeats: bool = False) -> None:
+        """Add a sample. `span_s` is the time since the previous one.
+
+        A sample that `repeats` the last throttling is not counted, or a single throttled period would be lateness.
+        """
         rules, enough_s = self._rules, AFTER_S if self._judging else SLOW_START_S
         throttled = 100.0 if use.cpu_throttled_percent is None else use.cpu_throttled_percent
         saturated = rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
@@ -73,7 +76,10 @@ class HeldBack:
             self._saturated_s = max(0.0, self._saturated_s - span_s)
         proved = saturated and self._saturated_s >= enough_s
         self._judging |= proved
-        self.window.add(throttled if proved else self._held_back_percent(use) if self._judging else 0.0, now)
+        if proved:
+            self.window.add(throttled, now)
+        elif not repeats:
+            self.window.add(self._held_back_percent(use) if self._judging else 0.0, now)
         if proved and rules.confirms:
             self.window.fill()
 

@@ -171,12 +171,14 @@ class Workload:
     def _add_cpu(self, use: ContainerUse, span_s: float, now: float) -> None:
         if self._cpu is not None and use.limits.cpu_limit:
             self._cpu.add(100 * use.usage.cpu / use.limits.cpu_limit, now)
-        if self._throttled is not None and use.cpu_throttled_percent is not None:
+        # If no CFS period has ended since its last sample, the agent repeats the rates and leaves the counts out.
+        repeats = use.cpu_throttled_ms is None and self.throttled_ms > 0
+        if self._throttled is not None and use.cpu_throttled_percent is not None and not repeats:
             self._throttled.add(use.cpu_throttled_percent, now)
         if self._confirmation is not None:
             self._confirmation.add_use(use, now, span_s)
         if self._held_back is not None and self._kernel_decides(now):
-            self._held_back.add(use, now, span_s)
+            self._held_back.add(use, now, span_s, repeats=repeats)
         elif self._held_back is not None:
             self._held_back.reset()
         if self.greedy is not None:

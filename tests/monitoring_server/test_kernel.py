@@ -52,6 +52,16 @@ def test_a_service_whose_bursts_are_throttled_is_late_at_any_use():
     assert len(run(labelled(**SERVICE), 3, 60, 30)) == 1
 
 
+@pytest.mark.parametrize("by_threshold", [False, True])
+@pytest.mark.parametrize(("later_ms", "events"), [(None, 0), (60, 1)], ids=["repeated", "throttled again"])
+def test_one_throttled_period_counts_once_although_fast_samples_repeat_it(by_threshold, later_ms, events):
+    threshold = ThresholdSettings(workload="nav", throttled_percent=10)
+    monitor = MonitorDriver(threshold) if by_threshold else labelled(**SERVICE)
+    found = run(monitor, 1, 60, 50, cpu_throttled_ms=60)
+    found += run(monitor, 2, 20, 50, every_s=0.1, cpu_throttled_ms=later_ms)
+    assert len(found) == events
+
+
 @pytest.mark.parametrize(
     ("waits", "shares", "neighbour", "host", "late"),
     [
