@@ -4,6 +4,7 @@ The sum is always computed from the kernel's files. An instant change is noted b
 cannot be mistaken for the owner's change, whichever process dies in between.
 """
 
+import math
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
@@ -60,7 +61,7 @@ class Pool:
     def give(self, key: str, name: str, wanted: int, idle: Mapping[str, int], now: float) -> list[Change]:
         """Raise a limit as close to `wanted` as the plan and the free capacity allow.
 
-        `idle` has the limits that other containers could do with. As few of them as necessary are lowered first.
+        `idle` has the limits that other containers could do with. They first give up what is lacking.
         """
         with self._store.locked() as state:
             self._follow(state)
@@ -92,9 +93,13 @@ class Pool:
         for other in sorted(targets, key=lambda one: targets[one] - held[one]):
             attainable = self._attainable(key, name, held)
             if attainable < wanted and self._attainable(key, name, held | {other: targets[other]}) > attainable:
+                gives = _rounded_up(name, max(wanted - attainable, math.ceil(WORTH * held[other])))
+                change = Change(
+                    other, name, held[other], max(targets[other], _rounded_up(name, held[other]) - gives)
+                )
                 with suppress(OSError):  # the container has ended, or its CPU burst forbids a lower quota
-                    changes.append(self._write(state, Change(other, name, held[other], targets[other]), now))
-                    held[other] = targets[other]
+                    changes.append(self._write(state, change, now))
+                    held[other] = change.after
         return changes
 
     def _attainable(self, key: str, name: str, held: Amounts) -> int:

@@ -5,8 +5,12 @@ present rate, multiply the limit by `factor`.
 
 CPU: if the limit has held the container back for a tenth of a period, and the container then uses up its next
 quota too, multiply the limit by `factor`. Repeat that as long as it uses up each new quota, up to a whole CPU.
-A queue does so at once: 200m become 400m after 20 ms, 800m after 60 ms and 1000m after 140 ms, and the container
+A queue does so at once: 100m become 200m after 10 ms, 400m after 30 ms and 1000m after 70 ms, and the container
 runs all that time. A burst ends earlier, and so gets only what it needs.
+
+On a full node, the CPU comes from neighbours, and each keeps a quarter more than it uses. Against a queue it also
+keeps twice its usage, up to an even split of both limits. A first raise may be for a mere burst, so against that
+it keeps twice its busiest period, up to an equal limit. With less, two services would keep trading.
 """
 
 import math
@@ -32,16 +36,18 @@ CPU_PERIOD_S: Final = 0.025
 HELD_BACK_SHARE: Final = 0.1
 SUSPECT_PERIOD_S: Final = 0.01
 """The time between two readings of a container that has just been held back."""
-QUOTA_SHARE: Final = 0.9
-"""A quota counts as used up from this share on, because the kernel hands it out in slices per processor."""
+QUOTA_SHARE: Final = 0.8
+"""A quota counts as used up from this share on, as under the default `cpu_percent` of ordinary raises."""
 WHOLE_CPU: Final = 1000
 START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 IDLE_WINDOW_S: Final = 0.3
-IDLE_MARGIN: Final = 1.4
-"""A container can do with this multiple of its usage in the last `IDLE_WINDOW_S`. Others may take the rest."""
+BUSY_MARGIN: Final = 2.0
+"""On a busy node a container waits for a processor, so its load can be this multiple of its usage."""
 BURSTS_S: Final = 60.0
-"""If possible, a container keeps what its bursts took within this time. Otherwise two would keep trading it."""
+"""A container's busiest period is remembered for this long."""
+QUEUE_PERIODS: Final = 2.5
+"""A container that needs another raise within this many periods has a queue."""
 
 
 class Need(NamedTuple):
@@ -49,6 +55,8 @@ class Need(NamedTuple):
 
     wanted: int
     evidence: dict[str, int]
+    queued_under: int | None = None
+    """The present CPU limit, if the container has a queue."""
 
 
 class _Suspicion(NamedTuple):
@@ -96,12 +104,18 @@ class MemoryRule:
 
 
 class Usage(NamedTuple):
-    """The millicores that a container could do with."""
+    """A container's millicores: in the last `IDLE_WINDOW_S`, and in the busiest period of the last minute."""
 
-    for_bursts: int
-    """Enough for the busiest period of the last minute."""
-    for_now: int
-    """Enough for its present usage."""
+    now: float
+    busiest: float
+
+    def keeps(self, limit: int, against: Need) -> int:
+        """The part of its `limit` that the container keeps when a neighbour has a need."""
+        if against.queued_under is None:
+            room = min(BUSY_MARGIN * self.busiest, against.wanted)
+        else:
+            room = min(BUSY_MARGIN * self.now, (limit + against.queued_under) / 2)
+        return math.ceil(max(self.now / QUOTA_SHARE, room))
 
 
 class CpuRule:
@@ -110,8 +124,8 @@ class CpuRule:
     def __init__(self, period_s: float, started_at: float) -> None:
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[tuple[float, CpuCounters]] = deque()
-        self._busy_at = -math.inf
-        """When the container was last held back, or raised."""
+        self._busy_at = self._needed_at = -math.inf
+        """When the container was last held back or raised, and when it last needed a raise."""
         self._suspicion: _Suspicion | None = None
         self._busiest = (0, -math.inf)
         """The CPU time of the busiest recent period in microseconds, and when that was."""
@@ -130,22 +144,26 @@ class CpuRule:
         """Add a reading. Returns whether the limit has held the container back within the last period."""
         before = self._readings[-1][1] if self._readings else counters
         self._add(counters, now)
+        if self._suspicion and now > self._suspicion.until:
+            self._suspicion = None
         if (held_us := counters.throttled_us - before.throttled_us) >= HELD_BACK_SHARE * self._period_s * 1e6:
             self._busy_at = now
             if now >= self._deaf_until:
-                self._suspicion = _Suspicion(now + self._period_s, before.used_us, held_us // 1000)
-        if self._suspicion and now > self._suspicion.until:
-            self._suspicion = None
+                used_us = (self._suspicion or before).used_us
+                self._suspicion = _Suspicion(now + self._period_s, used_us, held_us // 1000)
         return self._suspicion is not None
 
     def need(self, limit: int, factor: float) -> Need | None:
         """The raise for a container that `may_be_short`; None: it has not used up its next quota so far."""
-        suspicion, used_us = self._suspicion, self._readings[-1][1].used_us
+        suspicion, (now, (used_us, _)) = self._suspicion, self._readings[-1]
         if suspicion is None or used_us - suspicion.used_us < QUOTA_SHARE * limit * self._period_s * 1000:
             return None
+        has_queue, self._needed_at = now - self._needed_at <= QUEUE_PERIODS * self._period_s, now
         self._suspicion, wanted = None, math.ceil(limit * factor)
-        wanted = min(wanted, WHOLE_CPU) if _is_below_whole_cpu(limit) else wanted
-        return Need(wanted, {"throttled_ms": suspicion.throttled_ms})
+        # A queue skips the last small step. Just below a whole CPU it would drain slowly, but be hardly throttled.
+        if _is_below_whole_cpu(limit) and wanted * (factor if has_queue else 1) > WHOLE_CPU:
+            wanted = WHOLE_CPU
+        return Need(wanted, {"throttled_ms": suspicion.throttled_ms}, limit if has_queue else None)
 
     def changed_limit(self, limit: int, now: float, raised_for: Need | None = None) -> None:
         """Note a new limit. The write has also given the container a fresh quota."""
@@ -160,10 +178,9 @@ class CpuRule:
         """None: the container was short of CPU a moment ago, or that is not known."""
         if now - self._busy_at < IDLE_WINDOW_S or not self._readings or now - self._readings[0][0] < IDLE_WINDOW_S:
             return None
-        for_now = math.ceil(IDLE_MARGIN * self._work_us(IDLE_WINDOW_S) / 1000 / IDLE_WINDOW_S)
         busiest_us, at = self._busiest
-        for_bursts = math.ceil(busiest_us / 1000 / self._period_s) if now - at <= BURSTS_S else 0
-        return Usage(max(for_bursts, for_now), for_now)
+        busiest = busiest_us / 1000 / self._period_s if now - at <= BURSTS_S else 0
+        return Usage(self._work_us(IDLE_WINDOW_S) / 1000 / IDLE_WINDOW_S, busiest)
 
     def _add(self, counters: CpuCounters, now: float) -> None:
         moved = bool(self._readings) and counters.used_us != self._readings[-1][1].used_us

@@ -2,13 +2,13 @@
 
 import math
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any, Final
 
 from components.watcher.plan import CPU, MEMORY, Cgroup, Member, Plan
 from components.watcher.pool import Change, Pool
 from components.watcher.rules import (
     CPU_PERIOD_S,
-    IDLE_MARGIN,
     MEMORY_PERIOD_S,
     CpuRule,
     MemoryRule,
@@ -147,21 +147,19 @@ class Watcher:
             yield from (self._report(change, need.evidence) for change in changes)
 
     def _raise_cpu(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
-        """Neighbours keep what their bursts need, unless that leaves nothing to give."""
-        usage = self._usage(now)
-        enough = {key: used.for_bursts for key, used in usage.items()}
-        if not (changes := self._pool.give(one.key, CPU, need.wanted, enough, now)):
-            enough = {key: used.for_now for key, used in usage.items()}
-            changes = self._pool.give(one.key, CPU, need.wanted, enough, now)
-        for change in changes:
+        usage, enough = self._usage(now), {}
+        for key, used in usage.items():
+            with suppress(OSError):  # the container has ended
+                enough[key] = used.keeps(self._watched[key].cgroup.limit(CPU) or 0, need)
+        for change in self._pool.give(one.key, CPU, need.wanted, enough, now):
             if change.container_id == one.key:
                 one.cpu.changed_limit(change.after, now, raised_for=need)
                 one.limit_due_at[CPU] = now + one.cpu.period_s
                 yield self._report(change, need.evidence)
             else:
                 self._watched[change.container_id].cpu.changed_limit(change.after, now)
-                used = round(usage[change.container_id].for_now / IDLE_MARGIN)
-                yield self._report(change, {"used_cpu": used, "for_workload": one.member["name"]})
+                used_cpu = round(usage[change.container_id].now)
+                yield self._report(change, {"used_cpu": used_cpu, "for_workload": one.member["name"]})
 
     def _memory_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
         need = None

@@ -61,7 +61,7 @@ def test_a_queue_after_one_throttled_period_is_raised_in_steps_up_to_a_whole_cpu
     node.run(0.15)
     throttled_us = web.throttled_us + web.held_us
     node.run(2)
-    assert [one["after"][CPU] for one in node.reports] == [400, 800, 1000]
+    assert [one["after"][CPU] for one in node.reports] == [400, 1000]
     assert web.throttled_us - throttled_us < 20_000
 
 
@@ -92,7 +92,7 @@ def test_a_policy_with_a_factor_takes_its_steps():
     node.run(1)
     web.load = 600
     node.run(2)
-    assert [one["after"][CPU] for one in node.reports] == [300, 450, 680, 1000]
+    assert [one["after"][CPU] for one in node.reports] == [300, 450, 1000]
 
 
 def test_a_start_and_a_load_within_the_limit_get_no_cpu():
@@ -154,3 +154,40 @@ def test_a_neighbour_that_was_just_lowered_a_little_gives_the_rest_at_once(peak)
     second.load = 700
     node.run(0.35)
     assert node.limits(CPU)["second"] >= 800
+
+
+def test_equal_services_do_not_trade_the_room_for_their_bursts():
+    node = Node(cpu=350)
+    services = [node.add(f"web-{number}", 50) for number in range(4)]
+    node.run(1)
+    for burst, web in enumerate(services * 10):
+        node.reports = node.reports if burst > 2 * len(services) else []
+        web.queue_us = 10_000
+        node.run(0.5)
+    assert not node.reports
+    assert sum(node.limits(CPU).values()) == 350
+    services[-1].load = 190
+    node.run(0.5)
+    assert list(node.limits(CPU).values()) == [50, 50, 50, 200]
+
+
+def test_an_idle_neighbour_gives_only_what_is_lacking():
+    node = Node(cpu=1600)
+    first, second = node.add("first"), node.add("second")
+    for web in (first, second):
+        node.run(1)
+        web.load = 700
+        node.run(1)
+        web.load = 0
+    assert node.limits(CPU) == {"first": 600, "second": 1000}
+
+
+@pytest.mark.parametrize(("load", "keeps"), [(300, 600), (500, 800), (660, 860)])
+def test_a_busy_neighbour_keeps_twice_its_usage_up_to_an_even_split(load, keeps):
+    node = Node(cpu=1600)
+    node.add("first", cpu=1000, least={CPU: 200}).load = load
+    second = node.add("second", cpu=600)
+    node.run(1)
+    second.load = 1000
+    node.run(0.35)
+    assert node.limits(CPU)["first"] == pytest.approx(keeps, abs=40)
