@@ -280,3 +280,16 @@ def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
     car.wait(10)
     assert car.cpu("web") <= peak_need < 900, car.history()
     assert [one.workload_id for one in car.retained[f"node/{NODE}/permit/status"].workloads] == ["other"]
+
+
+@pytest.mark.parametrize(("loads", "limits"), [((0.7, 0.7), (800, 800)), ((0.5, 0.9), (600, 1000))])
+def test_two_equal_services_that_nearly_fill_the_node_settle(loads, limits):
+    car = Services()
+    car.add_job()
+    how = {"labels": SERVICE, "threshold_ms": None, "load": 0.06, "cost_s": 0.02}
+    for service, load in [(car.serve(name, seed=seed, **how), loads[seed]) for seed, name in enumerate("ab")]:
+        car.wait(3)
+        service.load = load
+    car.wait(10)
+    seen = {(car.cpu("a"), car.cpu("b")) for _ in car.run(10)}
+    assert list(seen) == [pytest.approx(limits, rel=0.1)], car.history()

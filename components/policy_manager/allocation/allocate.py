@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum
+from functools import partial
 
 
 class Tier(IntEnum):
@@ -38,6 +39,8 @@ class Claim:
     """The present usage of a service, with a margin."""
     search: int = 0
     """The limit that a service tries while its need is not known yet."""
+    busy: int = 0
+    """The part of its limit that a service shares with the search of an equal, instead of yielding it."""
     need: int = 0
     """The limit at which the workload is not throttled now. A service gets more only through `use` or `search`."""
     peak: int = 0
@@ -114,7 +117,8 @@ def allocate(
     ):
         found = _served(capacity, shares, claims, levels) if settled else {}
         shares = shares | {name: found[name] for name in settled}
-    shares = _served(capacity, shares, [one for one in claims if one.service], _tiers)
+    services = [one for one in claims if one.service]
+    shares = _served(capacity, shares, services, partial(_tiers, {one.priority for one in services if one.search}))
     shares = _served(capacity, shares, claims, _spare)
     return _served(capacity - keep_free, shares, claims, _preallocation)
 
@@ -134,9 +138,11 @@ def _peak_needs(claim: Claim) -> _Levels:
     yield (-claim.priority, not claim.service), max(claim.use, claim.search, claim.need, claim.peak)
 
 
-def _tiers(claim: Claim) -> _Levels:
+def _tiers(searching: Collection[int], claim: Claim) -> _Levels:
+    """`searching` has the priorities of the services that search."""
+    busy = min(claim.busy, claim.spare) if claim.priority in searching else 0
     yield (Tier.USE, -claim.priority), claim.use
-    yield (Tier.SEARCH, -claim.priority), claim.search
+    yield (Tier.SEARCH, -claim.priority), max(claim.search, busy)
     yield (Tier.NEED, -claim.priority), claim.need
     yield (Tier.HEADROOM,), claim.peak
 

@@ -91,6 +91,7 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool)
         service=True,
         use=min(need, usage),
         search=tried if facts.record.search else 0,
+        busy=round(facts.usage.cpu.use * tuning.BUSY_MARGIN) if facts.sampled else 0,
         need=min(need, limit, limit if present is None else present),
         peak=need,
     )
@@ -99,16 +100,17 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool)
 def _claimed_usage(facts: Facts) -> float:
     """The usage of a service, with a margin. A throttled service would use more, so it claims at least its limit.
 
-    The usage is the mean of about a second. With shorter samples, two services that both drain a backlog would
-    keep taking CPU from each other.
+    The usage is the mean of about a second, and a saturation must last half a second before it claims more
+    than the limit. With shorter times, two services that both drain a backlog would keep trading CPU.
     """
     cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
     usage_at_peak = facts.peak_need * facts.signs.cpu_percent / 100
+    lasting_use = cpu.use if facts.saturated and facts.now - cpu.saturated_since >= tuning.RELIEVED_S else 0
     if facts.late and facts.saturated:
         first_step = facts.baseline(CPU_LIMIT) * facts.policy.factor
-        return max(limit, cpu.use * tuning.SHORT_MARGIN, usage_at_peak or first_step)
+        return max(limit, lasting_use * tuning.SHORT_MARGIN, usage_at_peak or first_step)
     if not facts.sampled or cpu.saturated_since <= facts.now or (facts.late and facts.cpu_short):
-        return max(limit, cpu.use * tuning.MARGIN if facts.saturated else 0)
+        return max(limit, lasting_use * tuning.MARGIN)
     # Cap the claim at the remembered peak. Higher usage came from draining a backlog.
     return min(cpu.use * tuning.MARGIN, usage_at_peak or math.inf)
 

@@ -29,6 +29,8 @@ class Neighbourhood(NamedTuple):
     """The names of the services among the other containers."""
     room: float = math.inf
     """The millicores that the others leave on the CPUs that the workload may use. Borrowed CPU counts as left."""
+    outweighs: bool = False
+    """Whether piriscale has raised the CPU weight of another container, and not that of the workload."""
 
 
 @dataclass(frozen=True, kw_only=True)

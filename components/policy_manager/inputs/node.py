@@ -105,6 +105,11 @@ class Node:
         """Whether nobody has taken more of a resource for some seconds, so that it can be preallocated."""
         return now - self.contended_at.get(name, LONG_AGO) >= CALM_S
 
+    def follows_instant_change(self, name: str, now: float) -> bool:
+        """Whether an instant raise may be known already, but not yet the decrease that paid for it."""
+        accounts = (workload.record.accounts.get(name) for workload in self.workloads.values())
+        return any(one and one.instant_at is not None and now - one.instant_at < FOLLOWS_S for one in accounts)
+
     def free(self, name: str, now: float) -> int | None:
         """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
         if self.capacity is None or name not in ROOMS:
@@ -167,14 +172,15 @@ class Node:
         others = (other for other in self.workloads.values() if other is not beside and not other.stopped)
         used = {other.name: other.used.cpu for other in others if other.used}
         services = frozenset(name for name in used if self.workloads[name].is_service)
+        outweighs = not _has_raised_weight(beside) and self.lowest_weighted() is not None
         if self.capacity is None:
-            return Neighbourhood(used, None, services)
+            return Neighbourhood(used, None, services, outweighs=outweighs)
         load = {name: _unborrowed(self.workloads[name], cpu) for name, cpu in used.items()}
         room = usable(self.capacity).cpu - sum(load.values())
         if cpus := (pinned := self.pinned()).get(beside):
             confined = sum(load.get(other.name, 0) for other, its in pinned.items() if its <= cpus)
             room = min(room, len(cpus) * MILLICORES_PER_CPU - confined)
-        return Neighbourhood(used, self.capacity.total.cpu, services, room)
+        return Neighbourhood(used, self.capacity.total.cpu, services, room, outweighs)
 
     def pinned(self) -> dict[Workload, frozenset[int]]:
         """The CPUs of each running workload that is pinned.
@@ -218,13 +224,14 @@ class Node:
 
     def lowest_weighted(self) -> Workload | None:
         """Of the running workloads whose CPU weight piriscale has raised, the one with the lowest priority."""
-        weights = ((workload, workload.record.accounts.get(WEIGHT)) for workload in self.workloads.values())
         raised = (
-            workload
-            for workload, weight in weights
-            if weight and weight.raised and workload.reported and not workload.stopped
+            one for one in self.workloads.values() if _has_raised_weight(one) and one.reported and not one.stopped
         )
         return min(raised, key=lambda workload: workload.priority, default=None)
+
+
+def _has_raised_weight(workload: Workload) -> bool:
+    return WEIGHT in workload.record.accounts and workload.record.accounts[WEIGHT].raised
 
 
 def _unborrowed(workload: Workload, used: int) -> int:

@@ -239,10 +239,13 @@ class Workload:
     def waits_for(self, name: str) -> int:
         """The target of an open raise that waits for other workloads' limits to be lowered; 0: there is none.
 
-        Those decreases must be made even if the plan has changed since, or the raise would wait in vain.
+        Those decreases must be made even if the plan has changed since, or the raise would wait in vain. But
+        ResourceManager refuses a raise that an instant change has overtaken, so nobody is lowered for that.
         """
+        instant = self.reported.instant.get(name) if self.reported else None
         waiting = (action for action in self.actions.values() if action.keeps_room and not action.dry_run)
-        return max((action.target.number(name) or 0 for action in waiting), default=0)
+        valid = (action for action in waiting if instant in (None, action.replaced.number(name)))
+        return max((action.target.number(name) or 0 for action in valid), default=0)
 
     def holds(self, name: str, now: float) -> int:
         """The capacity that the workload takes, or may take through an open action."""

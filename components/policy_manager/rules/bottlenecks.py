@@ -49,7 +49,8 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     found = {CPU_LIMIT: Finding(short, text, Bottleneck.CPU_LIMIT)}
 
     # Only a late service gets more weight. Raising a busy job's weight too would cancel the service's advantage.
-    waits = cpu.waits and not cpu.throttled and somebody_waits(event)
+    # Throttling counts as waiting too, so it hides a neighbour, unless piriscale itself has made that one heavier.
+    waits = cpu.waits and somebody_waits(event) and (not cpu.throttled or facts.neighbourhood().outweighs)
     by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and somebody_waits(event))
     crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
     if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):

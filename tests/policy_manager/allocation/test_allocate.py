@@ -3,6 +3,7 @@
 from dataclasses import replace
 from itertools import pairwise
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -17,6 +18,7 @@ CLAIM = st.builds(
     baseline=st.integers(0, 700),
     kept=st.just(0) | LEVEL,
     need=LEVEL,
+    busy=LEVEL,
     use=LEVEL,
     search=st.just(0) | LEVEL,
     peak=LEVEL,
@@ -103,6 +105,13 @@ def test_a_job_between_two_services_leaves_the_headroom_of_the_first_to_the_seco
 def test_a_search_takes_all_headroom_before_any_use():
     claims = [service("first", 100, use=200, search=2000), service("second", 0, use=300, peak=900)]
     assert allocate(1000, claims) == {"first": 700, "second": 300}
+
+
+@pytest.mark.parametrize(("priority", "gets"), [(49, 940), (50, 800), (51, 940)])
+def test_a_search_takes_only_an_equal_share_from_a_busy_equal(priority, gets):
+    busy = service("busy", 50, use=660, busy=1200, need=825, spare=1000)
+    claims = [service("searches", priority, use=715, search=1560), busy]
+    assert allocate(1600, claims) == {"searches": gets, "busy": 1600 - gets}
 
 
 def test_the_parts_of_headroom_do_not_follow_the_use():

@@ -13,8 +13,8 @@ from schemas.metrics import ContainerUse
 
 @pytest.mark.parametrize(
     ("limits", "claimed"),
-    [([200] * 12, 400), ([400] * 9 + [800] * 3, 800), ([800] * 12, 1000)],
-    ids=["its first step", "nothing just after a raise", "a quarter more after a second"],
+    [([200] * 12, 400), ([400] * 9 + [800] * 3, 800), ([800] * 4, 800), ([800] * 12, 1000)],
+    ids=["its first step", "nothing just after a raise", "nothing for a moment", "a quarter more after a second"],
 )
 def test_a_claim_grows_with_a_whole_mean(limits, claimed):
     usage = Usage()
@@ -25,5 +25,7 @@ def test_a_claim_grows_with_a_whole_mean(limits, claimed):
         accounts={CPU_LIMIT: Account(baseline=200, given=limits[-1], need=2000)},
         episode=Episode(episode_id="e", last_event_at=0, about_cpu=True),
     )
-    facts = Facts(name="app", now=1.2, serves=True, limits={CPU_LIMIT: limits[-1]}, record=record, usage=usage)
+    facts = Facts(
+        name="app", now=len(limits) / 10, serves=True, limits={CPU_LIMIT: limits[-1]}, record=record, usage=usage
+    )
     assert claim(facts, CPU_LIMIT, 2000, peak=None, owed=0).use == claimed

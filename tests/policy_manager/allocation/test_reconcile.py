@@ -16,12 +16,12 @@ from schemas.scaling import ScalingAction
 NOW = 100.0
 
 
-def workload(name, limit, need, *, service=True, **fields):
+def workload(name, limit, need, *, service=True, instant_at=None, **fields):
     limits = Limits(cpu_limit=limit)
     state = ResourceState(
         node="n", workload_id=name, desired=limits, actual=limits, sync_state=SyncState.SYNCHRONIZED, since=1
     )
-    account = Account(baseline=200, given=limit, need=need, cause=CauseType.PERF)
+    account = Account(baseline=200, given=limit, need=need, cause=CauseType.PERF, instant_at=instant_at)
     record = Record(accounts={CPU_LIMIT: account}, **fields)
     facts = Facts(name=name, now=NOW, serves=service, limits=limits.numbers, record=record)
     return Workload("n", name, record=record, reported=Reported(state, NOW)), facts
@@ -42,6 +42,12 @@ def test_headroom_waits_while_a_search_moves(ago_s, expected):
     assert moves(late, workload("calm", 400, 700)) == expected
 
 
+@pytest.mark.parametrize(("ago_s", "expected"), [(0.1, {}), (1, {"idle": 1000})])
+def test_an_instant_raise_that_is_known_before_the_decrease_that_paid_for_it_lowers_nobody(ago_s, expected):
+    raised = workload("raised", 1000, 1000, instant_at=NOW - ago_s)
+    assert moves(raised, workload("idle", 1600, 1600)) == expected
+
+
 @pytest.mark.parametrize("target", [800, 420], ids=["a large one", "one within the deadband"])
 def test_a_raise_that_waits_is_paid_for_even_if_its_need_has_gone(target):
     app = workload("app", 400, 400)
@@ -54,3 +60,12 @@ def test_a_raise_that_waits_is_paid_for_even_if_its_need_has_gone(target):
         keeps_room=True,
     )
     assert moves(app, workload("job", 1600, 1600, service=False))["job"] == 2000 - target
+
+
+@pytest.mark.parametrize(("instant", "waits_for"), [(None, 800), (400, 800), (500, 0)])
+def test_nobody_pays_for_a_waiting_raise_that_an_instant_one_has_overtaken(instant, waits_for):
+    app, _ = workload("app", instant or 400, 400)
+    app.reported = Reported(app.reported.state.model_copy(update={"instant": Limits(cpu_limit=instant)}), NOW)
+    limits = {"current": Limits(cpu_limit=400), "target": Limits(cpu_limit=800)}
+    app.actions["a"] = ScalingAction(action_id="a", node="n", workload_id="app", keeps_room=True, **limits)
+    assert app.waits_for(CPU_LIMIT) == waits_for

@@ -128,6 +128,19 @@ def test_the_weight_follows_the_priority_in_one_step(tmp_path, priority, weight)
     assert driver.outcome(degraded("e-2", limits=raised, **waits)).reason is Reason.AT_MAXIMUM
 
 
+def test_a_throttled_service_gets_weight_too_once_a_neighbour_has_got_it(tmp_path):
+    driver = PolicyDriver(tmp_path, PolicySettings())
+    for name in ("nav", "radio"):
+        driver.deliver(state(actual=LIMITS, workload=name))
+    late = {"usage": IDLE, "limits": LIMITS, "indicators": [SLOW]}
+    action = driver.action(degraded("e-1", strain=WAITS, **late))
+    driver.deliver(state(8, LIMITS.merged(action.target)))
+    driver.deliver(final(action))
+    throttled = Strain(cpu_throttled_percent=15, cpu_pressure_percent=40)
+    action = driver.action(degraded("e-2", "radio", strain=throttled, **late))
+    assert action.target == Limits(cpu_limit=2000, cpu_shares=4096)
+
+
 def test_a_crash_loop_does_not_wait_for_the_cooldown_of_a_raise_that_it_outran(tmp_path):
     driver, killed = PolicyDriver(tmp_path), {"usage": IDLE, "indicators": [FILLS], "strain": Strain(oom_kills=1)}
     driver.deliver(state())
