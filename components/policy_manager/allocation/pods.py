@@ -4,7 +4,7 @@ When that limit is reached, the kernel kills the largest process of any member. 
 to more, the leak of one could get a healthy one killed.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.unmet_demand import HOLDERS_NAMED
@@ -41,6 +41,18 @@ def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[P
                 found[plan] = most
                 _note_lack(plan, others, most)
     return found
+
+
+def left_in_parents(node: Node, name: str, plans: Sequence[Plan]) -> dict[str, int]:
+    """What the limit of each pod or slice leaves after the demands of its members, for preallocation."""
+    demands = {plan.workload: plan.demands[name].limit for plan in plans if name in plan.demands}
+    left: dict[str, int] = {}
+    for one in (one for one in node.workloads.values() if one.reported and not one.stopped):
+        used = ROOMS[name].room(one.used) if one.used else 0
+        takes = demands.get(one) or (one.reported and one.reported.held[name]) or used
+        for parent in parents_of(one, name):
+            left[parent.id] = left.get(parent.id, (parent.limits.number(name) or 0) - 1) - takes
+    return {parent.id: 0 for plan in plans for parent in parents_of(plan.workload, name)} | left
 
 
 def _rank(plan: Plan) -> tuple[int, str]:

@@ -5,13 +5,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from components.policy_manager.allocation.plan import Move, Plan
-from components.policy_manager.allocation.pods import parents_of
+from components.policy_manager.allocation.pods import left_in_parents, parents_of
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.preallocation import target, why_denied
 from schemas.enums import CauseType
-from schemas.limits import KINDS, ROOMS
+from schemas.limits import KINDS
 from schemas.scaling import Cause
 
 RAISES_AT_ONCE: Final = 4
@@ -25,7 +25,7 @@ def levels(node: Node, name: str, plans: Sequence[Plan], *, informed: bool) -> d
     Until PolicyManager is `informed` of all retained messages, each workload keeps what it has.
     """
     holders = sorted((plan for plan in plans if plan.facts.has_preallocation(name)), key=_rank)
-    found, left = {}, _left_in_parents(node, name, plans) if holders else {}
+    found, left = {}, left_in_parents(node, name, plans) if holders else {}
     for plan in holders:
         level, note = _level(node, plan, name, informed=informed)
         demand, parents = plan.demands[name].limit, [one.id for one in parents_of(plan.workload, name)]
@@ -60,21 +60,6 @@ def _level(node: Node, plan: Plan, name: str, *, informed: bool) -> tuple[int, s
     if not (is_new or node.is_calm(name, facts.now)):
         return min(limit, aim), f"limits on {node.name} have changed within the last {tuning.CALM_S:g} s"
     return aim, f"{node.name} has no free {KINDS[name].noun} left"
-
-
-def _left_in_parents(node: Node, name: str, plans: Sequence[Plan]) -> dict[str, int]:
-    """What the limit of each pod or slice leaves after the demands of its members.
-
-    Preallocation stays below that limit. Otherwise the leak of one member could get another member killed.
-    """
-    demands = {plan.workload: plan.demands[name].limit for plan in plans if name in plan.demands}
-    left: dict[str, int] = {}
-    for one in (one for one in node.workloads.values() if one.reported and not one.stopped):
-        used = ROOMS[name].room(one.used) if one.used else 0
-        takes = demands.get(one) or (one.reported and one.reported.held[name]) or used
-        for parent in parents_of(one, name):
-            left[parent.id] = left.get(parent.id, (parent.limits.number(name) or 0) - 1) - takes
-    return {parent.id: 0 for plan in plans for parent in parents_of(plan.workload, name)} | left
 
 
 def hand_out(node: Node, name: str, shares: Mapping[Plan, int], free: int) -> None:
