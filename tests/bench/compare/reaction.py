@@ -1,7 +1,7 @@
 """The time from the sign in the kernel to the higher limit. This process takes both times from the cgroup's files.
 
-The services take turns, and each begins at its created limit. They get back there as on any small node: unused
-memory returns to a pool that is low, and unused CPU goes to the next service.
+The services take turns, and each begins at its created limit. Unused memory returns there by itself, because the
+pool is low. A service keeps the CPU of its peaks, so manual actions take that back after each round.
 """
 
 import contextlib
@@ -20,6 +20,8 @@ from tests.bench.drive.contenders import Contender
 from tests.bench.drive.counters import CGROUP_V1
 from tests.bench.drive.node import new_podman
 from tests.bench.report import quantile
+from tests.system.fleet import NODE
+from tests.system.foreign import ForeignClient
 
 CREATED_MIB, CREATED_CPUS = 64, 0.1
 GROWERS, SPINNERS = 10, 6
@@ -29,6 +31,7 @@ NODE_MIB = (2 * GROWERS + SPINNERS + 1) * CREATED_MIB + LARGE_MIB
 LOOK_S = 0.001
 GAP_S = 0.1
 """A random part of this lies before each sample, so that it begins at any moment of the kernel's period."""
+AFTER_ROUND_S = 0.5
 RAISED_WITHIN_S = 3
 RETURNS_WITHIN_S = 10
 """The series ends early if no service is back at its created limit after this time."""
@@ -114,7 +117,14 @@ def _sample(resource, worker, gaps_s):
     return Sample(sign_s, raised_s)
 
 
-def _series(resource, workers, count, chance, gaps_s):
+def _take_cpu_back(up, workers):
+    with ForeignClient(up.port, subscribe=("scaling/status",)) as client:
+        for worker in workers:
+            client.final(client.scale(NODE, worker.box.name, target={"cpu_limit": round(CREATED_CPUS * 1000)}))
+    time.sleep(AFTER_ROUND_S)
+
+
+def _series(resource, workers, count, chance, gaps_s, *, after_round):
     samples, give_up = [], time.monotonic() + RETURNS_WITHIN_S
     while len(samples) < count and time.monotonic() < give_up:
         time.sleep(chance.uniform(0, GAP_S))
@@ -124,6 +134,8 @@ def _series(resource, workers, count, chance, gaps_s):
             give_up = time.monotonic() + RETURNS_WITHIN_S
             if [one.raised_s for one in samples[-3:]] == [math.inf] * 3:
                 break
+        else:
+            after_round()
     return samples
 
 
@@ -138,13 +150,16 @@ def play(contender, seed, plan):
         start("large", 1, memory_mib=LARGE_MIB)
         growers = start("grower", GROWERS, memory_mib=CREATED_MIB)
         spinners = start("spinner", SPINNERS, memory_mib=CREATED_MIB, cpus=CREATED_CPUS)
-        _, messages = start_piriscale(stack, contender, podman, **small_node(NODE_MIB))
+        up, messages = start_piriscale(stack, contender, podman, **small_node(NODE_MIB))
         if "busy" in plan.variants:
             stack.enter_context(busy_processors())
         began = time.monotonic()
-        for resource, workers in ((CPU, spinners), (MEMORY, growers)):
+        for resource, workers, undo in (
+            (CPU, spinners, lambda: _take_cpu_back(up, spinners)),
+            (MEMORY, growers, lambda: None),
+        ):
             with _highest_priority():
-                samples = _series(resource, workers, plan.peaks, chance, gaps_s)
+                samples = _series(resource, workers, plan.peaks, chance, gaps_s, after_round=undo)
             _add(result, resource, samples)
         result.add(GAPS, "", 1000 * quantile(gaps_s, 0.99))
         result.events = messages.events(began)
