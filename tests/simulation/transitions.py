@@ -267,6 +267,12 @@ class Transitions:
             self._synchronized[key] = {}
         elif old is not None and (_confirmed(old, new) or _deferred(old, new, item)):
             self._synchronized[key] = dict(new.desired.by_name)
+        elif (
+            old is not None
+            and old.desired
+            and new.confirmed_generation == old.generation != old.confirmed_generation
+        ):
+            self._synchronized[key] = dict(old.desired.by_name)  # the same report has recorded an instant change
         proved = old is not None and new.fence is not None and new.fence.generation >= new.generation
         rebuilt = isinstance(item, ResourceState) or (proved and isinstance(item, NodeSnapshot | StatusReply))
         if rebuilt and (old is None or new.generation > old.generation):
