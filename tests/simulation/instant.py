@@ -156,7 +156,8 @@ class Instant:
             for name, baseline in (record.baselines or {}).items():
                 is_new = old is None or (old.baselines or {}).get(name) != baseline
                 if is_new and released:  # its owner takes over the limits in force
-                    self.values.discard((record.runtime_id, name, baseline.value))
+                    if (record.runtime_id, name, baseline.value) in self.values:
+                        self._system.kernels[record.node].given.add((record.name, name, baseline.value))
                 elif is_new and self._is_only_instant(record, name, baseline.value):
                     raise Violation(KEPT, f"{record.key}: {name} has become its baseline: {baseline}")
 
