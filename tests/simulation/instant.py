@@ -182,5 +182,6 @@ class Instant:
                 record = self._system.monitor.ledger.workloads.get((node, truth.name))
                 if record is None or not truth.running or record.sync_state is SyncState.FAILED:
                     continue  # `rest.py` checks that the cause of a failure exists
-                if truth.instant or record.unrecorded:
+                instant = truth.instant.keys() & truth.limits.by_name.keys()  # a rollback may have lifted a limit
+                if instant or record.unrecorded:
                     yield f"27: {node}/{truth.name} has the unrecorded change {truth.instant or record.unrecorded}"

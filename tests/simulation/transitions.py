@@ -251,7 +251,11 @@ class Transitions:
         settled = {} if before.withheld else settled
         in_force = (before.actual or Limits()).by_name
         recorded = (before.instant or Limits()).by_name.items() & before.desired_limits.by_name.items()
-        settled = {**settled, **dict(recorded), **(before.unrecorded or Limits()).by_name}
+        unrecorded = dict((before.unrecorded or Limits()).by_name)
+        more_is_desired = unrecorded.get("memory_limit", math.inf) < (before.desired_limits.memory_limit or 0)
+        if more_is_desired and before.confirmed_start != before.start:  # the reconcile of this run covers it
+            del unrecorded["memory_limit"]
+        settled = {**settled, **dict(recorded), **unrecorded}
         for name in row.target.by_name:
             goes_to = row.rollback.by_name.get(name)
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)

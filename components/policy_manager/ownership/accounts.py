@@ -60,11 +60,14 @@ def unchanged_accounts(workload: Workload, now: float) -> dict[str, Account]:
     accounts = {}
     for name, limit in workload.limits(now).items():
         baseline = reported.baselines.get(name)
+        account = Account(baseline=limit, given=limit, need=limit)
         if baseline is not None and KINDS[name].same(baseline.value, limit):
-            revision, by_hand = baseline.revision, bool(baseline.manual)
+            account = replace(account, revision=baseline.revision, by_hand=bool(baseline.manual))
+        elif baseline is not None and baseline.value < limit and name not in reported.desired:
+            # While an action is open, ResourceManager does not say yet whether this is an instant raise.
+            account = replace(account, baseline=baseline.value, revision=baseline.revision)
         else:
-            revision, by_hand = 0, guessing.is_set_by_hand(reported, name)
-        account = Account(baseline=limit, revision=revision, given=limit, need=limit, by_hand=by_hand)
+            account = replace(account, by_hand=guessing.is_set_by_hand(reported, name))
         accounts[name] = _with_policy_baseline(workload, name, account)
     return accounts
 

@@ -8,6 +8,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from schemas.performance import Indicator
+from schemas.resources import Baseline
 from schemas.scaling import ScalingAction
 from tests.policy_manager.driver import IDLE, PolicyDriver, degraded, final, recovered, state
 
@@ -139,6 +140,14 @@ def test_a_throttled_service_gets_weight_too_once_a_neighbour_has_got_it(tmp_pat
     throttled = Strain(cpu_throttled_percent=15, cpu_pressure_percent=40)
     action = driver.action(degraded("e-2", "radio", strain=throttled, **late))
     assert action.target == Limits(cpu_limit=2000, cpu_shares=4096)
+
+
+def test_an_instant_raise_that_is_not_recorded_yet_does_not_become_the_baseline(tmp_path):
+    driver, baselines = PolicyDriver(tmp_path), {"cpu_limit": Baseline(value=250, revision=1, assumed=True)}
+    driver.deliver(state(actual=LIMITS, desired=Limits(memory_limit=512), baselines=baselines))
+    assert driver.action(degraded("e", limits=LIMITS)).target == Limits(cpu_limit=2000)
+    driver.wait(0.5)
+    assert driver.retained["scaling/demand/hpc-1/nav"].baseline.cpu_limit == 250
 
 
 def test_a_crash_loop_does_not_wait_for_the_cooldown_of_a_raise_that_it_outran(tmp_path):
