@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 from components.resource_manager.records import Stage
 from schemas.enums import DesiredOperation, Reason
 from schemas.resources import DesiredReply, DesiredRequest, ValidateReply, ValidateRequest
-from tests.simulation.allocation import allocation, allocations, rows_of
+from tests.simulation.allocation import allocation, allocations
 from tests.simulation.processes import IDLE_TICK_S, Life
 from tests.simulation.step import Step
 from tests.simulation.uses import Uses
@@ -54,7 +54,7 @@ class Grants:
             reply.reason in _SHORTAGES and reply.verdict is None
         )  # a verdict is RECORD's, which knows the weight
         if short and asked.attempt > refused and record is not None and not record.withheld:
-            cpu, memory = allocation(record, rows_of(step.ledger, record.key))
+            cpu, memory = allocations(step.ledger, self._system.settings, asked.node)[record.key]
             if (asked.requested_cpu or 0) <= cpu and (asked.requested_memory or 0) <= memory:
                 raise Violation("1 (what does not rise needs no room)", f"{asked.id}: {reply.reason}")
 

@@ -148,4 +148,5 @@ class Policies:
         yield from (cpu for name in names for cpu in kernel.released_with[name])
         yield from (value for who, limit, value in kernel.given if limit == "cpu_limit" and who in names)
         asked = (one for one in self._system.requester.asked.values() if one.node == node and not one.dry_run)
-        yield from (one.target.cpu_limit for one in asked if one.workload_id in names)
+        ids = {one for one in kernel.births if one.split("-")[1] in names}  # with those of its predecessors
+        yield from (one.target.cpu_limit for one in asked if one.workload_id in names | ids)
