@@ -224,7 +224,13 @@ def test_whatever_is_started_first_drift_from_before_is_mended(bench: Place, ord
         time.sleep(0.7)
     found = bench.client.await_message("resources/reconcile", since=since, timeout_s=30)
     assert found["desired"] == desired
-    bench.client.state(NODE, "victim", lambda b: b["sync_state"] == "SYNCHRONIZED", since=since)
+    # The broker may have kept a snapshot from before the drift, so an earlier SYNCHRONIZED proves nothing.
+    drifted = bench.client.state(
+        NODE, "victim", lambda b: b.get("actual", {}).get("cpu_limit") == 440, since=since
+    )
+    bench.client.state(
+        NODE, "victim", lambda b: b["sync_state"] == "SYNCHRONIZED" and b["revision"] > drifted["revision"]
+    )
     assert bench.agrees()["desired"] == desired
 
 
