@@ -143,7 +143,9 @@ class Instant:
     def take(self, step):
         """Judge the records that a turn of ResourceManager has changed."""
         for old, record in step.changed_records if self.values else ():
-            if record.instant is not None and (old is None or record.instant is not old.instant):
+            if record.instant is not None and (
+                old is None or record.instant is not old.instant or record.desired != old.desired
+            ):
                 recorded = record.instant.by_name.items() & record.desired_limits.by_name.items()
                 self._system.monitor.wished[record.key].update(name for name, _ in recorded)
             drifts = record.sync_state is SyncState.DRIFT_DETECTED and (
