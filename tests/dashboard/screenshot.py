@@ -35,7 +35,7 @@ def take(file, workloads):
         for number in range(workloads - 2):
             podman.run(f"idle-{number + 1}", "sleep", "1000", cpus=0.01, memory_mib=16)
         programs.nginx(podman, "navigation", port, page_kb=page_kb, **service)
-        programs.xz(podman, "indexer", threads=CPUS, **ours.job(64 * CPUS, 0))
+        programs.xz(podman, "indexer", threads=CPUS, **ours.job(64 * CPUS, 0, probed=True))
         with users_of(port, load, REQUEST_MS / 1000):
             time.sleep(SECONDS)
             with watched(browser, f"http://127.0.0.1:{page_port}/#workload={NODE}/navigation") as seen:
