@@ -11,7 +11,18 @@ from typing import Any, NamedTuple
 
 from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.baselines import cpu_seconds, resident_mib
-from tests.bench.in_force import ECU, FEW_CPU, REST_S, Taken, await_use, back, one_scaling, quota_file, sections
+from tests.bench.in_force import (
+    ECU,
+    FEW_CPU,
+    ONLY_CHAIN,
+    REST_S,
+    Taken,
+    await_use,
+    back,
+    one_scaling,
+    quota_file,
+    sections,
+)
 from tests.bench.report import Report, quantile
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import running_broker
@@ -87,7 +98,7 @@ def up_on(
 
 @contextmanager
 def side(release: Release, folder: Path) -> Iterator[Side]:
-    with up_of(release, folder, sections()) as up:
+    with up_of(release, folder, sections() | (ONLY_CHAIN if release is OURS else {})) as up:
         made = up.podman.run(ECU, "sh", "-c", "while :; do :; done", cpus=FEW_CPU / 100_000, memory_mib=64)
         box = Box(up.podman, ECU, made)
         with ForeignClient(up.port) as client:

@@ -48,6 +48,8 @@ HOPS: Final = (
     ("→ outcome", "perf/outcome"),
 )
 """Steps of the chain, as a bystander hears them on the bus."""
+ONLY_CHAIN = {"policy_manager": {"instant": False}}
+"""The container spins, so the watcher would raise it before any metric could."""
 
 
 class Bystander(ForeignClient):
@@ -89,7 +91,11 @@ def _taken(scale: Scale, progress: Progress, *, together: bool = False) -> Taken
         with (
             PrivatePodman(folder / "podman") as podman,
             Fleet(
-                folder, f"mqtt://127.0.0.1:{broker.port}", _agent(podman), sections(), together=together
+                folder,
+                f"mqtt://127.0.0.1:{broker.port}",
+                _agent(podman),
+                sections() | ONLY_CHAIN,
+                together=together,
             ) as fleet,
         ):
             with Bystander(broker.port) as client:
