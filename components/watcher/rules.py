@@ -5,7 +5,7 @@ present rate, multiply the limit by `factor`.
 
 CPU: if the limit has held the container back for a tenth of a period, and the container then uses up its next
 quota too, multiply the limit by `factor`. Repeat that as long as it uses up each new quota, up to a whole CPU.
-A queue does so at once: 100m become 200m after 10 ms, 400m after 30 ms and 1000m after 70 ms, and the container
+A queue does so at once: 100m become 200m after 8 ms, 400m after 24 ms and 1000m after 56 ms, and the container
 runs all that time. A burst ends earlier, and so gets only what it needs.
 
 On a full node, the CPU comes from neighbours, and each keeps a quarter more than it uses. Against a queue it also
@@ -60,7 +60,7 @@ class Need(NamedTuple):
 
 
 class _Suspicion(NamedTuple):
-    """A container was held back. If it uses a whole quota beyond `used_us` by `until`, it is short of CPU."""
+    """A container was held back. If it uses up a quota beyond `used_us` by `until`, it is short of CPU."""
 
     until: float
     used_us: int

@@ -15,7 +15,8 @@ SATURATED_S: Final = 1.5 * CFS_PERIOD_S
 RELIEVED_S: Final = 5 * CFS_PERIOD_S
 """A saturation has ended when none was seen for this long.
 
-A busy neighbour can interrupt it for a shorter time.
+A busy neighbour can interrupt it for a shorter time. A saturation must also last this long before the service
+claims more than its limit from the usage of others.
 """
 MEAN_S: Final = 9.5 * CFS_PERIOD_S
 """A mean usage covers ten periods, less the jitter of the samples.

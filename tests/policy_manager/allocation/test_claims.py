@@ -29,3 +29,11 @@ def test_a_claim_grows_with_a_whole_mean(limits, claimed):
         name="app", now=len(limits) / 10, serves=True, limits={CPU_LIMIT: limits[-1]}, record=record, usage=usage
     )
     assert claim(facts, CPU_LIMIT, 2000, peak=None, owed=0).use == claimed
+
+
+def test_a_busy_service_claims_twice_its_usage_against_an_equal():
+    usage, sample = Usage(), ContainerUse(workload_id="app", usage=Amount(cpu=400), limits=Limits(cpu_limit=1000))
+    for second in range(3):
+        usage.add(sample, second, DEFAULT_SIGNS)
+    facts = Facts(name="app", now=2, serves=True, limits={CPU_LIMIT: 1000}, usage=usage)
+    assert claim(facts, CPU_LIMIT, 1000, peak=None, owed=0).busy == 800
