@@ -6,7 +6,7 @@ import time
 import psutil
 import pytest
 
-from components.tools.cli.demo.twins import CREATED_MIB, SCRIPT, survives_its_peak
+from components.tools.cli.demo.twins import CREATED_MIB, PEAK_FACTOR, SCRIPT, survives_its_peak
 from tests.cli.system import Configuration
 from tests.fixtures.podman import Box
 from tests.fixtures.waiting import eventually
@@ -51,19 +51,20 @@ def watcher_of(system):
 
 def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, start):
     boxes = [start("first"), start("second")]
-    twin = start("twin", labels=SERVICE | {"piriscale.instant": "false"})
+    twin = start("twin", labels=SERVICE | {"piriscale.enabled": "false"})
+    begin = system.client.mark()
     for box in boxes * 2:
         mark = system.client.mark()
         assert survives_its_peak(box.podman, box.name)
-        system.client.await_message(
-            f"node/{NODE}/instant", lambda one, box=box: one["workload_id"] == box.name, since=mark
-        )
+        # Where memory fills slowly, an ordinary raise can come before an instant one. Either is recorded.
         state = system.client.state(
-            NODE, box.name, lambda one: one["sync_state"] == "SYNCHRONIZED" and "instant" in one, since=mark
+            NODE, box.name, lambda one: one["desired"]["memory_limit"] > PEAK_FACTOR * CREATED_MIB, since=mark
         )
-        assert state["instant"]["memory_limit"] > state["baselines"]["memory_limit"]["value"] == CREATED_MIB
+        assert state["baselines"]["memory_limit"]["value"] == CREATED_MIB
         assert sum(one.memory >> 20 for one in (*boxes, twin)) <= 6 * CREATED_MIB
         eventually(lambda box=box: box.memory >> 20 == CREATED_MIB, "the memory has returned")
+    raised = {one["workload_id"] for one in system.client.heard(f"node/{NODE}/instant", begin)}
+    assert raised == {"first", "second"}
     assert not survives_its_peak(twin.podman, "twin")
 
 
