@@ -17,6 +17,7 @@ from components.resource_manager.records import (
     Stamp,
     SyncEvent,
     WorkloadRecord,
+    equal_part,
     failed,
     replace,
 )
@@ -77,6 +78,7 @@ def confirm_desired(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> W
     confirmed = replace(
         record,
         synchronized=record.desired,
+        instant=equal_part(record.instant, record.desired),
         confirmed_generation=record.generation,
         confirmed_start=NO_START if lost_since else record.start,
     )
@@ -115,7 +117,7 @@ def roll_back(
 def release_limits(work: UnitOfWork, record: WorkloadRecord, names: frozenset[str]) -> WorkloadRecord:
     """Remove the named limits from the desired state. If none remain, the workload is no longer managed."""
     desired = record.desired_limits.only(set(record.desired_limits.by_name) - names)
-    record = replace(record, restoring=record.restoring - names)
+    record = replace(record, restoring=record.restoring - names, instant=equal_part(record.instant, desired))
     if desired.empty:
         return work.save(replace(record, desired=None, synchronized=None), SyncEvent.RELEASED)
     synchronized = record.synchronized and record.synchronized.only(set(desired.by_name))
@@ -128,6 +130,7 @@ def release(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     released = replace(
         record,
         desired=None,
+        instant=None,
         unlimited=frozenset(),
         restoring=frozenset(),
         synchronized=None,

@@ -184,7 +184,7 @@ class WorkloadRecord:
     restoring: frozenset[str] = frozenset()
     """Limits that are in `desired` only to roll back a failed action. Afterwards they are released."""
     instant: Limits | None = None
-    """The last instant change of each limit that became desired. A later action may have replaced it."""
+    """The instant changes that became desired. One that an action replaces stays until that is confirmed."""
     synchronized: Limits | None = None
     """The last desired state that was confirmed."""
     confirmed_generation: int = 0

@@ -2,9 +2,11 @@
 
 import pytest
 
+from schemas.codec import Cleared
 from schemas.enums import CauseType, SyncState
 from schemas.instant import InstantChange, Permit, PermitRequest
 from schemas.limits import Amount
+from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
 from tests.integration.queues import QueueVehicle
 from tests.integration.status import needs
@@ -212,6 +214,22 @@ def test_a_manual_action_after_an_instant_raise_sets_the_baseline():
     car.wait(2)
     assert (car.memory("app"), car.state("app").baselines["memory_limit"].value) == (300, 300)
     assert car.permitted()["app"]["memory_limit"] == 1024
+
+
+@pytest.mark.parametrize("ended_by", ["action", "release"])
+def test_a_limit_that_equals_an_ended_instant_raise_is_not_called_instant(ended_by):
+    car = SmallNode()
+    car.serve("app")
+    assert car.peak("app", 70, mib_s=200)
+    car.wait(2)
+    assert car.state("app").instant.memory_limit == 128
+    if ended_by == "action":
+        car.scale("app", memory_limit=300)
+    else:
+        car.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "app"}))
+    car.scale("app", memory_limit=128)
+    car.wait(2)
+    assert (car.state("app").desired.memory_limit, car.state("app").instant) == (128, None)
 
 
 def test_an_instant_raise_right_after_a_restart_does_not_replace_a_higher_desired_limit():
