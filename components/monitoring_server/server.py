@@ -50,7 +50,8 @@ UNKNOWN_PAUSE_SHARE: Final = 0.25
 That is after 0.25 s at first, and after 2 s when the episode is 8 s old.
 """
 SWEEP_S: Final = 10.0
-_WITHOUT_CAUSE: Final = frozenset({Reason.NO_BOTTLENECK, Reason.NO_DATA})
+_WITHOUT_CAUSE: Final = frozenset({Reason.NO_BOTTLENECK, Reason.NO_DATA, Reason.NO_EFFECT})
+"""After these outcomes, better evidence is worth an event. An event just after an undone raise has none."""
 SETTLED_S: Final = 10.0
 """This long after its start, the server knows which agents exist."""
 

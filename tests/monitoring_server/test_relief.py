@@ -113,11 +113,12 @@ def test_what_works_in_bursts_uses_their_mean_though_most_looks_see_nothing() ->
     assert [event.usage for event in told] == [Amount(cpu=100, memory=100)]
 
 
-def test_an_event_from_before_its_container_was_looked_at_is_asked_again_as_soon_as_it_was() -> None:
+@pytest.mark.parametrize("reason", [Reason.NO_BOTTLENECK, Reason.NO_EFFECT])
+def test_an_event_from_before_its_container_was_looked_at_is_asked_again_as_soon_as_it_was(reason) -> None:
     monitor = MonitorDriver(SLOW)
     look(monitor, 50)
     (first,) = monitor.latency(450, 450, 450)
-    monitor.answer(first, reason=Reason.NO_BOTTLENECK)
+    monitor.answer(first, reason=reason)
     assert looks(monitor, 2, 50, cpu_throttled_percent=40) == []
     (second,) = look(monitor, 50, cpu_throttled_percent=40)
     assert (second.episode_id, second.strain) == (first.episode_id, Strain(cpu_throttled_percent=40))

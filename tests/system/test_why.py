@@ -163,13 +163,14 @@ def test_an_oom_kill_of_redis_on_a_busy_node(system, podman, restart):
     with outside_load():
         benchmark = ["redis-benchmark", "-p", str(port), "-q"]
         subprocess.run([*benchmark, "-n", "30000", "-t", "get"], capture_output=True, timeout=WITHIN_S, check=True)
-        # One command that allocates 400 MB, so that no raise can be in time.
+        # One command that allocates 400 MB, which is more than the default maximum.
         fill = [*benchmark, "-n", "1", "-c", "1", "setrange", "key", "400000000", "x"]
         subprocess.run(fill, capture_output=True, timeout=WITHIN_S, check=False)
         printed(system, "OOM-killed", "why", name)
     text = printed(system, "killed for lack of memory at its own limit", "why", name)
-    assert "recovered" not in text and "piriscale.preallocate" in text
-    assert "OOM-killed" in cli(system, "history", name, "--episodes").stdout
+    assert "recovered" not in text
+    assert ("piriscale.memory-max=512Mi" if "own limit of 256 MiB" in text else "piriscale.preallocate") in text
+    printed(system, "OOM-killed", "history", name, "--episodes")
     limit = re.search(r"at its own limit of (\d+ MiB)", text)[1]
     printed(system, f"1 OOM kill at {limit}", "recommend", name)
 
@@ -196,14 +197,25 @@ def test_its_cache(system, podman):
 
 
 def test_neighbours(system, podman):
-    one_processor = ["--cpuset-cpus=0"]
     podman.run("bystander", cpus=0.05)
-    programs.xz(podman, "hog", options=[*one_processor, "--cpu-shares=65536"])
-    busy(podman, "crowded", 0.5, options=one_processor)
+    programs.xz(podman, "hog", threads=2 * CPUS, options=["--cpu-shares=65536"])
+    busy(podman, "crowded", 0.5)
     with late(system, "crowded"):
         found = why(system, "crowded", "NEIGHBOURS")
         assert named(found) == ["hog"]
         assert cli(system, *found["remedy"]["paste"].split()[1:]).exit_code == 0
+
+
+def test_a_neighbour_on_its_processor_is_named_also_after_more_weight_was_in_vain(system, podman):
+    one_processor = ["--cpuset-cpus=0"]
+    podman.run("bystander", cpus=0.05)
+    programs.xz(podman, "hog", options=[*one_processor, "--cpu-shares=65536"])
+    busy(podman, "pinned", 0.5, options=one_processor)
+    with late(system, "pinned"):
+        assert named(why(system, "pinned", "HARDWARE")) == ["hog"]
+        printed(system, "did not help", "why", "pinned")
+        time.sleep(3)  # the raise is taken back, and the next event follows
+        assert "pinned to the same CPUs as hog" in cli(system, "why", "pinned").stdout
 
 
 def test_load_outside_containers(system, podman):
