@@ -5,6 +5,7 @@ import { CPU, rooms, rows, sections } from './live.js';
 import { middle, natural } from './words.js';
 
 const FEW = 3; // up to so many nodes get a line each, with names in their bars
+const NAMED = 8; // the most workloads that are named below a bar
 
 export function drawNodes() {
   const nodes = rows('nodes').sort((a, b) => natural(a.node, b.node));
@@ -61,13 +62,18 @@ function fill(track, slices, label) {
 
 const titleOf = (slice) => (slice.kind === 'extra' ? `${slice.text} raised` : slice.text);
 
-/** Most parts are too narrow for a name, so a line below the bar names the workloads from left to right. */
+/** Most parts are too narrow for a name, so a line below the bar names the largest workloads from left to right. */
 function namesOf(slices) {
   const parts = new Map();
-  for (const { workload, text } of slices.filter((slice) => slice.workload)) {
-    parts.set(workload, parts.has(workload) ? parts.get(workload) + text.slice(workload.length) : text);
+  for (const { workload, text, amount } of slices.filter((slice) => slice.workload)) {
+    const before = parts.get(workload);
+    parts.set(workload, before ? { text: before.text + text.slice(workload.length), amount: before.amount + amount } : { text, amount });
   }
-  return [...parts.values()].map((text) => text.replaceAll(' ', '\u00a0')).join(' · ');
+  const all = [...parts.values()];
+  const largest = [...all].sort((a, b) => b.amount - a.amount).slice(0, NAMED);
+  const texts = all.filter((one) => largest.includes(one)).map((one) => one.text);
+  if (all.length > NAMED) texts.push('and more');
+  return texts.map((text) => text.replaceAll(' ', '\u00a0')).join(' · ');
 }
 
 function makeSlice(slice) {
