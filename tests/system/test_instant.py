@@ -2,6 +2,7 @@
 
 import signal
 import time
+from functools import partial
 
 import psutil
 import pytest
@@ -49,6 +50,11 @@ def watcher_of(system):
     return found
 
 
+def has_returned(state, after):
+    is_later = state["generation"] > after["generation"] and state["sync_state"] == "SYNCHRONIZED"
+    return is_later and state["actual"]["memory_limit"] == CREATED_MIB
+
+
 def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, start):
     boxes = [start("first"), start("second")]
     twin = start("twin", labels=SERVICE | {"piriscale.enabled": "false"})
@@ -62,7 +68,8 @@ def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, star
         )
         assert state["baselines"]["memory_limit"]["value"] == CREATED_MIB
         assert sum(one.memory >> 20 for one in (*boxes, twin)) <= 6 * CREATED_MIB
-        eventually(lambda box=box: box.memory >> 20 == CREATED_MIB, "the memory has returned")
+        system.client.state(NODE, box.name, partial(has_returned, after=state), since=mark)
+        assert box.memory >> 20 == CREATED_MIB
     raised = {one["workload_id"] for one in system.client.heard(f"node/{NODE}/instant", begin)}
     assert raised == {"first", "second"}
     assert not survives_its_peak(twin.podman, "twin")

@@ -31,9 +31,10 @@ class MemoryPeaks:
     def __init__(self, screen: Console, twins: Twins, session: Session) -> None:
         self._screen, self._twins, self._session = screen, twins, session
         self._permit: PermitStatus | None = None
-        self._verified_mib: dict[str, int] = {}
+        self._returned: set[str] = set()
+        """The services for which the chain has verified the return to their created limit."""
         self._most_mib = dict.fromkeys(twins.names, twins.created_mib)
-        """The highest limit of each container that the chain has verified."""
+        """The highest limit of each container that was both recorded and in force."""
 
     def run(self) -> tuple[dict[str, Any], list[str]]:
         """Returns the result for `--json`, and the problems. Raises CliError and PrivatePodmanError."""
@@ -69,9 +70,9 @@ class MemoryPeaks:
             self._listen()
             say(f"• {name} was OOM-killed: its memory grew faster than the agent could follow", style="bold red")
             return self._fate(name, survived=False)
-        self._await(lambda: None if self._most_mib[name] > created else f"no raise of {name} was verified")
-        say(f"• {name} survived, and the chain has recorded and verified the raise", style="bold green")
-        self._await(lambda: None if self._verified_mib[name] == created else f"{name} did not return its memory")
+        self._await(lambda: None if self._most_mib[name] > created else f"no raise of {name} was recorded")
+        say(f"• {name} survived, and the chain has recorded the raise", style="bold green")
+        self._await(lambda: None if name in self._returned else f"{name} did not return its memory")
         say(f"• {name} is back at {created} MiB, so the memory is free for the next peak")
         return self._fate(name, survived=True)
 
@@ -123,8 +124,14 @@ class MemoryPeaks:
                         f"{change.after.memory_limit} MiB: it used {change.used_memory} MiB, "
                         f"and grew by {change.growth_mib_s} MiB/s"
                     )
-                case ResourceState(workload_id=name, sync_state=SyncState.SYNCHRONIZED, actual=actual) if (
-                    name in self._twins.names and actual and actual.memory_limit
-                ):
-                    self._verified_mib[name] = actual.memory_limit
-                    self._most_mib[name] = max(self._most_mib[name], actual.memory_limit)
+                case ResourceState(workload_id=name) as state if name in self._twins.names:
+                    self._follow(state)
+
+    def _follow(self, state: ResourceState) -> None:
+        """After a short peak, the return can begin before the raise was ever SYNCHRONIZED."""
+        name, mib = state.workload_id, state.actual and state.actual.memory_limit
+        if mib and state.desired and state.desired.memory_limit == mib:
+            self._most_mib[name] = max(self._most_mib[name], mib)
+            is_back = mib == self._twins.created_mib < self._most_mib[name]
+            if is_back and state.sync_state is SyncState.SYNCHRONIZED:
+                self._returned.add(name)
