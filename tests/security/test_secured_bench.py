@@ -213,8 +213,8 @@ def test_an_engineer_watches_and_examines(bench: Bench) -> None:
     examined = json.loads(bench.person("doctor", "--json").stdout)
     about_the_bus = [one for one in examined if one["area"] in ("broker", "rights", "limits", "system")]
     assert len(about_the_bus) > 3
-    silent = "navigation on hpc-1 has a threshold, but no metrics arrive from it"  # true between two tests
-    assert [one for one in about_the_bus if one["level"] != "ok" and one["text"] != silent] == []
+    silent = "navigation · hpc-1 · its samples of latency_ms have stopped"  # true between two tests
+    assert [one for one in about_the_bus if one["level"] != "ok" and silent not in one["text"]] == []
 
 
 def test_prometheus_and_the_page_see_it(bench: Bench) -> None:
