@@ -63,6 +63,8 @@ class State(TypedDict):
     """The number of the plan in force; 0: there is none."""
     changed_at: float | None
     """When the watcher last changed a limit."""
+    grew_at: dict[str, float]
+    """When the watcher last saw a container's memory grow."""
     claims: dict[str, Claim]
     unrecorded: dict[str, dict[str, list[int]]]
     """By limit, the values that the watcher has written since Podman was last told, the newest last."""
@@ -70,7 +72,7 @@ class State(TypedDict):
 
 def empty_state() -> State:
     """The state before the first permit."""
-    return State(plan=0, changed_at=None, claims={}, unrecorded={})
+    return State(plan=0, changed_at=None, grew_at={}, claims={}, unrecorded={})
 
 
 class Store(Protocol):

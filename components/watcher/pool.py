@@ -13,6 +13,8 @@ from components.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Claim, Member,
 
 OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
+STEADY_S: Final = 0.5
+"""Memory is steady after this long without growth."""
 VALUES_KEPT: Final = 8
 """An observation may be older than the newest few changes, and must still be recognized."""
 WORTH: Final = 0.1
@@ -57,6 +59,12 @@ class Pool:
         """Load the plan if the agent has replaced it."""
         with self._store.locked() as state:
             self._follow(state)
+
+    def note_growth(self, key: str, now: float) -> None:
+        """Tell the agent that a container's memory has grown."""
+        with self._store.locked() as state:
+            state["grew_at"][key] = now
+            self._store.save(state)
 
     def give(self, key: str, name: str, wanted: int, idle: Mapping[str, int], now: float) -> list[Change]:
         """Raise a limit as close to `wanted` as the plan and the free capacity allow.
@@ -135,6 +143,7 @@ class Pool:
             self._use(plan, number)
             state["plan"] = number
             state["claims"] = {key: one for key, one in state["claims"].items() if _claimed(state, key, now)}
+            state["grew_at"] = {key: at for key, at in state["grew_at"].items() if key in plan["members"]}
             state["unrecorded"] = {key: one for key, one in state["unrecorded"].items() if key in plan["members"]}
             self._store.save(state)
 
@@ -142,6 +151,14 @@ class Pool:
         """See `State.unrecorded`. Call this after reading the kernel, so that it covers what was read."""
         with self._store.locked() as state:
             return state["unrecorded"]
+
+    def may_outgrow(self, key: str, memory: int | None, now: float) -> bool:
+        """Whether a container's memory grows, and an update with this memory limit would give it no more."""
+        with self._store.locked() as state:
+            self._follow(state)
+            if key not in self.cgroups or now - state["grew_at"].get(key, -math.inf) >= STEADY_S:
+                return False
+            return (memory or 0) <= (self._limit(key, MEMORY) or -1)
 
     def claim(self, key: str, target: Amounts, now: float, until: float, *, is_reconcile: bool = False) -> Claimed:
         """Take the capacity for an ordinary update, until `release` is called or `until` has come.

@@ -29,6 +29,8 @@ LOOKAHEAD_S: Final = 0.04
 """Four readings, because the watcher may have to wait for a processor."""
 GROWN_SHARE: Final = 0.02
 """Memory has grown when it exceeds an earlier level by this share of the limit. Less is the jitter of a heap."""
+HIGHEST_S: Final = 5.0
+"""Memory that only returns to a level from this many seconds ago swings with the work, and does not grow."""
 FULL_SHARE: Final = 0.9
 """Above this share of the limit, memory can grow at the expense of the page cache while the total stands still."""
 
@@ -67,6 +69,14 @@ class _Suspicion(NamedTuple):
     throttled_ms: int
 
 
+class _Highest(NamedTuple):
+    """The most memory that a container has used under a limit lately."""
+
+    used: float
+    limit: int
+    at: float
+
+
 class MemoryRule:
     """Follows the memory of one container, in MiB."""
 
@@ -76,6 +86,7 @@ class MemoryRule:
         self._used = self._level = math.inf
         """The unreclaimable memory at the last reading, and its lowest value so far."""
         self._at = 0.0
+        self._highest = _Highest(math.inf, 0, -math.inf)
 
     def may_have_grown(self, total: float, limit: int) -> bool:
         """Whether the unreclaimable memory must be read, which costs ten times as much as reading the total."""
@@ -85,6 +96,15 @@ class MemoryRule:
     def unchanged(self, now: float) -> None:
         """Note that the memory was the same at `now`, so that later growth is not spread over that time."""
         self._at = max(self._at, now)
+
+    def is_new_high(self, used: float, limit: int, now: float) -> bool:
+        """Whether a reading is clearly above the recent ones. Call this before `need`."""
+        if limit != self._highest.limit or now - self._highest.at > HIGHEST_S:
+            self._highest = _Highest(min(self._used, used), limit, now)
+        is_higher = used >= self._highest.used + GROWN_SHARE * limit
+        if is_higher:
+            self._highest = _Highest(used, limit, now)
+        return is_higher
 
     def need(self, used: float, limit: int, factor: float, now: float) -> Need | None:
         """The raise that a reading calls for; None: it needs none."""

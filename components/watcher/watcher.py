@@ -59,6 +59,8 @@ class _Watched:
         self.memory_limit: int | None = None
         """The limit at the last reading; None: it must be read again."""
         self.memory_period_s = MEMORY_PERIOD_S[1]
+        self.has_grown = False
+        """Whether its memory has grown, and the agent has not been told yet."""
 
 
 class _Group:
@@ -140,6 +142,9 @@ class Watcher:
             one.cgroup.close()
             one.limit_due_at[name] = now + ENDED_RETRY_S
             return
+        if one.has_grown:
+            self._pool.note_growth(one.key, now)
+            one.has_grown = False
         if need is not None and name == CPU:
             yield from self._raise_cpu(one, need, now)
         elif need is not None:
@@ -166,7 +171,9 @@ class Watcher:
         one.memory.unchanged(still_at)
         if one.memory.may_have_grown(one.cgroup.memory_total(), one.memory_limit or 0):
             one.memory_limit = limit = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY]
-            need = one.memory.need(one.cgroup.memory_used(), limit, one.member["factor"], now)
+            used = one.cgroup.memory_used()
+            one.has_grown = one.memory.is_new_high(used, limit, now)
+            need = one.memory.need(used, limit, one.member["factor"], now)
             raisable = limit < one.member["most"][MEMORY]
             one.memory_period_s = one.memory.period_s(limit) if raisable else MEMORY_PERIOD_S[1]
             need = need if raisable else None

@@ -123,6 +123,15 @@ def test_memory_in_use_is_never_returned():
     assert car.memory("a") >= 128
 
 
+def test_memory_is_not_returned_while_a_slow_peak_still_grows():
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("a", "b")
+    for tenth, _ in enumerate(car.run(15, 0.1)):
+        car.need("a", memory=10 + tenth)
+    assert car.memory("a") == 256
+    assert CauseType.RESTORE not in {one.cause.type for one in car.all(ScalingAction)}
+
+
 def test_a_leak_ends_at_its_maximum_and_is_named():
     car = SmallNode(memory=2 * 64 + 2 * 192)
     car.serve("leak", priority="0")

@@ -67,13 +67,16 @@ class WatcherProcess:
     def pool_for_agent(self):
         """For a new life of the agent. The shared files outlive both processes."""
         pool = self._pool(lambda *change: self._instant.written_again(self._kernel, *change))
-        return SharedPool(pool, self, self._now, in_use=self._files.plan is not None)
+        return SharedPool(pool, self, self._now, in_use=self._files.plan is not None, sleep=self._sleep)
 
     def _pool(self, write):
         return Pool(self._files, lambda key, _member: Cgroup(self._kernel, key, write))
 
     def _now(self):
         return self._kernel.process.now().monotonic
+
+    def _sleep(self, seconds):
+        self._kernel.process.sleep(seconds)
 
     def permit_until(self, expires_at):
         self._expires_at = expires_at

@@ -2,6 +2,7 @@
 
 import logging
 import threading
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
@@ -9,7 +10,7 @@ from typing import Final, NamedTuple
 from components.common.component import Refusal
 from components.node_agent.instant.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
-from components.watcher.plan import Amounts, Member, Plan
+from components.watcher.plan import MEMORY, Amounts, Member, Plan
 from components.watcher.pool import Pool
 from schemas.enums import Reason
 from schemas.limits import ROOMS, Limits
@@ -18,6 +19,7 @@ _log = logging.getLogger(__name__)
 
 CLAIM_S: Final = 120.0
 """A claim ends after this long if its update never does, as when the agent dies in it."""
+POLL_S: Final = 0.05
 
 
 class Claim(NamedTuple):
@@ -35,9 +37,18 @@ class Claim(NamedTuple):
 class SharedPool:
     """Thread-safe. Its methods raise QueryFailedError if the shared files cannot be used."""
 
-    def __init__(self, pool: Pool, watcher: WatcherHandle, clock: Callable[[], float], *, in_use: bool) -> None:
+    def __init__(
+        self,
+        pool: Pool,
+        watcher: WatcherHandle,
+        clock: Callable[[], float],
+        *,
+        in_use: bool,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
         """Unless the files are `in_use` from an earlier agent, they are not touched before the first permit."""
         self._pool, self._watcher, self._clock, self._in_use = pool, watcher, clock, in_use
+        self._sleep = sleep
         self._lock = threading.Lock()
         self._watched: dict[str, frozenset[str]] = {}
         self._expires_at = 0.0
@@ -93,6 +104,19 @@ class SharedPool:
             for key in noted.keys() & read.keys()
         }
         return {key: part for key, part in parts.items() if not part.empty}
+
+    def await_steady_memory(self, container: Container, target: Limits, until: float) -> None:
+        """Hold an update back while the container's memory grows, at most until this time.
+
+        From Podman 5.1 on, every call writes the memory limit, even a call that changes another limit. If the
+        watcher raises it meanwhile and the container uses that room, the call kills it under cgroup v2.
+        An update that gives more memory is needed at once, and does not wait.
+        """
+        while self.is_watched(container, MEMORY) and self._clock() < until:
+            with self._shared() as pool:
+                if not pool.may_outgrow(container.id, target.memory_limit, self._clock()):
+                    return
+            self._sleep(POLL_S)
 
     def claim(self, container: Container, target: Limits, *, is_reconcile: bool = False) -> Claim:
         """Take the capacity for an update. Unless the claim has a refusal, `release` must follow."""

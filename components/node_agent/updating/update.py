@@ -152,6 +152,9 @@ class UpdateProcedure:
         try:
             if container.restarting:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
+            if self._pool is not None:
+                halfway = (self._clock() + order.deadline) / 2  # the other half is left for the update itself
+                self._pool.await_steady_memory(container, order.target, halfway)
             result = self._update(order, container, wrote=wrote)
             if not result.success or result.broken or self._runtime.keeps_running(container):
                 return result
@@ -316,7 +319,7 @@ def steps(changes: Limits, present: Limits) -> list[Limits]:
     """
     rooms, had = changes.only(ROOMS).numbers, present.numbers
     rising = {name for name, wanted in rooms.items() if name in had and wanted > had[name]}
-    if not rising or rising == rooms.keys():
+    if not rising or all(name in had and wanted >= had[name] for name, wanted in rooms.items()):
         return [changes]
     risky = {name for name in changes.by_name if not KINDS[name].falls_freely}
     calls = [changes.only(risky), changes.only(changes.by_name.keys() - risky)]

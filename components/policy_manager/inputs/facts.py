@@ -288,10 +288,7 @@ class Facts:
         if not (self.pool_is_low and MEMORY_LIMIT in self.instant & self.limits.keys() and self.policy.reclaim):
             return None
         sampled_at, most = self.usage.cpu.sampled_at, self.policy.max.memory_limit or math.inf
-        changed_at = max(
-            self.usage.grew_at if self.fills_memory else -math.inf,
-            self.account(MEMORY_LIMIT).instant_at or -math.inf,
-        )
+        changed_at = max(self.usage.grew_at, self.account(MEMORY_LIMIT).instant_at or -math.inf)
         is_calm = self.sampled and sampled_at - changed_at >= tuning.RELIEVED_S
         return (
             self.usage.memory.since(sampled_at - tuning.RELIEVED_S)
