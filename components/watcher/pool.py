@@ -13,8 +13,6 @@ from components.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Claim, Member,
 
 OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
-STEADY_S: Final = 0.5
-"""Memory is steady after this long without growth."""
 VALUES_KEPT: Final = 8
 """An observation may be older than the newest few changes, and must still be recognized."""
 WORTH: Final = 0.1
@@ -152,11 +150,11 @@ class Pool:
         with self._store.locked() as state:
             return state["unrecorded"]
 
-    def may_outgrow(self, key: str, memory: int | None, now: float) -> bool:
-        """Whether a container's memory grows, and an update with this memory limit would give it no more."""
+    def may_outgrow(self, key: str, memory: int | None, *, since: float) -> bool:
+        """Whether a container's memory has grown since then, and an update to this limit would give it no more."""
         with self._store.locked() as state:
             self._follow(state)
-            if key not in self.cgroups or now - state["grew_at"].get(key, -math.inf) >= STEADY_S:
+            if key not in self.cgroups or state["grew_at"].get(key, -math.inf) <= since:
                 return False
             return (memory or 0) <= (self._limit(key, MEMORY) or -1)
 

@@ -19,6 +19,8 @@ _log = logging.getLogger(__name__)
 
 CLAIM_S: Final = 120.0
 """A claim ends after this long if its update never does, as when the agent dies in it."""
+STEADY_S: Final = 0.5
+"""Memory is steady after this long without growth, or after the time that a call takes if that is longer."""
 POLL_S: Final = 0.05
 
 
@@ -105,7 +107,7 @@ class SharedPool:
         }
         return {key: part for key, part in parts.items() if not part.empty}
 
-    def await_steady_memory(self, container: Container, target: Limits, until: float) -> None:
+    def await_steady_memory(self, container: Container, target: Limits, *, call_s: float, until: float) -> None:
         """Hold an update back while the container's memory grows, at most until this time.
 
         From Podman 5.1 on, every call writes the memory limit, even a call that changes another limit. If the
@@ -113,8 +115,9 @@ class SharedPool:
         An update that gives more memory is needed at once, and does not wait.
         """
         while self.is_watched(container, MEMORY) and self._clock() < until:
+            since = self._clock() - max(STEADY_S, call_s)
             with self._shared() as pool:
-                if not pool.may_outgrow(container.id, target.memory_limit, self._clock()):
+                if not pool.may_outgrow(container.id, target.memory_limit, since=since):
                     return
             self._sleep(POLL_S)
 

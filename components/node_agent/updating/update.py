@@ -98,6 +98,8 @@ class UpdateProcedure:
         self._clock = clock
         self._writing: dict[str, UpdateOrder] = {}
         """By container id. A last safeguard: the agent already keeps writers of one name apart."""
+        self._call_s = 0.0
+        """How long the last successful call to the runtime took, for any container."""
         self._interrupted = set(intents.pending())
         """The ids of containers whose last call broke: the kernel may have limits that the runtime never got."""
 
@@ -154,7 +156,7 @@ class UpdateProcedure:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
             if self._pool is not None:
                 halfway = (self._clock() + order.deadline) / 2  # the other half is left for the update itself
-                self._pool.await_steady_memory(container, order.target, halfway)
+                self._pool.await_steady_memory(container, order.target, call_s=self._call_s, until=halfway)
             result = self._update(order, container, wrote=wrote)
             if not result.success or result.broken or self._runtime.keeps_running(container):
                 return result
@@ -263,7 +265,9 @@ class UpdateProcedure:
         """
         try:
             for limits in calls:
+                began = self._clock()
                 self._runtime.update(container, limits)
+                self._call_s = self._clock() - began
         except ContainerRuntimeError as error:
             if isinstance(error, RuntimeTimeoutError):
                 self._interrupted.add(container.id)

@@ -12,7 +12,7 @@ from tests.fixtures.instant import InlineWatcher
 from tests.fixtures.simulated import FaultyRuntime
 from tests.fixtures.store import MemoryStore
 
-STEP_S, CALL_S, DEADLINE_S = 0.01, 1.0, 10.0
+STEP_S, DEADLINE_S = 0.01, 10.0
 CREATED = Limits(cpu_limit=500, memory_limit=64)
 SIZE = {"cpu_limit": 2000, MEMORY: 4096}
 
@@ -20,9 +20,11 @@ SIZE = {"cpu_limit": 2000, MEMORY: 4096}
 class SlowRuntime(FaultyRuntime):
     """Like Podman 5.1 and later, it writes the memory limit from the start of the call at its end."""
 
+    call_s = 1.0
+
     def update(self, container, changes):
         changes = self.limits_of("app").only([MEMORY]).merged(changes)
-        self._sleep(CALL_S)
+        self._sleep(self.call_s)
         super().update(container, changes)
         self._sleep(0)
 
@@ -48,6 +50,10 @@ class App:
         )
         self.watcher.pool.install(Plan(ceiling=SIZE, grantable=SIZE, members={container.id: member}))
         self.watcher.pool.permit_until(3600)
+        stamp, pool = itertools.count(1).__next__, self.watcher.pool
+        self.procedure = UpdateProcedure(
+            self.runtime, MemoryStore(), stamp, margin_mib=8, clock=self.clock, pool=pool
+        )
 
     def sleep(self, seconds):
         for step in range(round(seconds / STEP_S) + 1):
@@ -59,12 +65,9 @@ class App:
 
     def update(self, **limits):
         """The result, and for how long the call was held back."""
-        stamp, began = itertools.count(1).__next__, self.clock.seconds
-        procedure = UpdateProcedure(
-            self.runtime, MemoryStore(), stamp, margin_mib=8, clock=self.clock, pool=self.watcher.pool
-        )
-        result = procedure.run(UpdateOrder("app", Limits(**limits), began + DEADLINE_S))
-        return result, self.clock.seconds - began - CALL_S
+        began = self.clock.seconds
+        result = self.procedure.run(UpdateOrder("app", Limits(**limits), began + DEADLINE_S))
+        return result, self.clock.seconds - began - self.runtime.call_s
 
 
 @pytest.mark.parametrize("limits", [{"cpu_shares": 2048}, {"cpu_limit": 800}, {MEMORY: 64}, {MEMORY: 128}])
@@ -75,6 +78,15 @@ def test_a_call_does_not_write_a_memory_limit_that_a_peak_has_passed(limits, mib
     result, _ = app.update(**limits)
     assert (app.killed, result.success, result.actual.memory_limit) == (False, True, 512)
     assert app.runtime.updates == 1
+
+
+def test_the_slower_the_calls_are_the_slower_growth_is_waited_for():
+    app = App(lambda seconds: min(70, max(50, 50 + 2 * (seconds - 10))))
+    app.runtime.call_s = 6.0
+    app.update(cpu_limit=600)
+    app.sleep(6.5)
+    result, _ = app.update(cpu_limit=800)
+    assert (app.killed, result.success, result.actual.memory_limit) == (False, True, 128)
 
 
 def test_more_memory_does_not_wait():

@@ -29,7 +29,7 @@ CREATED_MIB, PEAK_MIB, FREE_MIB = 64, 150, 192
 """The free memory is enough for one peak, which ends at a limit of 256 MiB."""
 CREATED_CPU, MOST_CPU = 100, 300
 NAMES = ("camera", "lidar", "radar", "planner")
-"""The radar is a quadlet. The planner has the CPU peak."""
+"""The lidar has a slow OCI runtime. The radar is a quadlet. The planner has the CPU peak."""
 SERVICE = "piriscale-instant"
 STATE = Path("/var/lib/piriscale-agent") if ROOT else Path.home() / SERVICE
 STATUS, CHANGES = f"node/{NODE}/permit/status", f"node/{NODE}/instant"
@@ -47,6 +47,11 @@ trap 'while :; do :; done' HUP
 while :; do wait; done
 """
 """It grows by at most 20 MiB a second, which an emulated watcher can follow."""
+SLOW_RUNTIME = """#!/bin/sh
+case " $* " in *" update "*) sleep 12;; esac
+exec /usr/bin/crun "$@"
+"""
+"""During each update, a growing container has the time to pass the memory limit that the update will write."""
 OPTIONS = (
     *("--stop-timeout=0", f"--memory={CREATED_MIB}m", "--shm-size=256m", "--label=piriscale.class=service"),
     f"--volume={STATE}.sh:/script:ro",
@@ -181,7 +186,7 @@ SURVIVED = {
 STEPS = {
     "one label gives a permit": (permitted, [sorted(NAMES), {}]),
     "a memory raise comes in time, and outlasts systemd's writes": (camera, SURVIVED),
-    "the next container gets the same memory": (lidar, SURVIVED),
+    "the next container gets the same memory, although its updates are slow": (lidar, SURVIVED),
     "so does a quadlet": (radar, SURVIVED),
     "a CPU raise outlasts systemd's writes": (planner, {"limit": MOST_CPU, "baseline": CREATED_CPU, "drifts": 0}),
     "the watcher never failed": (healthy, []),
@@ -202,11 +207,13 @@ def write(stack, file, text):
 def start_containers(bench, stack):
     write(stack, STATE.with_suffix(".sh"), SCRIPT)
     write(stack, quadlet.folder() / "radar.container", QUADLET.format(image=bench.image))
+    write(stack, slow := STATE.with_suffix(".slow") / "crun", SLOW_RUNTIME)
+    slow.chmod(0o755)
     if ROOT:
         write(stack, Path("/etc/cdi/example.json"), json.dumps(CDI))
     more = {
         "camera": [f"--device={GPU}"] if ROOT else [],
-        "lidar": [],
+        "lidar": [f"--runtime={slow}"],
         "planner": [f"--cpus={CREATED_CPU / 1000}", f"--label=piriscale.cpu-max={MOST_CPU}m"],
     }
     for name, options in more.items():
@@ -221,6 +228,7 @@ def start_piriscale(url, port, agent_unit, stack):
             "node": NODE,
             "podman_url": url,
             "state_dir": str(STATE / "agent"),
+            "call_timeout_s": 30,
             "metrics_interval_s": METRICS_INTERVAL_S,
             "capacity": {"memory": len(NAMES) * CREATED_MIB + FREE_MIB},
         },
