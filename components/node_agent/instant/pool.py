@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from components.common.component import Refusal
 from components.node_agent.instant.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
-from components.watcher.plan import MEMORY, Amounts, Member, Plan
+from components.watcher.plan import Amounts, Member, Plan
 from components.watcher.pool import Pool
 from schemas.enums import Reason
 from schemas.limits import ROOMS, Limits
@@ -114,7 +114,7 @@ class SharedPool:
         watcher raises it meanwhile and the container uses that room, the call kills it under cgroup v2.
         An update that gives more memory is needed at once, and does not wait.
         """
-        while self.is_watched(container, MEMORY) and self._clock() < until:
+        while self._in_use and self._clock() < until:
             since = self._clock() - max(STEADY_S, call_s)
             with self._shared() as pool:
                 if not pool.may_outgrow(container.id, target.memory_limit, since=since):

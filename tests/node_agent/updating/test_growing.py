@@ -1,6 +1,7 @@
 """An update and the watcher change the same container while its memory grows, and the runtime is slow."""
 
 import itertools
+import threading
 
 import pytest
 
@@ -87,6 +88,25 @@ def test_the_slower_the_calls_are_the_slower_growth_is_waited_for():
     app.sleep(6.5)
     result, _ = app.update(cpu_limit=800)
     assert (app.killed, result.success, result.actual.memory_limit) == (False, True, 128)
+
+
+def test_a_new_plan_does_not_end_the_wait():
+    app = App(lambda seconds: 10 + 20 * seconds)
+    app.sleep(0.6)
+    pool, files = app.watcher.pool, app.watcher.files
+    waiter = threading.Thread(
+        target=pool.await_steady_memory, args=(app.runtime.find("app"), CREATED), kwargs={"call_s": 0, "until": 1}
+    )
+
+    def save_slowly(plan, save=files.save_plan):
+        waiter.start()
+        waiter.join(0.1)
+        save(plan)
+
+    files.save_plan = save_slowly
+    pool.install(files.load_plan() | {"grantable": CREATED.numbers})
+    waiter.join()
+    assert app.clock.seconds >= 1
 
 
 def test_more_memory_does_not_wait():
