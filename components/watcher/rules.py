@@ -30,7 +30,7 @@ LOOKAHEAD_S: Final = 0.04
 GROWN_SHARE: Final = 0.02
 """Memory has grown when it exceeds an earlier level by this share of the limit. Less is the jitter of a heap."""
 HIGHEST_S: Final = 5.0
-"""Memory that only returns to a level from this many seconds ago swings with the work, and does not grow."""
+"""The highest usage is remembered for this long. Usage that falls and rises to it again is not growth."""
 FULL_SHARE: Final = 0.9
 """Above this share of the limit, memory can grow at the expense of the page cache while the total stands still."""
 

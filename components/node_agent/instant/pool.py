@@ -20,7 +20,7 @@ _log = logging.getLogger(__name__)
 CLAIM_S: Final = 120.0
 """A claim ends after this long if its update never does, as when the agent dies in it."""
 STEADY_S: Final = 0.5
-"""Memory is steady after this long without growth, or after the time that a call takes if that is longer."""
+"""Memory is steady if it has not grown for this long, or for as long as the last Podman call took, if longer."""
 POLL_S: Final = 0.05
 
 
