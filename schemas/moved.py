@@ -3,7 +3,6 @@
 import importlib
 import sys
 from collections.abc import Callable, Mapping
-from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any, Final
@@ -48,14 +47,20 @@ def forward_modules(package: str, moved: Mapping[str, str]) -> None:
     sys.meta_path.insert(0, _MovedModules({f"{package}.{old}": new for old, new in moved.items()}))
 
 
-class _MovedModules(MetaPathFinder, Loader):
-    """An import hook that answers only for the old paths."""
+class _MovedModules:
+    """An import hook that answers only for the old paths.
+
+    It has no base classes, because `importlib.abc` would add megabytes to the watcher's process.
+    """
 
     def __init__(self, moved: Mapping[str, str]) -> None:
         self._moved = moved
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        return ModuleSpec(fullname, self) if fullname in self._moved else None
+        return ModuleSpec(fullname, self) if fullname in self._moved else None  # type: ignore[arg-type]
+
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
 
     def exec_module(self, module: ModuleType) -> None:
         # An import returns what is in `sys.modules` afterwards, not the empty module that it was given.

@@ -13,15 +13,15 @@ from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.common.settings.policy import PolicySettings
 from components.node_agent.identity import labelled_policy
-from components.node_agent.instant.exposition import InstantMetrics
-from components.node_agent.instant.permits import Permits
-from components.node_agent.instant.pool import SharedPool
-from components.node_agent.instant.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter
 from components.node_agent.observing.sampling import Bursts, Sampler
 from components.node_agent.observing.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
 from components.node_agent.observing.telemetry import Info
+from components.node_agent.permit.exposition import InstantMetrics
+from components.node_agent.permit.permits import Permits
+from components.node_agent.permit.pool import SharedPool
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
 from components.node_agent.updating.commands import Commands
 from components.node_agent.updating.store import IntentStore

@@ -6,6 +6,7 @@ MOVED_MODULES: Final = {
     "commands": "components.node_agent.updating.commands",
     "endings": "components.node_agent.observing.endings",
     "fast_sampling": "components.node_agent.observing.fast_sampling",
+    "instant": "components.node_agent.permit",
     "members": "components.node_agent.observing.members",
     "observe": "components.node_agent.observing.observe",
     "podman.catalog": "components.node_agent.podman.api.catalog",

@@ -10,7 +10,7 @@ from types import MappingProxyType
 from typing import ClassVar, Final, NamedTuple, Protocol
 
 from components.common.component import Refusal
-from components.watcher.plan import Place
+from components.node_agent.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms

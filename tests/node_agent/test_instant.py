@@ -2,16 +2,16 @@
 
 import pytest
 
-from components.node_agent.instant.planning import Planner
-from components.node_agent.instant.pool import SharedPool
 from components.node_agent.observing.observe import ContainerSample, Observation
+from components.node_agent.permit.planning import Planner
+from components.node_agent.permit.pool import SharedPool
 from components.node_agent.runtime import Container, ContainerState
-from components.watcher.plan import MEMORY, Plan
-from components.watcher.pool import Pool
+from components.node_agent.watcher.plan import MEMORY, Plan
+from components.node_agent.watcher.pool import Pool
 from schemas.instant import Permit
 from schemas.limits import Amount, Limits
 from tests.fixtures.simulated import FaultyRuntime
-from tests.watcher.node import Node
+from tests.node_agent.watcher.node import Node
 
 SIZE = Amount(cpu=2000, memory=300)
 PERMIT = Permit(node="n", boot_id=1, generation=1, valid_ms=1000, seq=1, ceiling=SIZE, grantable=SIZE)

@@ -2,7 +2,7 @@
 
 import queue
 
-from components.node_agent.instant import supervisor
+from components.node_agent.permit import supervisor
 
 SLOW_START = """import time; time.sleep(0.5); print('{"problem": "first words"}', flush=True); time.sleep(60)"""
 

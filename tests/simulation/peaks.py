@@ -2,7 +2,7 @@
 
 from random import Random
 
-from components.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.scaling import ScalingControl
 from tests.simulation.watcher import WatcherProcess
 from tests.simulation.world import some

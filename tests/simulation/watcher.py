@@ -1,10 +1,10 @@
 """A node's real watcher and pool on the simulated kernel, and the peaks that make it act."""
 
-from components.node_agent.instant.pool import SharedPool
-from components.node_agent.instant.supervisor import WatcherChanged
-from components.watcher.plan import CPU, MEMORY, CpuCounters
-from components.watcher.pool import Pool
-from components.watcher.watcher import Watcher
+from components.node_agent.permit.pool import SharedPool
+from components.node_agent.permit.supervisor import WatcherChanged
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
+from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.watcher import Watcher
 from schemas.limits import Amount
 from tests.fixtures.instant import THROTTLED_US, SharedMemory
 from tests.simulation.watched import Killed

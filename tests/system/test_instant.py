@@ -46,7 +46,7 @@ def start(module_podman, system):
 
 def watcher_of(system):
     children = psutil.Process(system.system._child.pid).children(recursive=True)
-    (found,) = [one for one in children if "components.watcher.process" in " ".join(one.cmdline())]
+    (found,) = [one for one in children if "components.node_agent.watcher.process" in " ".join(one.cmdline())]
     return found
 
 

@@ -40,7 +40,7 @@ from components.node_agent.runtime import (
     QuickReading,
     RuntimeRefusedError,
 )
-from components.watcher.plan import Place
+from components.node_agent.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU

@@ -6,7 +6,7 @@ from components.node_agent.cgroup.formats import Format
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.cgroup.paths import Placement
 from components.node_agent.cgroup.units import unit_directory
-from components.watcher.plan import CPU, MEMORY, Place
+from components.node_agent.watcher.plan import CPU, MEMORY, Place
 
 
 def place_of(placement: Placement, period_us: int, *, with_unit: bool) -> Place:

@@ -55,7 +55,7 @@ from components.node_agent.runtime import (
     RuntimeTimeoutError,
     UnknownContainerError,
 )
-from components.watcher.plan import Place
+from components.node_agent.watcher.plan import Place
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits, mismatches
 from schemas.node import UnitReport

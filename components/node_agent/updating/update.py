@@ -11,7 +11,7 @@ from components.common.component import Refusal
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, SCALE_UNIT
 from components.node_agent.cgroup.units import WEIGHT
 from components.node_agent.identity import labelled_policy
-from components.node_agent.instant.pool import Claim, SharedPool
+from components.node_agent.permit.pool import Claim, SharedPool
 from components.node_agent.runtime import (
     NO_LIMITS,
     Container,

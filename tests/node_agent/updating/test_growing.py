@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from components.node_agent.updating.update import UpdateOrder, UpdateProcedure
-from components.watcher.plan import MEMORY, Member, Place, Plan
+from components.node_agent.watcher.plan import MEMORY, Member, Place, Plan
 from schemas.limits import Amount, Limits
 from tests.fixtures.driver import Clock
 from tests.fixtures.instant import InlineWatcher

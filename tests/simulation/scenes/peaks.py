@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from components.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.plan import CPU, MEMORY
 from tests.simulation.peaks import MOMENTS
 from tests.simulation.scenes.stage import Scene, Script, Stage
 from tests.simulation.truth import Mood

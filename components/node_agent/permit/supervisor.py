@@ -24,7 +24,7 @@ START_S: Final = 30.0
 RESTART_S: Final = (0.5, 30.0)
 """The first and the longest wait before a new start. The wait doubles while no watcher gets to a heartbeat."""
 _PROGRAM: Final = (
-    "import sys; sys.path.append(sys.argv.pop()); from components.watcher.process import main; main()"
+    "import sys; sys.path.append(sys.argv.pop()); from components.node_agent.watcher.process import main; main()"
 )
 
 

@@ -15,10 +15,10 @@ import time
 from contextlib import suppress
 from typing import Any, Final
 
-from components.watcher.cgroup import CgroupFiles
-from components.watcher.files import SharedFiles
-from components.watcher.pool import Pool
-from components.watcher.watcher import Watcher
+from components.node_agent.watcher.cgroup import CgroupFiles
+from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.watcher import Watcher
 
 HEARTBEAT_S: Final = 1.0
 NICENESS: Final = -10

@@ -8,10 +8,10 @@ from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple
 
 from components.common.component import Refusal
-from components.node_agent.instant.supervisor import WatcherHandle
+from components.node_agent.permit.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
-from components.watcher.plan import Amounts, Member, Plan
-from components.watcher.pool import Pool
+from components.node_agent.watcher.plan import Amounts, Member, Plan
+from components.node_agent.watcher.pool import Pool
 from schemas.enums import Reason
 from schemas.limits import ROOMS, Limits
 

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from components.watcher.plan import Plan, State, empty_state
+from components.node_agent.watcher.plan import Plan, State, empty_state
 
 VERSION: Final = 1
 STATE_BYTES: Final = 4096

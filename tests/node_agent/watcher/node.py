@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
-from components.watcher.plan import CPU, MEMORY, CpuCounters, Member, Place, Plan
-from components.watcher.pool import Pool
-from components.watcher.watcher import Watcher
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Place, Plan
+from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.watcher import Watcher
 from tests.fixtures.instant import SharedMemory
 
 STEP_S = 0.005

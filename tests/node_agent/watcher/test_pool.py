@@ -2,9 +2,9 @@
 
 import pytest
 
-from components.watcher.plan import CPU, MEMORY
-from components.watcher.pool import OVERTAKES_S
-from tests.watcher.node import Node
+from components.node_agent.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.pool import OVERTAKES_S
+from tests.node_agent.watcher.node import Node
 
 
 def test_a_raise_takes_what_is_left_and_no_more():

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from components.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Claim, Member, Plan, State, Store
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Claim, Member, Plan, State, Store
 
 OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""

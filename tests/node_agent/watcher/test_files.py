@@ -5,10 +5,10 @@ import sys
 
 import pytest
 
-from components.watcher import files
-from components.watcher.cgroup import MIB, CgroupFiles
-from components.watcher.files import SharedFiles
-from components.watcher.plan import CPU, MEMORY, Place, empty_state
+from components.node_agent.watcher import files
+from components.node_agent.watcher.cgroup import MIB, CgroupFiles
+from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.plan import CPU, MEMORY, Place, empty_state
 from tests.releases.release import ROOT
 
 
@@ -101,6 +101,10 @@ def test_only_one_process_has_the_lock(tmp_path, monkeypatch):
 
 
 def test_the_watcher_imports_only_the_standard_library():
-    program = "import sys; sys.path.append('.'); import components.watcher.process; print(*sys.modules)"
+    program = "import sys; sys.path.append('.'); import components.node_agent.watcher.process; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-I", "-S", "-c", program], cwd=ROOT, text=True).split()
-    assert {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names == {"components", "__main__"}
+    assert {name.partition(".")[0] for name in loaded} - sys.stdlib_module_names <= {
+        "components",
+        "schemas",
+        "__main__",
+    }

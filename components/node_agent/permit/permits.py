@@ -6,10 +6,10 @@ from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
-from components.node_agent.instant.planning import Planned, Planner
-from components.node_agent.instant.pool import SharedPool
-from components.node_agent.instant.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.observing.observe import Observation
+from components.node_agent.permit.planning import Planned, Planner
+from components.node_agent.permit.pool import SharedPool
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.work import Poller, explain
 from schemas.instant import InstantChange, Permit, PermitStatus

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any, Final
 
-from components.watcher.plan import CPU, MEMORY, Cgroup, Member, Plan
-from components.watcher.pool import Change, Pool
-from components.watcher.rules import (
+from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member, Plan
+from components.node_agent.watcher.pool import Change, Pool
+from components.node_agent.watcher.rules import (
     CPU_PERIOD_S,
     MEMORY_PERIOD_S,
     CpuRule,

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.runtime import ContainerRuntime, ContainerRuntimeError, Enforced
-from components.watcher.plan import CPU, Member, Plan
+from components.node_agent.watcher.plan import CPU, Member, Plan
 from schemas.instant import InstantBounds, Permit
 from schemas.limits import ROOMS, rooms
 

@@ -17,8 +17,8 @@ import math
 from collections import deque
 from typing import Final, NamedTuple
 
-from components.watcher.plan import CpuCounters
-from components.watcher.pool import WORTH
+from components.node_agent.watcher.plan import CpuCounters
+from components.node_agent.watcher.pool import WORTH
 
 MEMORY_PERIOD_S: Final = (0.01, 0.05)
 """The shortest and the longest time between two readings of a container's memory."""

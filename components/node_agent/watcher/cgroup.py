@@ -3,7 +3,7 @@
 import os
 from typing import Final
 
-from components.watcher.plan import CPU, CpuCounters, Place
+from components.node_agent.watcher.plan import CPU, CpuCounters, Place
 
 MIB: Final = 1024 * 1024
 UNLIMITED_BYTES: Final = 2**60

@@ -2,8 +2,8 @@
 
 import pytest
 
-from components.watcher.plan import CPU, MEMORY
-from tests.watcher.node import Node
+from components.node_agent.watcher.plan import CPU, MEMORY
+from tests.node_agent.watcher.node import Node
 
 
 @pytest.mark.parametrize("mib_s", [1, 60, 500, 1500])

@@ -1,0 +1,79 @@
+"""Builds the agent of this node from the settings."""
+
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from components.common.component import Component
+from components.common.pullpiri.labels import with_model_labels
+from components.common.settings import Settings, state_directory
+from components.node_agent import permit
+from components.node_agent.agent import NodeAgent
+from components.node_agent.identity import runs_in_foreground, scales_unit
+from components.node_agent.observing.telemetry import MachineUse
+from components.node_agent.runtime import ContainerRuntime
+from components.node_agent.updating.store import FileStore, machine_id
+from schemas.metrics import NodeMetrics
+
+is_service = runs_in_foreground
+"""The name under which release 0.5.0 exported it."""
+
+
+def build(settings: Settings, post: Callable[[object], None]) -> Component:
+    """Wire the agent of this node to its runtime and its files; `post` takes news from the runtime.
+
+    Raises StoreError when the state directory cannot be used, QueryFailedError where no cgroups are mounted, and
+    ValueError for an unusable Podman URL. Podman itself need not be there yet.
+    """
+    mine = settings.node_agent
+    state_dir = mine.state_dir or state_directory() / f"agent-{mine.node}"
+    store = FileStore(state_dir)
+    runtime, node_use = _runtime(with_model_labels(settings), state_dir)
+    pool = permit.build(state_dir, post) if mine.runtime != "simulated" else None
+
+    def release() -> None:
+        if pool is not None:
+            pool.close()
+        runtime.close()
+        store.close()
+
+    return NodeAgent(
+        settings,
+        runtime,
+        store,
+        store.next_boot(int(time.time())),
+        node_use=node_use,
+        clock=time.monotonic,
+        watch=partial(runtime.watch, post),
+        release=release,
+        store_boot=store.store_boot,
+        check_store=store.check,
+        machine=machine_id(),
+        pool=pool,
+    )
+
+
+def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
+    """Loads only the runtime that is used: Podman's library takes megabytes."""
+    mine = settings.node_agent
+    if mine.runtime == "simulated":
+        from components.node_agent.simulated import populated
+
+        simulated = populated(mine.simulated_containers, mine.capacity)
+        return simulated, simulated.node_use
+    from components.node_agent.podman.adapter import PodmanRuntime
+    from components.node_agent.podman.api.deployment import model_files
+    from components.node_agent.podman.api.rest import default_url
+
+    runtime = PodmanRuntime(
+        mine.podman_url or default_url(),
+        mine.call_timeout_s,
+        model_labels=settings.model_labels,
+        capacity=mine.capacity,
+        scales_unit=partial(scales_unit, settings),
+        is_foreground=partial(runs_in_foreground, settings),
+        state_dir=state_dir,
+        model_files=model_files(settings),
+    )
+    return runtime, MachineUse()
