@@ -1,0 +1,98 @@
+"""The definition of memory that cannot be reclaimed, for the agent and its watcher. All amounts are in bytes.
+
+It is a sum of lines of `memory.stat`. The total less the page cache would be wrong while a cache changes, because
+the kernel does not update both at the same moment.
+"""
+
+import os
+from collections.abc import Callable
+from typing import Final
+
+MEMINFO: Final = "/proc/meminfo"
+NEGLIGIBLE: Final = 1024 * 1024
+"""Kernel memory up to this size is not worth reading another file."""
+
+Read = Callable[[str], bytes]
+"""Returns the file with this name from the cgroup's directory, or raises OSError."""
+
+_PAGES: Final = {
+    1: ((b"total_rss", b"total_shmem"), (b"total_active_anon", b"total_inactive_anon", b"total_unevictable")),
+    2: ((b"anon", b"shmem"), (b"active_anon", b"inactive_anon", b"unevictable")),
+}
+"""A program's pages, counted by type and by the kernel's lists. Only the lists have the locked files.
+
+Only the types have the pages that were freed with MADV_FREE. These all count, because the kernel does not show
+which of them were written again."""
+_KERNEL_PARTS: Final = (b"kernel_stack", b"pagetables", b"percpu", b"slab_unreclaimable")
+_ITEMIZED: Final = (b"anon", b"file", b"sock", b"slab_reclaimable", *_KERNEL_PARTS)
+
+
+def unreclaimable(version: int, stat: bytes, read: Read, meminfo: str = MEMINFO) -> int:
+    """The RAM that the kernel cannot take from a cgroup without swapping or killing. `stat` is its `memory.stat`.
+
+    Shared memory, locked files, pipes and sockets count. The caches of files, names and inodes do not.
+    """
+    by_type, by_list = _PAGES[version]
+    pages = max(_sum(stat, by_type), _sum(stat, by_list))
+    return pages + (_kernel_v1(read, meminfo) if version == 1 else _kernel_v2(stat, read) + field(stat, b"sock"))
+
+
+def swapped(version: int, stat: bytes, read: Read) -> int:
+    """The memory of a cgroup that is only in swap. A decrease must leave room for it to come back."""
+    if version == 1:
+        return field(stat, b"total_swap")
+    return max(0, _number(read, "memory.swap.current") - field(stat, b"swapcached"))
+
+
+def available(meminfo: str = MEMINFO) -> int:
+    """The memory that the machine can still give out without swapping. Raises OSError or ValueError."""
+    return machine_memory(b"MemAvailable", meminfo)
+
+
+def machine_memory(key: bytes, meminfo: str = MEMINFO) -> int:
+    """A line of /proc/meminfo. Raises OSError, or ValueError if there is no such line."""
+    descriptor = os.open(meminfo, os.O_RDONLY)
+    try:
+        _, found, rest = os.read(descriptor, 8192).partition(key + b":")
+    finally:
+        os.close(descriptor)
+    if not found:
+        raise ValueError(f"no {key.decode()} in /proc/meminfo")
+    return int(rest.partition(b"kB")[0]) * 1024
+
+
+def field(text: bytes, key: bytes) -> int:
+    """The number in the line "key number"; 0: there is no such line."""
+    start = text.find(b"\n%b " % key) + 1
+    if not start and not text.startswith(key + b" "):
+        return 0
+    end = text.find(b"\n", start)
+    return int(text[start + len(key) : end if end > 0 else None])
+
+
+def _kernel_v1(read: Read, meminfo: str) -> int:
+    """Cgroup v1 has one number for all kernel memory. At most the machine's reclaimable slab is cache."""
+    kernel = _number(read, "memory.kmem.usage_in_bytes")
+    return max(0, kernel - machine_memory(b"SReclaimable", meminfo)) if kernel > NEGLIGIBLE else 0
+
+
+def _kernel_v2(stat: bytes, read: Read) -> int:
+    """Before Linux 5.18 there is no line `kernel`, and pipes are the part of the total that no line explains."""
+    if kernel := field(stat, b"kernel"):
+        return max(0, kernel - field(stat, b"slab_reclaimable"))
+    total = _number(read, "memory.current")
+    unexplained = total - _sum(stat, _ITEMIZED)
+    if unexplained > NEGLIGIBLE:  # the cache may have grown since `stat` was read
+        unexplained = min(unexplained, total - _sum(read("memory.stat"), _ITEMIZED))
+    return _sum(stat, _KERNEL_PARTS) + (unexplained if unexplained > NEGLIGIBLE else 0)
+
+
+def _sum(stat: bytes, keys: tuple[bytes, ...]) -> int:
+    return sum(field(stat, key) for key in keys)
+
+
+def _number(read: Read, file: str) -> int:
+    try:
+        return int(read(file) or 0)
+    except FileNotFoundError:  # the kernel was built or started without this accounting
+        return 0
