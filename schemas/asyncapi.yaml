@@ -4872,6 +4872,11 @@ components:
           description: the part of `allocated` that is the usage of containers without a limit
           allOf:
           - $ref: '#/components/schemas/Amount'
+        host_margin:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'what automatic raises leave free of MemAvailable, MiB; absent: that is not checked'
         unlimited:
           default: []
           description: containers without a limit; their measured use counts, but not CPU below a higher priority

@@ -238,6 +238,9 @@ class NodeCapacity(Message):
     unlimited_usage: Amount | None = Field(
         None, description="the part of `allocated` that is the usage of containers without a limit"
     )
+    host_margin: Count | None = Field(
+        None, description="what automatic raises leave free of MemAvailable, MiB; absent: that is not checked"
+    )
     unlimited: tuple[str, ...] = Field(
         (),
         description="containers without a limit; their measured use counts, but not CPU below a higher priority",

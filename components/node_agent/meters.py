@@ -96,6 +96,8 @@ class MemoryUse:
     """Page faults since the cgroup was made; None: not reported."""
     huge_faults: int = 0
     """The most of these faults that can have brought a huge page."""
+    swapped: int = 0
+    """Memory that is only in swap. It is no part of `used`."""
 
 
 class WorkingSet:
@@ -139,8 +141,8 @@ class RecentPeaks:
         """The most bytes, without cache, that the run can have used between the last two observations."""
 
     def seen(self, use: MemoryUse, now: float) -> int:
-        """Note the usage at `now`, seconds. Returns the recent peak, bytes."""
-        last, needed = self._last, use.used
+        """Note the usage at `now`, seconds. Returns the recent peak with the swapped pages, bytes."""
+        last, needed = self._last, use.used + use.swapped
         if abs(use.cache - last.cache) >= BYTES_PER_MIB:
             self._cache_changed_at = now
         self.possible = _possible(last, use) if now - self._cache_changed_at <= REMEMBERED_S else math.inf

@@ -157,7 +157,7 @@ class Enforced:
     unchangeable: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
     """Limits that cannot be changed for this container, each with the cause and the remedy."""
     peak_bytes: int = 0
-    """The recent peak of `memory_bytes`, as far as is known; 0: not known."""
+    """The recent peak of `memory_bytes` plus swapped pages, as far as is known; 0: not known."""
     counters: Counters = NOT_COUNTED
     groups: tuple[Parent, ...] = ()
     """The parent cgroups with limits that all their members share, the outermost first."""

@@ -4,14 +4,16 @@ Memory is in bytes, time in microseconds. None: unlimited, or not reported. File
 OSError or ValueError.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from components.node_agent.cgroup.paths import read_text
 from components.node_agent.cgroup.weights import Weights
 from components.node_agent.meters import MemoryUse
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
+from components.node_agent.watcher.memory_usage import machine_slab, swapped, unreclaimable
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 UNLIMITED_BYTES: Final = 2**60
@@ -64,17 +66,19 @@ class V1:
         text = _text(f"{directory}/memory.memsw.limit_in_bytes")
         return (None, False) if text is None else (_bounded(text), True)
 
-    def memory_use(self, directory: str, machine_slab: Callable[[], int]) -> MemoryUse:
-        """Memory in use. `machine_slab` returns the reclaimable slab of the whole machine."""
-        used = int(read_text(f"{directory}/{self.memory_file}"))
-        stat = _fields(read_text(f"{directory}/memory.stat"))
+    def memory_use(self, directory: str, meminfo: str) -> MemoryUse:
+        """Memory in use. `meminfo` is the path of the machine's /proc/meminfo."""
+        text = read_text(f"{directory}/memory.stat")
+        stat = _fields(text)
         # v1 does not report a cgroup's reclaimable kernel memory. The whole machine's value is an upper bound.
-        slab = min(machine_slab(), int(_text(f"{directory}/memory.kmem.usage_in_bytes") or 0))
-        reclaimable = slab + sum(stat.get(f"total_{kind}", 0) for kind in _FILE_CACHE)
-        highest = int(_text(f"{directory}/memory.max_usage_in_bytes") or 0)
-        unwritten = sum(stat.get(kind, 0) for kind in ("total_dirty", "total_writeback"))
-        use = MemoryUse(max(0, used - reclaimable), reclaimable, unwritten, highest)
-        return _with_cache(use, stat, "total_", "mapped_file")
+        slab = min(machine_slab(meminfo), number(f"{directory}/memory.kmem.usage_in_bytes") or 0)
+        use = replace(
+            _usage(self.version, directory, text, meminfo),
+            reclaimable=slab,
+            unwritten=sum(stat.get(kind, 0) for kind in ("total_dirty", "total_writeback")),
+            highest=number(f"{directory}/memory.max_usage_in_bytes") or 0,
+        )
+        return _with_cache(use, stat, "total_", "cache", "mapped_file")
 
     def cpu_time_us(self, text: str) -> int:
         """CPU time used since the cgroup was made, from the text of `cpu_time_file`."""
@@ -147,17 +151,20 @@ class V2:
         swap = number(file := f"{directory}/memory.swap.max")
         return (None if swap is None else swap + (self.memory(directory) or 0)), _text(file) is not None
 
-    def memory_use(self, directory: str, machine_slab: Callable[[], int]) -> MemoryUse:
+    def memory_use(self, directory: str, meminfo: str) -> MemoryUse:
         """The kernel reports the reclaimable slab of each cgroup."""
-        used = int(_text(f"{directory}/{self.memory_file}") or 0)
-        stat = _fields(_text(f"{directory}/memory.stat") or "")
-        reclaimable = sum(stat.get(kind, 0) for kind in (*_FILE_CACHE, "slab_reclaimable"))
-        unwritten = sum(stat.get(kind, 0) for kind in ("file_dirty", "file_writeback"))
-        highest = int(_text(f"{directory}/memory.peak") or 0)  # since Linux 5.19
-        use = MemoryUse(
-            max(0, used - reclaimable), reclaimable, unwritten, highest, huge_faults=stat.get("thp_fault_alloc", 0)
+        text = _text(f"{directory}/memory.stat")
+        if text is None:
+            return MemoryUse(0)
+        stat = _fields(text)
+        use = replace(
+            _usage(self.version, directory, text, meminfo),
+            reclaimable=stat.get("slab_reclaimable", 0),
+            unwritten=sum(stat.get(kind, 0) for kind in ("file_dirty", "file_writeback")),
+            highest=number(f"{directory}/memory.peak") or 0,  # since Linux 5.19
+            huge_faults=stat.get("thp_fault_alloc", 0),
         )
-        return _with_cache(use, stat, "", "file_mapped")
+        return _with_cache(use, stat, "", "file", "file_mapped")
 
     def cpu_time_us(self, text: str) -> int:
         """CPU time."""
@@ -202,14 +209,30 @@ def throttling(levels: Sequence[str]) -> Mapping[str, int]:
     return max(stats, key=lambda one: one.get("nr_periods", -1), default={})
 
 
-def _with_cache(use: MemoryUse, stat: Mapping[str, int], prefix: str, mapped_key: str) -> MemoryUse:
-    """Add what `memory.stat` says of the page cache. Mapped files include shared memory, which is no cache."""
+def _usage(version: int, directory: str, text: str, meminfo: str) -> MemoryUse:
+    stat, read = text.encode(), partial(_bytes, directory)
+    return MemoryUse(unreclaimable(version, stat, read, meminfo), swapped=swapped(version, stat, read))
+
+
+def _bytes(directory: str, file: str) -> bytes:
+    return read_text(f"{directory}/{file}").encode()
+
+
+def _with_cache(
+    use: MemoryUse, stat: Mapping[str, int], prefix: str, files_key: str, mapped_key: str
+) -> MemoryUse:
+    """Add what `memory.stat` says of the page cache.
+
+    The counts of files include shared memory, and the lists include MADV_FREE pages. Neither is cache.
+    """
     active, inactive, mapped, shared = (stat.get(prefix + key, 0) for key in (*_FILE_CACHE, mapped_key, "shmem"))
     refaults = stat.get(f"{prefix}workingset_refault_file", stat.get("workingset_refault"))  # before Linux 5.9
     reused = active + max(0, mapped - shared)
+    cache = min(active + inactive, max(0, stat.get(prefix + files_key, 0) - shared))
     return replace(
         use,
-        cache=active + inactive,
+        reclaimable=use.reclaimable + cache,
+        cache=cache,
         reused=reused,
         refaults=refaults,
         shared=shared,

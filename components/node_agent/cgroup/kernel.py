@@ -40,6 +40,7 @@ from components.node_agent.runtime import (
     QuickReading,
     RuntimeRefusedError,
 )
+from components.node_agent.watcher.memory_usage import machine_memory
 from components.node_agent.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
@@ -69,6 +70,7 @@ class Kernel:
     ) -> None:
         """Raises QueryFailedError when no cgroup hierarchy is mounted below `root`."""
         self._root = f"{root}/"
+        self._meminfo = f"{root}/proc/meminfo"
         self.cgroups = Cgroups(root, CONTROLLERS)
         self.unsupported = {limit: str(why) for limit, why in missing_features(self.cgroups, root).items()}
         """The limits that this kernel lacks, each with the cause and the remedy."""
@@ -87,7 +89,7 @@ class Kernel:
         """The least of the machine, the enclosing cgroups and the configured capacity. Raises QueryFailedError."""
         try:
             cpus = parse_cpuset(read_text(f"{self._root}sys/devices/system/cpu/online").strip())
-            memory = self._machine_memory("MemTotal")
+            memory = machine_memory(b"MemTotal", self._meminfo)
             enclosing = self._enclosure.limits()
         except (OSError, ValueError) as error:
             raise QueryFailedError(f"cannot tell CPUs and memory of the machine: {error}") from error
@@ -112,18 +114,6 @@ class Kernel:
         """Have the cgroups of new containers reported."""
         if top := self.cgroups.root_directory("memory"):
             self.watches.watch_starts(top)
-
-    def _machine_slab(self) -> int:
-        with suppress(OSError, ValueError):
-            return self._machine_memory("SReclaimable")
-        return 0
-
-    def _machine_memory(self, kind: str) -> int:
-        """A line of /proc/meminfo, bytes. Raises OSError, or ValueError when there is none."""
-        for line in read_text(f"{self._root}proc/meminfo").splitlines():
-            if line.startswith(f"{kind}:"):
-                return int(line.split()[1]) * 1024
-        raise ValueError(f"no {kind} in /proc/meminfo")
 
     # Reading a container.
 
@@ -158,8 +148,7 @@ class Kernel:
             if known is not None and known.placement == placement:
                 return known
             self._enclose(placement)
-            slab = self._machine_slab
-            self._readers[run] = RunReader(self._form, placement, self.watches, f"{self._root}proc", slab)
+            self._readers[run] = RunReader(self._form, placement, self.watches, f"{self._root}proc")
             if known is not None:
                 self.watches.remove(known.watch)
             return self._readers[run]
@@ -229,7 +218,7 @@ class Kernel:
         """The bytes that the container's unit uses, and that the kernel cannot take back."""
         directory = unit_directory(self.cgroups.of(container), "memory_limit")
         try:
-            return self._form.memory_use(directory, self._machine_slab).used
+            return self._form.memory_use(directory, self._meminfo).used
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 

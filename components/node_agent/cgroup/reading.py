@@ -61,13 +61,10 @@ class Surroundings(NamedTuple):
 class RunReader:
     """One run in one place. Thread-safe. Its methods raise OSError or ValueError, as the formats do."""
 
-    def __init__(
-        self, form: Format, placement: Placement, watches: Watches, proc: str, machine_slab: Callable[[], int]
-    ) -> None:
-        """`machine_slab` returns the reclaimable slab of the whole machine."""
+    def __init__(self, form: Format, placement: Placement, watches: Watches, proc: str) -> None:
         self.placement = placement
         self.watch = watches.add(_limit_files(form, placement))
-        self._form, self._machine_slab = form, machine_slab
+        self._form, self._meminfo = form, f"{proc}/meminfo"
         self._cpu, self._memory = placement.levels["cpu"].own, placement.levels["memory"].own
         self._counting = placement.levels.get("cpuacct", placement.levels["cpu"]).own
         self._measured = bool(self._cpu and self._memory and self._counting)
@@ -129,10 +126,7 @@ class RunReader:
             return None
 
     def _memory_use(self) -> MemoryUse:
-        """Usage is the difference of two files, so cache that is deleted between two reads looks like growth."""
-        use = self._form.memory_use(self._memory[-1], self._machine_slab)
-        if use.used > self._use.used + BYTES_PER_MIB:
-            use = min(self._form.memory_use(self._memory[-1], self._machine_slab), use, key=lambda one: one.used)
+        use = self._form.memory_use(self._memory[-1], self._meminfo)
         return replace(use, huge_faults=self._huge_faults.count()) if self._huge_faults else use
 
     def _with_use(self, seen: Enforced) -> Enforced:

@@ -49,6 +49,14 @@ def available(meminfo: str = MEMINFO) -> int:
     return machine_memory(b"MemAvailable", meminfo)
 
 
+def machine_slab(meminfo: str = MEMINFO) -> int:
+    """The reclaimable slab of the whole machine; 0: not known."""
+    try:
+        return machine_memory(b"SReclaimable", meminfo)
+    except (OSError, ValueError):
+        return 0
+
+
 def machine_memory(key: bytes, meminfo: str = MEMINFO) -> int:
     """A line of /proc/meminfo. Raises OSError, or ValueError if there is no such line."""
     descriptor = os.open(meminfo, os.O_RDONLY)
@@ -73,7 +81,7 @@ def field(text: bytes, key: bytes) -> int:
 def _kernel_v1(read: Read, meminfo: str) -> int:
     """Cgroup v1 has one number for all kernel memory. At most the machine's reclaimable slab is cache."""
     kernel = _number(read, "memory.kmem.usage_in_bytes")
-    return max(0, kernel - machine_memory(b"SReclaimable", meminfo)) if kernel > NEGLIGIBLE else 0
+    return max(0, kernel - machine_slab(meminfo)) if kernel > NEGLIGIBLE else 0
 
 
 def _kernel_v2(stat: bytes, read: Read) -> int:

@@ -61,7 +61,8 @@ CONTAINER = Container("app", ID, ContainerState.RUNNING, pid=PID)
 
 V2_USE = {
     "memory__current": str(100 * MIB),
-    "memory__stat": f"anon 1\nfile 2\nactive_file {10 * MIB}\ninactive_file {20 * MIB}\nunevictable {15 * MIB}\n"
+    "memory__stat": f"anon {47 * MIB}\nactive_anon {47 * MIB}\nfile {45 * MIB}\n"
+    f"active_file {10 * MIB}\ninactive_file {20 * MIB}\nunevictable {15 * MIB}\n"
     f"slab_reclaimable {5 * MIB}\nslab_unreclaimable {3 * MIB}\nfile_dirty {8 * MIB}\nfile_writeback {2 * MIB}",
     "cpu__stat": "usage_usec 5000000\nuser_usec 1",
 }
@@ -257,7 +258,8 @@ V1_MEMORY = {
     "memory__limit_in_bytes": UNLIMITED_V1,
     "memory__memsw__limit_in_bytes": UNLIMITED_V1,
     "memory__usage_in_bytes": str(100 * MIB),
-    "memory__stat": f"inactive_file 1\ntotal_inactive_file {30 * MIB}\ntotal_active_file {5 * MIB}",
+    "memory__stat": f"inactive_file 1\ntotal_inactive_file {30 * MIB}\ntotal_active_file {5 * MIB}\n"
+    f"total_cache {35 * MIB}\ntotal_rss {60 * MIB}",
     "memory__kmem__usage_in_bytes": str(5 * MIB),
 }
 
@@ -286,7 +288,7 @@ class TestHybrid:
         """More is not told: a container's kernel memory is given as one number."""
         tree = hybrid(tmp_path)
         tree.cgroup(f"memory/{self.PATH}", memory__kmem__usage_in_bytes=str(50 * MIB))
-        assert tree.reader().read(CONTAINER).memory_bytes // MIB == 100 - 35 - 20
+        assert tree.reader().read(CONTAINER).memory_bytes // MIB == 60 + 50 - 20
 
     def test_the_most_that_was_in_use_before_the_first_look_is_needed(self, tmp_path: Path) -> None:
         tree = hybrid(tmp_path)
@@ -325,7 +327,7 @@ class TestHybrid:
 
     def test_a_cgroup_that_has_just_gone(self, tmp_path: Path) -> None:
         tree = hybrid(tmp_path)
-        (tmp_path / "sys/fs/cgroup/memory" / self.PATH / "memory.usage_in_bytes").unlink()
+        (tmp_path / "sys/fs/cgroup/memory" / self.PATH / "memory.stat").unlink()
         with pytest.raises(NotRunningError):
             tree.reader().read(CONTAINER)
 

@@ -38,6 +38,17 @@ with open("/f", "w+b") as file:
     held = mmap.mmap(file.fileno(), 0)
 start = ctypes.addressof(ctypes.c_char.from_buffer(held))
 assert ctypes.CDLL(None).mlock(ctypes.c_void_p(start), ctypes.c_size_t(len(held))) == 0
+open("/ready", "w").close()
+time.sleep(1000)
+"""
+REUSED = f"""\
+import mmap, time
+held = mmap.mmap(-1, {HELD_MIB} << 20, flags=mmap.MAP_PRIVATE)
+pages = bytes([1]) * (len(held) // mmap.PAGESIZE)
+held[::mmap.PAGESIZE] = pages
+held.madvise(mmap.MADV_FREE)
+held[::mmap.PAGESIZE] = pages
+open("/ready", "w").close()
 time.sleep(1000)
 """
 
@@ -104,13 +115,15 @@ def test_a_file_in_memory_is_use(box: MakeBox, update: Updater) -> None:
     assert update(container, memory_limit=HELD_MIB + MARGIN_MIB - 1).reason is Reason.BELOW_USAGE
 
 
-def test_a_file_that_is_locked_into_memory_is_use(box: MakeBox, update: Updater) -> None:
+@pytest.mark.parametrize("program", [LOCKED, REUSED], ids=["a locked file", "MADV_FREE pages in use again"])
+def test_pages_that_look_like_cache_but_cannot_be_dropped_are_usage(box, update, program):
     mounts = {"/usr", "/lib", "/lib64", sys.base_prefix}
     volumes = [option for path in mounts if Path(path).is_dir() for option in ("--volume", f"{path}:{path}:ro")]
-    python = f"exec {Path(sys.executable).resolve()} -c '{LOCKED}'"
+    python = f"exec {Path(sys.executable).resolve()} -c '{program}'"
     options = ["--cap-add", "IPC_LOCK", *volumes]
     container = box(None, "sh", "-c", python, memory_mib=LIMIT_MIB, options=options)
-    wait_for(lambda: used_mib(update, container) >= HELD_MIB, "the file is told as use")
+    wait_for(Path(f"/proc/{update.runtime.resolve(container.name).pid}/root/ready").exists, "it holds the pages")
+    wait_for(lambda: used_mib(update, container) >= HELD_MIB, "they are reported as usage")
     assert update(container, memory_limit=HELD_MIB + MARGIN_MIB - 1).reason is Reason.BELOW_USAGE
 
 

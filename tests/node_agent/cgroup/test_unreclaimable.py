@@ -1,0 +1,53 @@
+"""The definition of unreclaimable memory, on the files of kernels and settings that few machines have."""
+
+import pytest
+
+from components.node_agent.watcher.memory_usage import available, field, unreclaimable
+from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, MIB, crun_with_systemd, hybrid
+
+
+def stat(**mib: int) -> str:
+    return "".join(f"{key} {value * MIB}\n" for key, value in mib.items())
+
+
+CASES = {
+    "a locked file": (stat(anon=10, inactive_anon=10, file=20, unevictable=20, kernel=1), 31, 31),
+    "a locked heap counts once": (stat(anon=10, unevictable=10, kernel=1), 11, 11),
+    "MADV_FREE pages": (stat(anon=40, active_anon=10, inactive_file=30, kernel=1), 41, 41),
+    "pipes and sockets": (stat(anon=10, kernel=20, sock=5), 35, 35),
+    "names of files": (stat(anon=10, kernel=31, slab_reclaimable=30), 41, 11),
+    "pipes before Linux 5.18": (stat(anon=10, file=30, pagetables=1, slab_reclaimable=5), 66, 31),
+}
+
+
+@pytest.mark.parametrize(("text", "total", "usage"), CASES.values(), ids=CASES)
+def test_usage_on_cgroup_v2(tmp_path, text, total, usage):
+    tree = crun_with_systemd(tmp_path, {"memory__stat": text, "memory__current": str(total * MIB)}, {})
+    assert tree.reader().read(CONTAINER).memory_bytes == usage * MIB
+
+
+@pytest.mark.parametrize(("before", "after"), [(10, 50), (50, 10)])
+def test_a_cache_that_changes_between_the_reads_is_not_taken_for_pipes(before, after):
+    files = {"memory.current": str(35 * MIB), "memory.stat": stat(anon=5, file=after)}
+    assert unreclaimable(2, stat(anon=5, file=before).encode(), lambda name: files[name].encode()) == 5 * MIB
+
+
+def test_a_decrease_must_leave_room_for_swapped_pages(tmp_path):
+    files = {"memory__stat": stat(anon=9, kernel=1, swapcached=5), "memory__swap__current": str(55 * MIB)}
+    v1, v2 = hybrid(tmp_path / "v1"), crun_with_systemd(tmp_path / "v2", files, {})
+    v1.cgroup(f"memory/libpod_parent/libpod-{ID}", memory__stat=stat(total_rss=10, total_swap=50).strip())
+    readings = [tree.reader().read(CONTAINER) for tree in (v1, v2)]
+    assert [(one.memory_bytes // MIB, one.memory_needed) for one in readings] == [(10, 60), (10, 60)]
+
+
+def test_a_line_is_found_by_its_whole_name():
+    text = b"anon 1\nkernel_stack 2\nactive_file 3\nfile 45"
+    assert [field(text, key) for key in (b"anon", b"kernel", b"file")] == [1, 0, 45]
+
+
+def test_available_memory_is_read_in_bytes(tmp_path):
+    (meminfo := tmp_path / "meminfo").write_text("MemTotal:  4096 kB\nMemAvailable:    2048 kB\nCached: 1 kB\n")
+    assert available(str(meminfo)) == 2 * MIB
+    meminfo.write_text("MemTotal:  4096 kB\n")
+    with pytest.raises(ValueError, match="no MemAvailable"):
+        available(str(meminfo))
