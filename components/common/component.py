@@ -78,6 +78,8 @@ class Component:
     """For an agent: its node's name. For one of several MonitoringServers: its share of the nodes."""
     persistent: bool = False
     """Whether the broker keeps requests for the component while it is away."""
+    ready_without_broker: bool = False
+    """Whether `starting` alone decides when it is ready for systemd. Otherwise it must be connected too."""
     stands_in: bool = False
     """Whether it only tells why the real one cannot start. It is never ready, and has its own client id."""
     raw: bool = False
@@ -117,7 +119,7 @@ class Component:
         return True
 
     def start(self, now: Instant) -> list[Output]:
-        """Called once, before anything is handled; its output is published when connected."""
+        """Called once, before anything is handled; its calls begin at once, its messages wait for the broker."""
         return []
 
     def connected(self, now: Instant) -> list[Output]:

@@ -17,7 +17,11 @@ COMPOSE = Path(__file__).parents[2] / "compose"
 UNITS = COMPOSE / "systemd"
 UNPRIVILEGED = [role.replace("_", "-") for role in ROLES if role is not Role.NODE_AGENT]
 INSTANCES = [*(f"piriscale@{name}.service" for name in UNPRIVILEGED), "piriscale-agent.service"]
-EXPOSURE_MAX = {"piriscale@resource-manager.service": 15, "piriscale-agent.service": 25}
+EXPOSURE_MAX = {
+    "piriscale@resource-manager.service": 15,
+    "piriscale-control.service": 15,
+    "piriscale-agent.service": 25,
+}
 """Tenths; 100 is what a service without any protection has."""
 SYSTEM_UNITS = Path("/lib/systemd/system")
 
@@ -32,7 +36,7 @@ def machine(tmp_path: Path) -> Path:
     shutil.copytree(UNITS, units, ignore=shutil.ignore_patterns("*.md", "*.sysusers"))
     (units / "podman.socket").write_text("[Socket]\nListenStream=/run/podman/podman.sock\nAccept=yes\n")
     (units / "podman@.service").write_text("[Service]\nExecStart=/bin/true\n")
-    for program in ("opt/piriscale/bin/piriscale", "bin/true", "bin/kill", "usr/bin/mkdir"):
+    for program in ("opt/piriscale/bin/piriscale", "bin/true", "bin/kill", "usr/bin/mkdir", "usr/bin/systemctl"):
         (root / program).parent.mkdir(parents=True, exist_ok=True)
         (root / program).write_text("#!/bin/sh\n")
         (root / program).chmod(0o755)
@@ -47,8 +51,11 @@ def analyze(root: Path, verb: str, *arguments: str) -> str:
     return done.stdout + done.stderr
 
 
-def test_systemd_has_nothing_to_say_against_the_units(machine: Path) -> None:
-    told = analyze(machine, "verify", "--man=no", "--recursive-errors=no", *INSTANCES, "piriscale.target")
+@pytest.mark.parametrize(
+    "units", [[*INSTANCES, "piriscale.target"], ["piriscale-control.service", "piriscale-small.target"]]
+)
+def test_systemd_has_nothing_to_say_against_the_units(machine: Path, units: list[str]) -> None:
+    told = analyze(machine, "verify", "--man=no", "--recursive-errors=no", *units)
     assert [line for line in told.splitlines() if "piriscale" in line] == []
 
 

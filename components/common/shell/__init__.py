@@ -15,7 +15,7 @@ turn 30 ms later, so that they delay no scaling.
 
 `shell` ticks one component and ends it. `status` holds its client id, birth and will, and settles which of two
 machines keeps a node's name. `run` joins several components in a process: if one stops for good, all do, unless it
-was replaced or is not needed. `counters`, `exposition` and `http` serve /metrics and /healthz, without Starlette,
-which an agent must not load. `logs` writes one line for each event. `readiness` tells systemd.
-`standby` stands in for a component whose disk refuses at its start.
+was replaced, is not needed, or is started again (`failures`). `counters`, `exposition` and `http` serve /metrics
+and /healthz, without Starlette, which an agent must not load. `logs` writes one line for each event.
+`readiness` tells systemd. `standby` stands in for a component whose disk refuses at its start.
 """

@@ -81,8 +81,10 @@ class Dispatcher:
         self._outbox.send()
 
     def start(self) -> None:
-        """Start the component; its messages wait for the connection. Raises what the component raises."""
-        self._first_outputs = self._component.start(self._now())
+        """Start the component; only its messages wait for the connection. Raises what the component raises."""
+        outputs = self._component.start(self._now())
+        self._first_outputs = [output for output in outputs if not isinstance(output, Call)]
+        self.publish(output for output in outputs if isinstance(output, Call))
 
     def connected(self, event: Connected) -> None:
         """As soon as the name is ours, publish all retained state and then the ready status."""

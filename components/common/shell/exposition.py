@@ -2,7 +2,7 @@
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Metric, ProcessCollector
@@ -10,12 +10,15 @@ from prometheus_client.registry import Collector
 
 from components.common.metrics import gauges
 from components.common.shell.shell import Shell
+from schemas.topics import Role
 
 
 class ShellCollector:
     """A Prometheus collector over all components of this process."""
 
-    def __init__(self, shells: Iterable[Shell]) -> None:
+    def __init__(self, shells: Iterable[Shell], failed: Callable[[], Iterable[Role]] = tuple) -> None:
+        """`failed` returns the components that should run and do not. They may have no shell."""
+        self._failed = failed
         self._shells = shells
 
     def collect(self) -> Iterator[Metric]:
@@ -24,9 +27,12 @@ class ShellCollector:
         counted = (family for one in shells for family in one.counters.collect(one.bus.counts, one.noise.named))
         yield from map(_summed, _joined(counted))
         roles = {(one.role,): [shell for shell in shells if shell.role == one.role] for one in shells}
-        up = ((role, all(shell.up for shell in members)) for role, members in roles.items())
+        roles |= {(role,): [] for role in self._failed()}
+        up = ((role, min((one.up for one in members), default=False)) for role, members in roles.items())
         yield gauges("piriscale_component_up", "1 while the component runs and is connected", ["component"], up)
-        healthy = ((role, all(shell.problem is None for shell in members)) for role, members in roles.items())
+        healthy = (
+            (role, min((not one.problem for one in members), default=False)) for role, members in roles.items()
+        )
         text = "1 while nothing is wrong; /healthz describes the problem"
         yield gauges("piriscale_component_healthy", text, ["component"], healthy)
         yield from _joined(family for shell in shells for family in shell.samples())
@@ -70,10 +76,12 @@ class CertificateCollector:
         yield gauges("piriscale_certificate_expires_timestamp_seconds", text, ["component"], ends)
 
 
-def new_registry(shells: Iterable[Shell], *others: Collector) -> CollectorRegistry:
+def new_registry(
+    shells: Iterable[Shell], *others: Collector, failed: Callable[[], Iterable[Role]] = tuple
+) -> CollectorRegistry:
     """A separate registry with the metrics of the components, the process, and the `others`."""
     registry = CollectorRegistry(auto_describe=False)
-    for each in (ShellCollector(shells), *others):
+    for each in (ShellCollector(shells, failed), *others):
         registry.register(each)
     ProcessCollector(registry=registry)
     return registry

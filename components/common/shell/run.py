@@ -1,4 +1,4 @@
-"""Several components in one process: each has its own connection. They share one loop, and end together."""
+"""Several components in one process: each has its own connection. They share one loop."""
 
 import gc
 import logging
@@ -12,11 +12,13 @@ from prometheus_client.registry import Collector
 
 from components.common.component import Component
 from components.common.shell.exposition import new_registry
+from components.common.shell.failures import Failures
 from components.common.shell.http import LOOPBACK, HealthServer
 from components.common.shell.outbox import Log
 from components.common.shell.readiness import notify_when
 from components.common.shell.shell import Build, Connect, Shell
 from schemas.message import Wire
+from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
 
@@ -24,6 +26,8 @@ END_WITHIN_S: Final = 10.0
 """How long all components together may take to end; then the process ends without them."""
 HANDLERS_RUN_S: Final = 1.0
 """Python runs signal handlers only between its own steps, so each wait ends after this time."""
+HUNG_S: Final = 60.0
+"""A component that is busy with one item for this long blocks the loop. Only a new process frees the others."""
 ALLOCATIONS_PER_COLLECTION: Final = 100_000
 """New objects between two garbage collections. With Python's default, 700, MonitoringServer is a third slower.
 
@@ -67,11 +71,12 @@ class Process:
         self._also = also
         self._stopping = False
         self._ends: queue.SimpleQueue[str | None] = queue.SimpleQueue()
+        self._kept: dict[Role, Build] = {}
+        self._failures = Failures()
         self._http = None
         if metrics_port is not None:
-            self._http = HealthServer(
-                metrics_port, new_registry(self.shells, *collectors), self.problems, host=metrics_host
-            )
+            registry = new_registry(self.shells, *collectors, failed=self._failures.roles)
+            self._http = HealthServer(metrics_port, registry, self.problems, host=metrics_host)
 
     @property
     def metrics_port(self) -> int | None:
@@ -86,6 +91,41 @@ class Process:
         self.shells.append(self._made(build, needed=needed))
         return self.shells[-1].component
 
+    def keep(self, role: Role, build: Build) -> None:
+        """Like `add`, but if the component cannot be built or ends by itself, `wait` starts it again."""
+        self._kept[role] = build
+        self._replace(role, build)
+
+    def _replace(self, role: Role, build: Build) -> Shell | None:
+        """Make a new shell for a kept component, not started yet. None: that failed."""
+        try:
+            fresh = self._made(build, needed=False)
+        except Exception as error:
+            _log.debug("%s cannot be built", role, exc_info=True)
+            self._failures.note(role, f"cannot start: {error}", time.monotonic())
+            return None
+        place = next((place for place, shell in enumerate(self.shells) if shell.role is role), len(self.shells))
+        self.shells[place : place + 1] = [fresh]
+        self._failures.clear(role)
+        return fresh
+
+    def _restart_failed(self) -> None:
+        """Start the kept components whose pause is over. One that runs publishes why the rest do not."""
+        for role in self._failures.due(time.monotonic()):
+            gc.collect()  # what the last try had opened may still lock a file
+            if fresh := self._replace(role, self._kept[role]):
+                fresh.start()
+        problems = "; ".join(self._failures.problems())
+        reporter = next((shell for shell in self.shells if shell.up), None)
+        for shell in self.shells:
+            shell.beside = f"in the same process {problems}" if problems and shell is reporter else None
+
+    def _hung(self) -> str | None:
+        for shell in self.shells:
+            if (since := shell.busy_since) is not None and time.monotonic() - since > HUNG_S:
+                return f"{shell.name}: busy with one message for more than {HUNG_S:g} s"
+        return None
+
     def _made(self, build: Build, *, needed: bool) -> Shell:
         shell: Shell = self._new_shell(
             build, log=self._new_log(), on_end=lambda: self._ended(shell, build, needed=needed)
@@ -94,7 +134,9 @@ class Process:
 
     def _ended(self, shell: Shell, build: Build, *, needed: bool) -> None:
         """A component ended by itself, for good or to be restarted. This is its shell's last call."""
-        if shell.fatal is not None:
+        if shell.fatal is not None and shell.role in self._kept:
+            self._failures.note(shell.role, shell.fatal, time.monotonic())
+        elif shell.fatal is not None:
             others = [other for other in self.shells if other is not shell and other.fatal is None]
             if others and (shell.replaced or not needed):
                 others[0].beside = f"in the same process {shell.name} ended: {shell.fatal}"
@@ -115,8 +157,8 @@ class Process:
 
     def problems(self) -> list[str]:
         """What is wrong, one text each; none: all is well."""
-        texts: Iterable[str | None] = (self._also(), *(shell.problem for shell in self.shells))
-        return [text for text in texts if text]
+        texts = (self._also(), *(shell.problem for shell in self.shells), *self._failures.problems())
+        return [text for text in dict.fromkeys(texts) if text]
 
     def start(self) -> None:
         """Let all components work. Python's garbage collection runs less often from then on."""
@@ -125,7 +167,7 @@ class Process:
             self._http.start()
         for shell in self.shells:
             shell.start()
-        notify_when(lambda: all(shell.up and not shell.component.starting for shell in self.shells))
+        notify_when(lambda: all(shell.has_started for shell in self.shells))
 
     def end(self, why: str | None = None) -> None:
         """Let `wait` return; safe to call from a signal handler and from any thread."""
@@ -137,7 +179,11 @@ class Process:
             try:
                 return self._ends.get(timeout=HANDLERS_RUN_S)
             except queue.Empty:  # a signal that came just before the wait has its handler run now
-                continue
+                if not self._kept:
+                    continue
+            if hung := self._hung():
+                return hung
+            self._restart_failed()
 
     def stop(self) -> bool:
         """Let all components finish their work and disconnect. False when one did not end in time."""

@@ -87,7 +87,11 @@ class Shell:
             self._status.doubts = f"configuration: {'; '.join(warnings)}"
         self._metrics = FairQueue()
         identity = identity_of(component, self._status, wire, topic_prefix)
-        self.bus = connect(replace(identity, is_backlogged=self._metrics.is_backlogged), self._arrived)
+        try:
+            self.bus = connect(replace(identity, is_backlogged=self._metrics.is_backlogged), self._arrived)
+        except Exception:
+            component.close()  # another try needs its files and its port
+            raise
         self._calls = Calls(lambda result: self._turn(self._returned, result), component.calls_at_once)
         self._dispatcher = Dispatcher(component, self.bus, self._status, self._calls.begin, wire=wire, log=log)
         self.counters = self._dispatcher.counters
@@ -121,6 +125,11 @@ class Shell:
     def up(self) -> bool:
         """Whether the component runs and is connected."""
         return self._disconnected is None
+
+    @property
+    def has_started(self) -> bool:
+        """Whether systemd may start the units that are ordered after the component. Any thread may ask."""
+        return (self.up or self.component.ready_without_broker) and not self.component.starting
 
     @property
     def problem(self) -> str | None:

@@ -1,7 +1,7 @@
 """Which components there are, and how each is built: the one place that knows them all."""
 
 import importlib
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Final
 
@@ -55,6 +55,12 @@ def builder_of(role: Role, settings: Settings) -> Build:
     from components.common.shell.standby import patiently  # loads SQLite
 
     return patiently(role, build)
+
+
+def lazy_builder_of(role: Role, settings: Settings) -> Build:
+    """Like `builder_of`, but the package is imported at the first build, so that a missing library fails there."""
+    builder = cache(partial(builder_of, role, settings))
+    return lambda post: builder()(post)  # noqa: PLW0108 - `builder` must not be called yet
 
 
 def places_of(component: Component, settings: Settings) -> list[tuple[str, str]]:

@@ -7,6 +7,7 @@ import signal
 import sys
 from collections import OrderedDict
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import FrameType
@@ -25,7 +26,16 @@ from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.status import client_id_of, version
-from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of, role_of, roles_of, temporary_name
+from components.tools.cli.assembly import (
+    OPTIONAL,
+    ROLES,
+    builder_of,
+    lazy_builder_of,
+    places_of,
+    role_of,
+    roles_of,
+    temporary_name,
+)
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
@@ -95,7 +105,7 @@ def up(
 
 def run(
     context: typer.Context,
-    component: Annotated[str, typer.Argument(help=f"One of {', '.join(sorted(ROLES))}.")],
+    component: Annotated[list[str], typer.Argument(help=f"Any of {', '.join(sorted(ROLES))}.")],
     settings: Configured,
     metrics_port: Annotated[
         int | None,
@@ -112,14 +122,17 @@ def run(
         typer.Option(envvar="PIRISCALE_BROKER_URL", help="Instead of broker.url, such as in another network."),
     ] = None,
 ) -> int:
-    """Run one component on the configured broker."""
-    role = role_of(component)
+    """Run one or several components on the configured broker.
+
+    Several share one process, which saves memory. If one of them fails, it is started again, and the others go on.
+    """
+    roles = sorted(set(map(role_of, component)), key=ROLES.index)
     if metrics_host:
         settings = _with(settings, "metrics", host=metrics_host)
     if broker_url:
         settings = _with(settings, "broker", url=broker_url)
     _start_logging(log_level, log_json)
-    return _serve(context, settings, [role], metrics_port, None, announce=not log_json)
+    return _serve(context, settings, roles, metrics_port, None, announce=not log_json, keep=len(roles) > 1)
 
 
 def _with(settings: Settings, section: str, **keys: object) -> Settings:
@@ -161,12 +174,18 @@ def _serve(
     *,
     announce: bool,
     temporary: bool = False,
+    keep: bool = False,
 ) -> int:
-    """Build the components, start them, wait for the end, and stop them. Returns the exit code."""
+    """Build the components, start them, wait for the end, and stop them. Returns the exit code.
+
+    With `keep`, a component that fails is started again, instead of ending the process.
+    """
     for warning in (*settings.warnings, *settings.notes):
         _log.warning("configuration: %s", warning)
-    options = options_of(settings.broker, component_identity(roles[0], settings.node_agent.node))
-    statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
+    options = _first_usable_options(settings, roles if keep else roles[:1])
+    statistics = None
+    with contextlib.suppress(UsageError):  # MonitoringServer needs the same files, and reports what is wrong
+        statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
     certificates: dict[str, Path] = {}
     try:
         process = Process(
@@ -183,8 +202,9 @@ def _serve(
         )
     except PortTakenError as error:
         raise CliError(str(error)) from error
-    _add_components(process, roles, settings)
-    with _signals_handled(process, context), statistics or contextlib.nullcontext():
+    (_keep_components if keep else _add_components)(process, roles, settings)
+    with _signals_handled(process, context), contextlib.ExitStack() as listening:
+        listening.enter_context(statistics or contextlib.nullcontext())
         if announce:
             _announce(process, settings, options, managed)
         process.start()
@@ -194,7 +214,8 @@ def _serve(
             if temporary:  # also before a reload, since the restarted process begins with a new folder
                 _give_back(settings, in_log=not announce)
         finally:
-            clean = process.stop()
+            if not (clean := process.stop()):
+                listening.pop_all()  # the loop may be blocked, and then a disconnection would never end
     if why == _RELOAD:
         return RESTART
     if why is not None:
@@ -202,14 +223,41 @@ def _serve(
     return EXIT_OK if clean else EXIT_FAILURE
 
 
+def _first_usable_options(settings: Settings, roles: Sequence[Role]) -> BrokerOptions:
+    """How the broker is reached. Raises UsageError if none of these components can use its key or password."""
+    *others, last = (component_identity(role, settings.node_agent.node) for role in roles)
+    for identity in others:
+        with contextlib.suppress(UsageError):
+            return options_of(settings.broker, identity)
+    return options_of(settings.broker, last)
+
+
+def _keep_components(process: Process, roles: Sequence[Role], settings: Settings) -> None:
+    """Add components that are started again if they fail. Raises CliError if none of them can start."""
+    for role in roles:
+        if role in roles_of(settings):
+            process.keep(role, lazy_builder_of(role, settings))
+        elif _may_record(settings):  # the page is switched off
+            from components.tools.episodes import recorder
+
+            process.keep(role, partial(recorder.build, settings))
+    if not process.shells:
+        process.stop()
+        raise CliError("; ".join(process.problems()))
+
+
+def _may_record(settings: Settings) -> bool:
+    """Access rules know one dashboard. Unasked, the recorder must not take its name from a page elsewhere."""
+    asked = "keep" in settings.history.model_fields_set
+    return bool(settings.history.keep) and (asked or not settings.broker.names_identities)
+
+
 def _add_components(process: Process, roles: Sequence[Role], settings: Settings) -> None:
     """Add the component of each role, and a recorder of the history if no page records it."""
     for role in roles:
         _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
     has_page = any(shell.role is Role.DASHBOARD for shell in process.shells)
-    # Access rules know one dashboard. Unasked, the recorder must not take its name from a page elsewhere.
-    may_record = not settings.broker.names_identities or "keep" in settings.history.model_fields_set
-    if len(roles) > 1 and not has_page and settings.history.keep and may_record:
+    if len(roles) > 1 and not has_page and _may_record(settings):
         _add_recorder(process, settings)
 
 
