@@ -23,6 +23,7 @@ BENCHMARKS = {
     "dependencies": "dependencies",
     "one-label": "compare.one_label",
     "memory-peaks": "compare.memory_peaks",
+    "overlap": "compare.overlap",
     "leak": "compare.leak",
     "reaction": "compare.reaction",
     "fastest-growth": "compare.fastest_growth",

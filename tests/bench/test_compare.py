@@ -5,7 +5,7 @@ import math
 import pytest
 from typer.testing import CliRunner
 
-from tests.bench.compare import memory_peaks, small_node
+from tests.bench.compare import memory_peaks, overlap_load, small_node
 from tests.bench.compare.__main__ import app
 from tests.bench.compare.comparison import Result
 from tests.bench.compare.leak import Loads
@@ -50,6 +50,18 @@ def test_three_seeds_in_a_row_have_a_small_a_medium_and_a_large_peak():
     loads = [Loads.of(seed) for seed in range(1, 7)]
     assert [min(2, (one.peak_mib - 144) // 48) for one in loads] == [0, 1, 2] * 2
     assert len(set(loads)) == 6 and loads[0] == Loads.of(1)
+
+
+@pytest.mark.parametrize("percent", [80, 90, 95])
+def test_overlapping_peaks_come_close_to_their_share_of_the_pool_and_never_exceed_it(percent):
+    peaks = overlap_load.draw(1, percent)
+    above = []
+    for at in (tick / 100 for tick in range(2500)):
+        now = [one for one in peaks if one.begins_s <= at <= one.ends_s]
+        assert len({one.service for one in now}) == len(now)
+        above.append(sum(max(0, min(one.mib, 24 + one.mib_per_s * (at - one.begins_s)) - 64) for one in now))
+    assert percent - 3 <= 100 * max(above) / 256 <= percent
+    assert len(peaks) == 20 and peaks == overlap_load.draw(1, percent) != overlap_load.draw(2, percent)
 
 
 def test_the_best_fixed_limits_cover_the_smallest_peaks():

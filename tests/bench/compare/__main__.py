@@ -16,6 +16,7 @@ from tests.bench.compare import (
     leak,
     memory_peaks,
     one_label,
+    overlap,
     reaction,
     small_node,
 )
@@ -28,7 +29,17 @@ from tests.bench.tables import markdown
 
 COMPARISONS = {
     module.COMPARISON.name: module.COMPARISON
-    for module in (memory_peaks, leak, reaction, fastest_growth, idle_services, bursts, after_peaks, one_label)
+    for module in (
+        memory_peaks,
+        overlap,
+        leak,
+        reaction,
+        fastest_growth,
+        idle_services,
+        bursts,
+        after_peaks,
+        one_label,
+    )
 }
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None, help="The same load under several contenders.")
@@ -52,6 +63,9 @@ def run(
     ] = None,
     variant: Annotated[list[str] | None, typer.Option("--variant", "-v", help="none: all of them")] = None,
     pause: Annotated[float | None, typer.Option(min=0, help="between two programs in memory-peaks, s")] = None,
+    percent: Annotated[
+        int | None, typer.Option(min=60, max=100, help="of the free memory that the peaks of overlap use together")
+    ] = None,
     programs: Annotated[
         list[Program] | None,
         typer.Option("--programs", "-p", help="of one-label, if all are too much for the machine"),
@@ -66,7 +80,7 @@ def run(
         if known and (unknown := set(chosen or ()) - set(known)):
             raise typer.BadParameter(f"{name} has no {min(unknown)}; take {', '.join(known)}")
     options = {"contenders": contender, "seeds": seed, "seconds": seconds, "peaks": peaks, "programs": programs}
-    options |= {"variants": variant, "pause": pause}
+    options |= {"variants": variant, "pause": pause, "percent": percent}
     given = {option: value for option, value in options.items() if value not in (None, [])}
     if unknown := [option for option in given if getattr(comparison.full, option) is None]:
         raise typer.BadParameter(f"{name} takes no --{unknown[0]}")

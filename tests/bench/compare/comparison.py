@@ -35,13 +35,15 @@ class Plan(NamedTuple):
     variants: Sequence[str] | None = None
     """A benchmark's `play` gets one of them at a time."""
     pause: float | None = None
+    percent: int | None = None
 
     @property
     def setup(self) -> str:
         """Only runs with the same setup are compared with each other."""
         lengths = (f"{value} {unit}" for value, unit in ((self.peaks, "peaks"), (self.seconds, "s")) if value)
         pause = () if self.pause is None else (f"pauses of {self.pause:g} s",)
-        return ", ".join((*(self.variants or ()), *lengths, *pause, *(self.programs or ())))
+        pool = () if self.percent is None else (f"{self.percent} % of the pool",)
+        return ", ".join((*(self.variants or ()), *lengths, *pause, *pool, *(self.programs or ())))
 
 
 class Result(BaseModel):

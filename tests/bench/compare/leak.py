@@ -10,7 +10,8 @@ from random import Random
 from typing import NamedTuple
 
 from tests.bench.compare.comparison import Comparison, Measure, Plan, Result, in_turns, start_piriscale
-from tests.bench.compare.machine import LOOK_S, SHARED_MIB, LimitSum, bounded_parent, small_node
+from tests.bench.compare.limit_sum import LOOK_S, LimitSum
+from tests.bench.compare.machine import SHARED_MIB, bounded_parent, small_node
 from tests.bench.compare.worker import Worker, start_all
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.counters import memory_mib

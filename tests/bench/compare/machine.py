@@ -1,9 +1,8 @@
-"""What surrounds the containers of a run: busy processors, a node with little memory, and a look at the limits."""
+"""What surrounds the containers of a run: busy processors, and a node with little memory."""
 
 import contextlib
 import os
 import subprocess
-import threading
 
 from tests.bench.drive.contenders import CPUS
 from tests.bench.drive.counters import CGROUP_V1
@@ -11,7 +10,6 @@ from tests.fixtures.podman import CGROUPS
 
 SHARED_MIB = 320
 """A small node has this much memory beyond the created limits."""
-LOOK_S = 0.01
 
 
 def small_node(mib):
@@ -45,34 +43,3 @@ def bounded_parent(mib):
             for folder, _, _ in os.walk(top, topdown=False):
                 with contextlib.suppress(OSError):
                     os.rmdir(folder)  # noqa: PTH106 - os.walk gives strings
-
-
-class LimitSum:
-    """A context manager that follows the sum of the containers' memory limits in the kernel's files."""
-
-    def __init__(self, boxes):
-        self.highest_mib = 0
-        self._boxes, self._ended = boxes, threading.Event()
-        self._thread = threading.Thread(target=self._follow)
-
-    def __enter__(self):
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        self._thread.join()
-
-    def _follow(self):
-        while not self._ended.wait(LOOK_S):
-            limits = list(map(_limit_mib, self._boxes))
-            # One limit may fall and another rise while they are read, so a new record must be read twice.
-            if sum(limits) > self.highest_mib and limits == list(map(_limit_mib, self._boxes)):
-                self.highest_mib = sum(limits)
-
-
-def _limit_mib(box):
-    try:
-        return box.memory / 2**20
-    except OSError:
-        return 0

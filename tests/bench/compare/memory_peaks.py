@@ -2,6 +2,9 @@
 
 Each has one label, and about half the memory that its peak needs. The seed draws their order in each round.
 None has a CPU limit, so the time of a peak shows only what the memory limit costs.
+
+In the variants `restart` and `first-start`, each program is its container's main process, and each peak is a run.
+With `restart`, piriscale knows the containers from an idle run. With `first-start`, the first round creates them.
 """
 
 import time
@@ -19,14 +22,18 @@ from tests.bench.compare.comparison import (
     in_turns,
     start_piriscale,
 )
-from tests.bench.compare.machine import SHARED_MIB, LimitSum, busy_processors, small_node
-from tests.bench.compare.peak_programs import PROGRAMS, highest_mib
-from tests.bench.compare.worker import start_all
+from tests.bench.compare.limit_sum import LimitSum
+from tests.bench.compare.machine import SHARED_MIB, busy_processors, small_node
+from tests.bench.compare.peak_programs import PROGRAMS, MainProcess, highest_mib
+from tests.bench.compare.worker import Worker, start_all
 from tests.bench.drive.contenders import ONE_LABEL, Contender
 from tests.bench.drive.node import new_podman
 
 NODE_MIB = sum(one.created_mib for one in PROGRAMS.values()) + SHARED_MIB
 STEADY_SHARE = 0.7
+IDLE_MIB = 32
+"""One idle service runs beside the starts, so that the node is never empty."""
+STARTS = ("restart", "first-start")
 
 KILLS = Measure("killed", f"of {len(PROGRAMS)}", Goal())
 ALL_TOOK = Measure("all eight took", "s", Goal(Contender.WEIGHTS, times=1.1))
@@ -40,6 +47,36 @@ HIGHEST = Measure("used at most", "MiB", detail=True)
 
 
 def play(contender, seed, plan):
+    return (_play_starts if plan.variants[0] in STARTS else _play_peaks)(contender, seed, plan)
+
+
+def _play_starts(contender, seed, plan):
+    result, chance = Result(contender=contender, seed=seed), Random(seed)
+    known = "restart" in plan.variants
+    with new_podman() as podman, ExitStack() as stack:
+
+        def start(name):
+            mib = contender.memory_mib(PROGRAMS[name].created_mib, SHARED_MIB // len(PROGRAMS))
+            return PROGRAMS[name].start(podman, name, MainProcess, known=known, memory_mib=mib, labels=ONE_LABEL)
+
+        started = start_all(stack, start, PROGRAMS)
+        stack.enter_context(Worker(podman, "idle", memory_mib=IDLE_MIB))
+        up, messages = start_piriscale(stack, contender, podman, monitoring={}, **small_node(NODE_MIB + IDLE_MIB))
+        began, told = time.monotonic(), []
+        for number in range(plan.peaks):
+            endings = {}
+            for name in chance.sample(sorted(started), len(started)):
+                time.sleep(plan.pause if up and told else 0)
+                told.append((time.monotonic() - began, f"{name} is started"))
+                endings[name] = started[name].peak()
+                told.append((time.monotonic() - began, f"{name} {endings[name]}"))
+            _add_round(result, number, endings)
+        result.values.pop(ALL_TOOK.what, None)  # much of it is Podman's time
+        result.events = sorted([*messages.events(began), *told])
+    return result
+
+
+def _play_peaks(contender, seed, plan):
     result, chance = Result(contender=contender, seed=seed), Random(seed)
     with new_podman() as podman, ExitStack() as stack:
 
@@ -111,7 +148,7 @@ COMPARISON = Comparison(
     (KILLS, ALL_TOOK, LIMITS, SCALINGS, UNSAVED, EACH_KILLED, EACH_TOOK, HIGHEST),
     full=Plan(
         (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS),
-        variants=("quiet", "busy", "steady"),
+        variants=("quiet", "busy", "steady", *STARTS),
         peaks=2,
         pause=3,
     ),

@@ -38,10 +38,10 @@ def release_of(contender: Contender) -> Release:
 
 
 @contextmanager
-def new_podman() -> Iterator[PrivatePodman]:
+def new_podman(kind: type[PrivatePodman] = PrivatePodman) -> Iterator[PrivatePodman]:
     with (
         tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as folder,
-        PrivatePodman(Path(folder) / "p") as podman,
+        kind(Path(folder) / "p") as podman,
     ):
         yield podman
 
