@@ -89,6 +89,9 @@ def build_image(suite: str, architecture: Architecture = X86) -> Path:
 class Machine:
     """One boot. A context manager; entering it waits until the machine takes commands."""
 
+    slowness = 1
+    """The most seconds of the host that a second on the guest's clock takes."""
+
     def __init__(
         self,
         image: Path,
@@ -220,6 +223,7 @@ class Machine:
 
     def _receive(self, timeout_s: float) -> dict[str, Any]:
         assert self._socket is not None
+        timeout_s *= self.slowness
         deadline = time.monotonic() + timeout_s
         while b"\n" not in self._received:
             left = deadline - time.monotonic()

@@ -1,0 +1,64 @@
+"""An emulated board with one processor and 2 GiB, on which the Debian package runs with its default settings.
+
+The guest's clock counts one instruction as a nanosecond, whatever the speed of the host. So the default time-outs
+hold, and programs grow at realistic rates. Only the waits for the disk are not to scale.
+"""
+
+import contextlib
+import json
+import signal
+import subprocess
+
+from tests.vm import checkout
+from tests.vm.columns import CHECKOUT, DEBIAN_13
+from tests.vm.machine import BOOT_TIMEOUT_S, HERE, Machine, build_image
+from tests.vm.reader import blocks, do
+
+SCENE_TIMEOUT_S = 300
+
+
+class Board(Machine):
+    """It stands still between commands, because an idle guest would let hours pass on its clock."""
+
+    slowness = 10
+
+    def __init__(self, scratch):
+        subprocess.run([checkout.ROOT / "compose" / "deb", scratch], check=True, timeout=600)
+        build = [HERE / "build_board.sh", build_image(DEBIAN_13.suite), *scratch.glob("*.deb"), scratch / "image"]
+        subprocess.run(build, check=True, stdout=subprocess.DEVNULL, timeout=1200)
+        disk = checkout.disk(DEBIAN_13.python, scratch)
+        super().__init__(scratch / "image", disk, scratch, DEBIAN_13.kernel_arguments, reboots=True, cpus=1)
+
+    def _command_line(self):
+        return [*super()._command_line(), "-icount", "shift=0,sleep=off", "-rtc", "clock=vm"]
+
+    def _receive(self, timeout_s):
+        self._process.send_signal(signal.SIGCONT)
+        try:
+            return super()._receive(timeout_s)
+        finally:
+            self._process.send_signal(signal.SIGSTOP)
+
+    def set_up(self):
+        """Start piriscale with the commands of the manual."""
+        _build, _install, *start = blocks("components/docs/deployment.md", "On Debian 13")[0].splitlines()
+        do(self, "\n".join(["tar -C / -c ./bin/busybox | podman import - localhost/busybox", *start]))
+
+    def cut_power(self):
+        """Reset the processor, so that whatever was not yet on the disk is lost."""
+        self.check("sh", "-c", "(sleep 0.5; echo b >/proc/sysrq-trigger) >/dev/null 2>&1 &")
+        self._receive(BOOT_TIMEOUT_S)  # its greeting
+
+    def play(self, scene, **options):
+        """Run a function of `tests.vm.guest.board`. Prints its figures, and returns them with a `log`."""
+        command = ("python3", "-m", "tests.vm.guest.board", scene, json.dumps(options))
+        found = json.loads(self.check(*command, environment={"PYTHONPATH": CHECKOUT}, timeout_s=SCENE_TIMEOUT_S))
+        print(f"\n{scene} {options}:", {key: value for key, value in found.items() if key != "log"})
+        return found
+
+
+@contextlib.contextmanager
+def booted(scratch):
+    with Board(scratch) as board:
+        board.set_up()
+        yield board

@@ -1,0 +1,138 @@
+"""The containers of one scene, and a record of what happens to them. All of them end with the scene."""
+
+import contextlib
+import json
+import os
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import msgpack
+
+from tests.bench.compare.orders import KILLED_CODE, PROGRAM, Pipes, restarting
+from tests.vm.guest.board.system import CGROUPS, run, until
+
+IMAGE = "localhost/busybox"
+SHARED = tuple(f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64"))
+SERVICE = "piriscale.class=service"
+PERMIT, PERMIT_STATUS = "node/piriscale/permit", "node/piriscale/permit/status"
+TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", "resources/capacity/#")
+_NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "timestamp", "message_id"}
+
+
+class Service(Pipes):
+    """A container that takes orders. Its program starts again after a kill."""
+
+    def __init__(self, folder, script, options):
+        folder.mkdir()
+        super().__init__(folder)
+        self.name = folder.name
+        volumes = (*SHARED, f"--volume={folder}:/pipes", f"--volume={folder.parent}:/srv:ro")
+        started = _start(self.name, script, *volumes, *options)
+        self.cgroup = CGROUPS / f"machine.slice/libpod-{started}.scope/container"
+        self._limits = [os.open(one / "memory.max", os.O_RDONLY) for one in (self.cgroup, self.cgroup.parent)]
+        assert self.survives("burn", 0), f"{self.name} did not start"
+
+    @property
+    def memory(self):
+        """The limit in force in bytes, which is the lower of the container's and its scope's."""
+        return min(int(text) for file in self._limits if (text := os.pread(file, 32, 0)) != b"max\n")
+
+    def survives(self, *order):
+        self.begin(*order)
+        return self.survived()
+
+    def survived(self):
+        codes = self.codes(60)
+        assert codes in ([0], [KILLED_CODE], [KILLED_CODE, 0], [0, KILLED_CODE]), f"{self.name} answered {codes}"
+        return KILLED_CODE not in codes
+
+
+def _start(name, script, *options):
+    return run(
+        "podman", "run", "-d", f"--name={name}", "--network=none", *options, IMAGE, "busybox", "sh", "-c", script
+    )
+
+
+class Stage(contextlib.ExitStack):
+    def __init__(self):
+        super().__init__()
+        self.began, self._events, self._last, self._names = time.time(), [], {}, []
+        self._suffix = os.urandom(2).hex()  # piriscale remembers workloads by name
+        self.folder = Path("/srv") / f"scene-{self._suffix}"
+        self.folder.mkdir()
+        self.callback(shutil.rmtree, self.folder)
+        (self.folder / "main.py").write_text(PROGRAM)
+        self.callback(self._remove_containers)
+        self._heard, self._read = os.memfd_create("messages"), 0
+        topics = (word for topic in TOPICS for word in ("-t", topic))
+        self.spawn("mosquitto_sub", "-F", "%U %t %x", *topics, stdout=self._heard)
+
+    def _remove_containers(self):
+        if self._names:
+            run("podman", "rm", "--force", "--ignore", "--time=0", *self._names)
+
+    def _name(self, name):
+        self._names.append(f"{name}-{self._suffix}")
+        return self._names[-1]
+
+    def spawn(self, *command, **how):
+        process = self.enter_context(subprocess.Popen(command, **how))
+        self.callback(process.kill)
+        return process
+
+    def service(self, name, mib, script=None, *, label=SERVICE, options=()):
+        options = (f"--memory={mib}m", f"--label={label}", *options)
+        return self.enter_context(Service(self.folder / self._name(name), script or restarting(), options))
+
+    def idle_container(self, name, mib):
+        _start(
+            self._name(name), "exec busybox sleep 100000", f"--memory={mib}m", "--label=piriscale.enabled=false"
+        )
+
+    def leave_only(self, mib):
+        """Let an idle container hold the node's memory, except for this much. Returns what it holds."""
+        rest = self.ceiling_mib() - mib
+        self.idle_container("ballast", rest)
+        time.sleep(3)
+        return rest
+
+    def ceiling_mib(self):
+        return until(lambda: self.last(PERMIT), "a permit")["ceiling"]["memory"]
+
+    def await_watched(self, *names):
+        def watched():
+            return {one["workload_id"] for one in self.last(PERMIT_STATUS).get("workloads", ())}
+
+        until(lambda: watched() >= set(names), f"the agent watches {names}")
+
+    def last(self, topic):
+        self._listen()
+        return self._last.get(topic, {})
+
+    def _listen(self):
+        new = os.pread(self._heard, os.fstat(self._heard).st_size, self._read)
+        for line in new.split(b"\n")[:-1]:
+            self._read += len(line) + 1
+            at, topic, payload = line.decode().split(" ")
+            body = msgpack.unpackb(bytes.fromhex(payload), object_hook=_shortened) if payload else {}
+            self._last[topic] = body
+            self.note(f"{topic} {json.dumps(body)}".replace('"', ""), float(at))
+
+    def note(self, text, at=None):
+        self._events.append((at or time.time(), text))
+
+    def journal(self, *selection, since=None):
+        return run("journalctl", "-qb", "-o", "short-unix", f"--since=@{since or self.began:.3f}", *selection)
+
+    def log(self):
+        """The scene's notes, the messages, and the journal with the kernel's kills and Podman's requests."""
+        self._listen()
+        lines = (line.split(" ", 2) for line in self.journal().splitlines() if line[:1].isdigit())
+        events = [*self._events, *((float(at), text[:300]) for at, _host, text in lines)]
+        return "\n".join(f"{at - self.began:8.3f} {text}" for at, text in sorted(events, key=lambda one: one[0]))
+
+
+def _shortened(body):
+    return {key: value for key, value in body.items() if key not in _NOT_LOGGED}

@@ -1,0 +1,61 @@
+"""What the kernel and systemd report."""
+
+import functools
+import subprocess
+import time
+from pathlib import Path
+
+CGROUPS = Path("/sys/fs/cgroup")
+AGENT = "piriscale-agent"
+OURS = (AGENT, "piriscale-control")
+HELPERS = ("mosquitto", "podman", "init.scope", "dbus", "systemd-journald")
+"""The units that work on behalf of piriscale."""
+
+
+def run(*command, check=True):
+    return subprocess.run(command, check=check, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+def until(look, what, within_s=60):
+    give_up = time.monotonic() + within_s
+    while not (found := look()):
+        assert time.monotonic() < give_up, f"not within {within_s} s: {what}"
+        time.sleep(0.2)
+    return found
+
+
+def field(file, name):
+    return next(int(line.split()[1]) for line in Path(file).read_text().splitlines() if line.split()[0] == name)
+
+
+def property_of(unit, name):
+    return run("systemctl", "show", "-P", name, unit)
+
+
+@functools.cache
+def cgroup_of(unit):
+    path = property_of(unit, "ControlGroup")
+    assert path, f"{unit} does not run"
+    return CGROUPS / path.lstrip("/")
+
+
+def cpu_s():
+    return {unit: field(cgroup_of(unit) / "cpu.stat", "usage_usec") / 1e6 for unit in (*OURS, *HELPERS)}
+
+
+def cpu_s_since(before):
+    return {unit: now - before[unit] for unit, now in cpu_s().items()}
+
+
+def written_mib():
+    """All writes to the disk since the boot, with the journals of the file system and of systemd."""
+    run("sync")
+    return int(Path("/sys/block/vda/stat").read_text().split()[6]) / 2048
+
+
+def available_mib():
+    return field("/proc/meminfo", "MemAvailable:") >> 10
+
+
+def kills():
+    return field("/proc/vmstat", "oom_kill")

@@ -1,0 +1,106 @@
+"""The package on an emulated board. The tests assert states, and `-s` shows the times and costs."""
+
+import pytest
+
+from tests.requirements import require
+from tests.vm.board import booted
+from tests.vm.fleet import can_build
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
+
+DEFAULT_WEIGHT = 100
+
+
+@pytest.fixture(scope="module")
+def board(tmp_path_factory):
+    require(can_build() is None, can_build() or "")
+    with booted(tmp_path_factory.mktemp("board")) as running:
+        yield running
+
+
+class TestIdle:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def found(board):
+        return board.play("node.idle")
+
+    def test_all_of_piriscale_takes_at_most_160_mib(self, found):
+        assert sum(found["anonymous_mib"].values()) <= 160
+
+    def test_the_watcher_has_priority_and_is_protected_from_reclaim(self, found):
+        assert found["niceness"] < 0
+        assert found["weight"] > DEFAULT_WEIGHT
+        assert found["protected_mib"] >= found["anonymous_mib"]["piriscale-agent"]
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("variant", ["plain", "writers"])
+def test_overlapping_peaks_survive_within_limits_that_fit(board, variant, seed):
+    found = board.play("peaks.overlap", seed=seed, writers=variant == "writers")
+    assert (found["kills"], found["too_slow"]) == (0, 0), found["log"]
+    assert found["highest_sum_mib"] <= max(found["room_mib"]), found["log"]
+
+
+@pytest.mark.parametrize("broker", ["present", "away"])
+def test_a_reload_of_systemd_does_not_undo_a_raise(board, broker):
+    found = board.play("peaks.reload", broker=broker == "present")
+    assert found["survived"] == [True] * 3, found["log"]
+
+
+def test_a_locked_file_counts_as_used_memory(board):
+    found = board.play("peaks.locked_file")
+    assert found["locked_mib"] >= 19
+    assert found["survived"], found["log"]
+
+
+def test_swapped_memory_is_not_given_to_a_neighbour(board):
+    found = board.play("peaks.swap")
+    assert found["swapped_mib"] >= 40
+    assert found["holds_mib"] <= found["lowest_limit_mib"] < found["first_limit_mib"], found["log"]
+    assert found["survived"], found["log"]
+
+
+@pytest.mark.parametrize("host_mib", [0, 400])
+def test_a_leak_is_killed_at_its_own_limit_and_nothing_else_is(board, host_mib):
+    found = board.play("node.leak", host_mib=host_mib)
+    assert found["others_survived"] and not found["kills_by_the_node"], found["log"]
+    assert not found["leak_survived"]
+
+
+class TestRedisThatHasOutgrownItsLimit:
+    @pytest.fixture(scope="class", autouse=True)
+    @staticmethod
+    def _filled(board):
+        board.play("redis.define", mib=64, ordered=True)
+        board.play("redis.fill")
+        yield
+        board.play("redis.remove")
+
+    @pytest.mark.parametrize("ending", ["cut_power", "reboot"])
+    def test_it_starts_after_the_agent_without_a_kill(self, board, ending):
+        getattr(board, ending)()
+        found = board.play("redis.after_boot")
+        assert found["has_its_data"] and not found["kills"], found["log"]
+
+    def test_it_needs_no_broker_for_that(self, board):
+        board.check("systemctl", "mask", "--no-reload", "mosquitto")
+        try:
+            board.reboot()
+            found = board.play("redis.after_boot")
+        finally:
+            board.check("systemctl", "unmask", "mosquitto")
+        assert found["broker"] == "inactive"
+        assert found["has_its_data"] and not found["kills"], found["log"]
+
+    def test_it_comes_up_by_itself_if_it_does_not_wait_for_the_agent(self, board):
+        board.play("redis.define", mib=64, ordered=False)
+        board.reboot()
+        found = board.play("redis.after_boot")
+        assert found["has_its_data"], found["log"]
+
+    def test_with_an_ample_limit_it_need_not_wait_for_the_agent(self, board):
+        """Its time is the baseline for the other tests."""
+        board.play("redis.define", mib=256, ordered=False)
+        board.reboot()
+        found = board.play("redis.after_boot")
+        assert found["has_its_data"] and not found["kills"], found["log"]
