@@ -61,3 +61,6 @@ class WorkloadDemand(Message):
         None, description="the limits that it would get if its node had room, with headroom and preallocation"
     )
     not_preallocated: Text | None = Field(None, description="why its limits stay below that target")
+    outgrown_memory: Count | None = Field(
+        None, description="the memory limit that it was created with, MiB, if its steady usage is above that"
+    )

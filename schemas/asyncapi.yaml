@@ -4015,6 +4015,15 @@ components:
             $ref: '#/components/schemas/ContainerUse'
           type: array
           description: one entry for each container
+        highest_memory:
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maximum: 9007199254740992
+              minimum: 0
+              type: integer
+          type: object
+          description: by workload, the highest usage.memory that the watcher has seen since its last report, MiB; the
+            container may have ended
       type: object
       required:
       - containers
@@ -4231,6 +4240,11 @@ components:
         oom_likely:
           type: boolean
           description: 'true: oom_kills is only inferred from how its run failed'
+        oom_at:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'when the last of them happened, UTC epoch ms; absent: not known'
         age_ms:
           maximum: 9007199254740992
           minimum: 0
@@ -7517,6 +7531,11 @@ components:
           maxLength: 4096
           type: string
           description: why its limits stay below that target
+        outgrown_memory:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the memory limit that it was created with, MiB, if its steady usage is above that
       type: object
       required:
       - priority

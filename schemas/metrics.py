@@ -83,6 +83,9 @@ class ContainerUse(Strain):
     oom_cause: OomCause | None = Field(None, description="whose limit caused oom_kills; absent: not known")
     oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")
     oom_likely: bool | None = Field(None, description="true: oom_kills is only inferred from how its run failed")
+    oom_at: Count | None = Field(
+        None, description="when the last of them happened, UTC epoch ms; absent: not known"
+    )
     age_ms: Count | None = Field(None, description="time since its start, ms")
     cpu_time_ms: Count | None = Field(None, description="CPU time since its start, ms")
     cpu_shares_default: Shares | None = Field(
@@ -115,6 +118,11 @@ class ContainerMetrics(Message):
 
     node: Name
     containers: tuple[ContainerUse, ...]
+    highest_memory: dict[Name, Count] | None = Field(
+        None,
+        description="by workload, the highest usage.memory that the watcher has seen since its last report, MiB;"
+        " the container may have ended",
+    )
 
 
 class AppMetrics(Message):

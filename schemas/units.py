@@ -144,8 +144,9 @@ def format_memory(mib: int | None) -> str:
 
 
 def cpus(millicores: int) -> str:
-    """CPUs with two decimals at most: "0.25", "2", "12.5"."""
-    return f"{millicores / MILLICORES_PER_CPU:.2f}".rstrip("0").rstrip(".")
+    """CPUs with two decimals at most, and three below 0.1: "0.015", "0.25", "2", "12.5"."""
+    decimals = 3 if millicores < MILLICORES_PER_CPU / 10 else 2
+    return f"{millicores / MILLICORES_PER_CPU:.{decimals}f}".rstrip("0").rstrip(".")
 
 
 def memory(mib: int) -> str:

@@ -253,7 +253,7 @@ def _of_kills(kills: _Kills, workload: Workload | None) -> str:
     if kills.cause is OomCause.PARENT:
         return f"{killed} at the limit{size} of its pod, unit or slice: raise that limit"
     unwatched = workload is not None and not workload.windows
-    remedy = "create it with more memory" + (_OR_A_POLICY if unwatched else "")
+    remedy = f"create it with more memory{_OR_A_POLICY}" if unwatched else "see `piriscale why`"
     if kills.cause is OomCause.CONTAINER:
         return f"{killed} at its own limit{size}: {remedy}"
     doubt = "it is not known whether its own limit, a parent's or the node's ran out"

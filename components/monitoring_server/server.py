@@ -378,7 +378,7 @@ class MonitoringServer(Component):
         """Apply changed rules. They end any open episode, and may make a pending OOM kill reportable."""
         out: list[Output] = []
         for workload, rules in changes:
-            out += self._end(workload, Ending.RULES_CHANGED, now)
+            out += self._end(workload, Ending.RULES_CHANGED if workload.runs else Ending.CONTAINER_ENDED, now)
             workload.apply_rules(rules)
             out += self._judge(workload, now)
         return out

@@ -11,11 +11,12 @@ from broker.bus import Subscription
 from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
+from components.common.measurement._memory_peaks import MemoryPeaks
 from components.common.messaging.pauses import after
 from components.common.settings import Settings
 from components.policy_manager.handlers import events, permits, reports
 from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
-from components.policy_manager.output.exposition import present
+from components.policy_manager.output.exposition import present, rescues
 from components.policy_manager.output.messages import identity_of, outcome_of
 from components.policy_manager.state import State, Work
 from components.policy_manager.storage.journal import Journal
@@ -85,6 +86,7 @@ class PolicyManager(Durable):
         """The monotonic time from which all retained messages are assumed to have arrived."""
         self._chore_at = self._clock_at = -math.inf
         self._pauses_unwritten = False
+        self._peaks = MemoryPeaks()
         self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
         # PolicyManager subscribes to its own recommendations only to see their deletion, which resets them.
@@ -117,6 +119,7 @@ class PolicyManager(Durable):
         The node is reconciled at the next tick, so that a state and the capacity that follows it are seen
         together.
         """
+        self._peaks.update(item, now)
         with self.state.work(now) as work:
             handler(self.state, item, work)
         if isinstance(item, ContainerMetrics) and item.node in self.state.changed:
@@ -176,7 +179,12 @@ class PolicyManager(Durable):
     def samples(self) -> Iterable[Metric]:
         """The Prometheus metrics: decisions, open actions, pauses, and each workload's plan and recommendation."""
         state = self.state
-        return [*state.counts.families(), *present(state.nodes, state.pauses), *state.sizing.samples()]
+        return [
+            *state.counts.families(),
+            rescues(self._peaks),
+            *present(state.nodes, state.pauses),
+            *state.sizing.samples(),
+        ]
 
     def close(self) -> None:
         """Store the usage statistics behind the recommendations, and close the journal."""

@@ -96,6 +96,18 @@ groups:
             on {{ $labels.node }} for lack of memory.
           runbook: components/docs/observing.md#alerts
 
+      - alert: PiriscaleStartNeedsRaise
+        expr: piriscale_outgrown_memory_bytes > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The next start of {{ $labels.workload }} on {{ $labels.node }} depends on piriscale"
+          description: >-
+            For more than 1 minute {{ $labels.workload }} has used more than the {{ $value | humanize1024 }}B that it was
+            created with. Create it with more memory, or give its unit After=piriscale-agent.service.
+          runbook: components/docs/observing.md#alerts
+
   - name: piriscale-nodes
     rules:
       - alert: PiriscaleNodeLost

@@ -20,8 +20,12 @@ from tests.system.prometheus import PROMETHEUS, Prometheus, scraping
 DASHBOARD = PROMETHEUS.parent / "grafana" / "dashboards" / "piriscale.json"
 CAPPED, DRIFTING, SCALED = "sim-1", "sim-2", "sim-3"
 """Simulated containers, and what happens to each before anything is asked."""
-WITHOUT_SAMPLES = {"piriscale_certificate_expires_timestamp_seconds", "piriscale_workload_needs_attention"}
-"""There is no certificate here, and no leak."""
+WITHOUT_SAMPLES = {
+    "piriscale_certificate_expires_timestamp_seconds",
+    "piriscale_workload_needs_attention",
+    "piriscale_outgrown_memory_bytes",
+}
+"""There is no certificate here, no leak, and no workload above its created limit."""
 OURS = re.compile(r"\b(piriscale_[a-z_]+|process_[a-z_]+)")
 
 

@@ -89,7 +89,7 @@ def _update_involved(state: State, node: Node, work: Work) -> dict[Workload, Fac
         if workload.foreign:
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
         outranks = weighted and workload.is_service and workload.priority > weighted.priority
-        if workload.involved or workload.has_preallocation or outranks:
+        if workload.involved or workload.has_preallocation or workload.outgrown_mib or outranks:
             facts = _update_record(state, workload, work)
             involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
     return involved

@@ -4,12 +4,13 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from components.common.labels.scope import without
+from components.common.measurement._memory_peaks import STEADY_S
 from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.signs import Signs, unseen_in
 from components.common.messaging.pauses import after
 from components.common.pullpiri._thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CFS_PERIOD_S
@@ -82,6 +83,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     for sample in metrics.containers:
         if workload := state.known(metrics.node, sample.workload_id):
             state.sizing.classify(workload.node, workload.name, background=workload.policy.background)
+            _note_outgrowth(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
             _note_fast_growth(state, workload, sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
@@ -108,6 +110,22 @@ def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, no
         workload.fills_memory_at = now
         if any(plan.preallocated for plan in state.nodes[workload.node].demands.values()):
             state.mark_changed(workload)
+
+
+def _note_outgrowth(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
+    """Note steady usage above the created memory limit. The workload's next start then depends on a raise."""
+    baseline = (workload.reported.state.baselines or {}).get(MEMORY_LIMIT) if workload.reported else None
+    created = workload.report.created_with if workload.report else None
+    # Podman 5.1 and later store our raises as the container's limits, so the baseline is the better source.
+    limit = baseline.value if baseline and not baseline.manual else created.memory_limit if created else None
+    if limit is None or min(sample.usage.memory, sample.limits.memory_limit or 0) <= limit:
+        workload.above_created_since = None
+    elif workload.above_created_since is None:
+        workload.above_created_since = now
+    steady = workload.above_created_since is not None and now - workload.above_created_since >= STEADY_S
+    if (outgrown_mib := limit if steady else None) != workload.outgrown_mib:
+        workload.outgrown_mib = outgrown_mib
+        state.mark_changed(workload)
 
 
 def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: float) -> None:
@@ -260,7 +278,7 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
     node = state.nodes.get(item.values.get("node", ""))
     if item.message is ResourceState and node and (workload := node.workloads.get(item.values["workload_id"])):
         # The record stays, because ResourceManager also remembers the limits of a container that is gone.
-        workload.reported = workload.sample = workload.usage = None
+        workload.reported = workload.sample = workload.usage = workload.outgrown_mib = None
         state.mark_changed(workload)
     elif item.message is NodeCapacity and node is not None:
         node.capacity = None

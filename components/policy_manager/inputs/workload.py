@@ -81,6 +81,10 @@ class Workload:
     """The open actions of other senders, by action id."""
     refusals: dict[str, Refused] = field(default_factory=dict)
     """The last failed action for each limit, by the limit's name."""
+    above_created_since: float | None = None
+    """Since when it has used more memory than it was created with; None: it does not."""
+    outgrown_mib: int | None = None
+    """The memory limit that it was created with, if its steady usage is above that."""
     at_maximum: bool = False
     event: PerfEvent | None = None
     """The workload's newest performance event."""

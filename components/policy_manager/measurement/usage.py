@@ -42,6 +42,8 @@ class Usage:
         """The memory usage in MiB, plus the page cache that is read repeatedly; 0: no files are reread."""
         self.cache_grew_at = -math.inf
         """When the page cache that is read repeatedly last reached a new maximum."""
+        self.killed_at, self.killed_at_mib = -math.inf, 0
+        """When the last OOM kill was reported, and the memory limit at that kill."""
 
     @property
     def cache_need(self) -> int:
@@ -61,6 +63,8 @@ class Usage:
         if not sample.oom_kills:  # the sample that reports an OOM kill only repeats the previous usage
             self.cpu.add(sample, now, signs, latency_ms, late=late)
             self._add_cache(sample, now)
+        else:
+            self.killed_at, self.killed_at_mib = now, sample.limits.memory_limit or 0
         used_mib = sample.usage.memory
         self.memory.add(used_mib, now)
         if used_mib > self._level_mib * GROWS_BY:

@@ -5,13 +5,15 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
+from components.common.measurement._memory_peaks import MemoryPeaks
 from components.common.messaging.pauses import Pause
-from components.common.metrics import counter, durations, from_zero, gauges
+from components.common.metrics import counter, durations, from_zero, gauges, totals
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
 from schemas.enums import Reason
 from schemas.limits import ROOMS
 from schemas.performance import PerfEffect
+from schemas.units import BYTES_PER_MIB
 
 DECISIONS: Final = (
     "SCALE",
@@ -67,6 +69,12 @@ class Counts:
         yield from self.durations.collect()
 
 
+def rescues(peaks: MemoryPeaks) -> Metric:
+    """The memory peaks that each workload has survived through a raise."""
+    text = "Peaks above the workload's memory baseline in which no process was killed"
+    return totals("piriscale_memory_rescues", text, _WORKLOAD, peaks.rescues.items())
+
+
 def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metric]:
     """Gauges of what is so now."""
     workloads = [one for node in nodes.values() for one in node.workloads.values()]
@@ -79,6 +87,9 @@ def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metr
         ((node.name, name), 1) for node in nodes.values() for name, one in node.demands.items() if one.attention
     )
     yield gauges("piriscale_workload_needs_attention", text, _WORKLOAD, troubled)
+    text = "The memory limit that a workload was created with, bytes; only while its steady usage is above that"
+    outgrown = (((one.node, one.name), one.outgrown_mib * BYTES_PER_MIB) for one in running if one.outgrown_mib)
+    yield gauges("piriscale_outgrown_memory_bytes", text, _WORKLOAD, outgrown)
     paused = sum(pause.paused for pause in pauses)
     yield GaugeMetricFamily("piriscale_policy_pauses", "Pauses of automatic scaling in force", paused)
     text = "Actions of the policies that have not ended"

@@ -174,6 +174,7 @@ def demand_of(
         preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
         unmet=Limits.model_validate(plan.unmet) if plan.unmet else None,
         not_preallocated=_why_not_preallocated(plan),
+        outgrown_memory=plan.workload.outgrown_mib,
     )
 
 
@@ -229,7 +230,7 @@ def _is_worth_publishing(plan: Plan) -> bool:
     """Whether a plan is of interest although it leaves the workload at its baseline."""
     policy = plan.facts.policy
     standing = policy.observe or policy.background or plan.workload.has_preallocation
-    return bool(plan.facts.limits and (plan.workload.diagnoses or standing))
+    return bool(plan.facts.limits and (plan.workload.diagnoses or plan.workload.outgrown_mib or standing))
 
 
 def _attention(plan: Plan, unknown_dependencies: Sequence[str]) -> str:

@@ -67,8 +67,9 @@ def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
     policy, strain, metrics = facts.policy, event.strain or Strain(), _bad_metrics(event)
     percent, text = _describe_usage(facts, event, MEMORY_LIMIT)
     text += _describe_sign("waits for memory {:.0f} % of the time", strain.memory_pressure_percent)
-    text += _describe_sign("was at its limit {} times", strain.memory_limit_hits)
-    text += _describe_sign("had {} processes killed for lack of memory", strain.oom_kills)
+    hits, kills = strain.memory_limit_hits, strain.oom_kills
+    text += _describe_sign("was at its limit " + ("once" if hits == 1 else "{} times"), hits)
+    text += _describe_sign("had {} process" + "es" * (kills != 1) + " killed for lack of memory", kills)
     # By default, high but steady usage is no shortage. MonitoringServer reports `memory_percent` in the event
     # when the usage grows towards the limit.
     high = percent >= policy.memory_percent and (facts.high_memory_is_short or not metrics)

@@ -5,6 +5,7 @@ that a service needs, the service then waits for seconds. So a starved job runs 
 as it would without piriscale, until its node has room again.
 """
 
+import math
 from dataclasses import replace
 from typing import Final
 
@@ -53,12 +54,14 @@ def update(facts: Facts, lost_s: float, crowded_at: float) -> Record:
     """The record in which a starvation has begun or ended. `crowded_at` is when `is_crowded` was last true."""
     record, last = facts.record, facts.record.starvation
     if facts.yields and lost_s >= STARVED_S:
-        others, _, services, *_ = facts.neighbourhood()
+        others, _, services, room, _ = facts.neighbourhood()
         busy = [
             name for name in sorted(others, key=lambda name: -others[name]) if others[name] >= UNLIMITED_BASELINE
         ]
         if CPU_LIMIT not in facts.limits and busy and busy[0] in services:
             return record  # with its own weight and no limit, the job would take much of that service's CPU
+        if sum(others.values()) < room < math.inf:
+            busy = []  # the containers leave more than they use, so most of the load is the host's
         relapse = last is not None and facts.now - last.ended_at < REST_S[1]
         rest_s = min(2 * last.rest_s, REST_S[1]) if last and relapse else REST_S[0]
         return replace(record, starvation=Starvation(at=facts.now, by=tuple(busy[:RIVALS_NAMED]), rest_s=rest_s))

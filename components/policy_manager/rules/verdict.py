@@ -140,6 +140,8 @@ def _within_noise(steps: Sequence[Step], after: Reading) -> str:
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
     episode, doubt = facts.episode, (_doubt(steps, after) or _barely_used(facts, steps, after)) if better else ""
     judged = episode.judged
+    # No event reports a kill that came between the request for a raise and its arrival, but a sample does.
+    sampled_kill_mib = facts.usage.killed_at_mib if facts.usage.killed_at >= steps[0].before.at else 0
     return Result(
         episode_id=episode.episode_id,
         steps=steps,
@@ -148,6 +150,7 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bo
         doubt=doubt,
         peak_need=episode.peak_need,
         killed_at_mib=facts.record.killed_at_mib
+        or sampled_kill_mib
         or (judged.killed_at_mib if judged and judged.steps == steps else 0),
     )
 
@@ -277,6 +280,8 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
     memory = facts.record.accounts.get(MEMORY_LIMIT)
     if MEMORY_LIMIT not in names or memory is None:
         return names != {CPU_LIMIT}
+    if (facts.usage.memory.since(first.before.at) or 0) > result.came_from[MEMORY_LIMIT]:
+        return True
     if max(memory.need, memory.with_spare) <= result.came_from[MEMORY_LIMIT]:
         return False
     exceeds_earlier_limit = (facts.memory_for_peak(memory.baseline) or 0) > result.came_from[MEMORY_LIMIT]

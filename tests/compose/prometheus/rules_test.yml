@@ -632,6 +632,27 @@ tests:
                 refuses a new one.
               runbook: components/docs/observing.md#alerts
 
+  - name: a workload that stays above its created limit, and one that has only a long peak
+    interval: 15s
+    input_series:
+      - series: 'piriscale_outgrown_memory_bytes{node="a",workload="redis"}'
+        values: 33554432x20
+      - series: 'piriscale_outgrown_memory_bytes{node="a",workload="web"}'
+        values: _x4 33554432x2 stale
+    alert_rule_test:
+      - alertname: PiriscaleStartNeedsRaise
+        eval_time: 45s
+      - alertname: PiriscaleStartNeedsRaise
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a, workload: redis}
+            exp_annotations:
+              summary: The next start of redis on a depends on piriscale
+              description: >-
+                For more than 1 minute redis has used more than the 32MiB that it was created with. Create it with
+                more memory, or give its unit After=piriscale-agent.service.
+              runbook: components/docs/observing.md#alerts
+
   - name: a watcher that stays down, and one that is started again at once
     interval: 15s
     input_series:

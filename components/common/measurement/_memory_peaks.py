@@ -1,0 +1,180 @@
+"""Memory peaks: the times in which a workload's unreclaimable memory was above its baseline. No I/O.
+
+Under its baseline the workload would have run out of memory. So a peak without an OOM kill is a rescue, whoever
+raised the limit and however long ago. Only measurements count here, because a peak may cause no event or action.
+"""
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from pydantic import BaseModel
+
+from components.common.component import Instant
+from schemas.codec import Cleared
+from schemas.metrics import ContainerMetrics, ContainerUse, OomCause
+from schemas.resources import ResourceState
+
+SETTLES_S: Final = 2.0
+"""A peak ends when the usage has been low for this long. Its highest reading and its kills may come that late."""
+STEADY_S: Final = 15.0
+"""Usage that has stayed above a limit for this long is steady."""
+KEPT_S: Final = 120.0
+"""A removed workload is kept for this long, so that Prometheus still reads the rescue of a short job."""
+WORKLOADS_MAX: Final = 20_000
+
+Key = tuple[str, str]
+
+
+class MemoryPeak(BaseModel):
+    """One time that a workload used more memory than its baseline. Sizes are MiB, and times UTC epoch ms."""
+
+    peak_id: str
+    node: str
+    workload_id: str
+    since: int
+    baseline: int
+    highest: int = 0
+    grew_ms: int = 0
+    """The time from `since` to its highest usage."""
+    lasted_ms: int | None = None
+    """None: its end has not been seen."""
+    oom_kills: int = 0
+
+
+@dataclass(slots=True)
+class _Workload:
+    baseline: int
+    rescues: int = 0
+    recent_peak: float = math.inf
+    """The highest usage of the last minute, according to the previous sample."""
+    kill: tuple[float, int] = (-math.inf, 0)
+    """When the last OOM kills outside a peak happened, and their number."""
+    is_above: bool = False
+    """Whether it runs, and its newest sample is above its baseline."""
+
+
+@dataclass(slots=True)
+class _Open:
+    peak: MemoryPeak
+    workload: _Workload
+    began_at: float
+    above_at: float
+    counted: bool = False
+
+
+class MemoryPeaks:
+    """Finds the peaks of all workloads, from their baselines and their samples."""
+
+    def __init__(self) -> None:
+        self._workloads: dict[Key, _Workload] = {}
+        self._open: dict[Key, _Open] = {}
+        self._gone: dict[Key, float] = {}
+        """When workloads were removed. The peak of a short job is reported after its end."""
+
+    @property
+    def rescues(self) -> dict[Key, int]:
+        """By workload, the peaks that have ended or have become steady without an OOM kill."""
+        return {key: one.rescues for key, one in self._workloads.items()}
+
+    @property
+    def open_peaks(self) -> list[MemoryPeak]:
+        """The peaks that have not ended."""
+        return [one.peak for one in self._open.values()]
+
+    def update(self, message: object, now: Instant) -> list[MemoryPeak]:
+        """Take one message in, and return the peaks that it has changed. Other types are ignored."""
+        match message:
+            case ContainerMetrics():
+                return self._on_samples(message, now)
+            case ResourceState():
+                self._on_state(message)
+            case Cleared() if message.message is ResourceState:
+                if workload := self._workloads.get(key := (message.values["node"], message.values["workload_id"])):
+                    workload.is_above, self._gone[key] = False, now.monotonic
+        return []
+
+    def _on_state(self, state: ResourceState) -> None:
+        key, baseline = (state.node, state.workload_id), (state.baselines or {}).get("memory_limit")
+        if baseline and (key in self._workloads or len(self._workloads) < WORKLOADS_MAX):
+            self._workloads.setdefault(key, _Workload(baseline.value)).baseline = baseline.value
+        if workload := self._workloads.get(key):
+            self._gone.pop(key, None)
+            if state.actual is None:
+                workload.is_above = False
+            elif baseline is None:
+                workload.baseline = 0
+
+    def _on_samples(self, samples: ContainerMetrics, now: Instant) -> list[MemoryPeak]:
+        node = samples.node
+        before = {key: one.peak.model_copy() for key, one in self._open.items() if key[0] == node}
+        for name, used in (samples.highest_memory or {}).items():
+            self._add_usage((node, name), used, now)
+        for use in samples.containers:
+            workload = self._workloads.get(key := (node, use.workload_id))
+            if workload and use.oom_kills:
+                self._add_kills(key, workload, use, now, samples.ts or now.epoch_ms)
+            elif workload:
+                self._add_sample(key, workload, use, now)
+        after = {key: one.peak for key, one in self._open.items() if key[0] == node}
+        for key in after:
+            self._settle(key, now.monotonic)
+        for key in [key for key, at in self._gone.items() if now.monotonic - at > KEPT_S]:
+            del self._gone[key], self._workloads[key]
+            self._open.pop(key, None)
+        return [peak for key, peak in after.items() if peak != before.get(key)]
+
+    def _add_sample(self, key: Key, workload: _Workload, use: ContainerUse, now: Instant) -> None:
+        limit = use.limits.memory_limit or 0  # with swap, the usage can exceed a limit that was never raised
+        if workload.is_above and key in self._open:
+            self._open[key].above_at = now.monotonic  # it may have stayed high until just now
+        workload.is_above = self._add_usage(key, min(use.usage.memory, limit), now)
+        # The agent repeats `memory_peak` for a minute, so only a rise of it says something about the present peak.
+        recent_peak = max(use.usage.memory, use.memory_peak or 0)
+        if key in self._open and recent_peak > workload.recent_peak:
+            self._add_usage(key, min(recent_peak, limit), now)
+        workload.recent_peak = recent_peak
+
+    def _add_kills(self, key: Key, workload: _Workload, use: ContainerUse, now: Instant, sent_ms: int) -> None:
+        """`sent_ms` is the time of the report on the node's clock, which may differ from ours."""
+        killed_at = now.monotonic - (max(0, sent_ms - use.oom_at) / 1000 if use.oom_at else 0)
+        if use.oom_cause is OomCause.CONTAINER and now.monotonic - killed_at <= SETTLES_S:
+            self._add_usage(key, use.limits.memory_limit or 0, now)
+        if key in self._open and killed_at >= self._open[key].began_at - SETTLES_S:
+            self._open[key].peak.oom_kills += use.oom_kills or 0
+        else:
+            workload.kill = (killed_at, use.oom_kills or 0)
+
+    def _add_usage(self, key: Key, used: int, now: Instant) -> bool:
+        """Returns whether the usage is above the workload's baseline."""
+        workload, at = self._workloads.get(key), now.monotonic
+        if workload is None or not 0 < workload.baseline < used:
+            return False
+        if key not in self._open:
+            killed_at, kills = workload.kill
+            peak = MemoryPeak(
+                peak_id=f"peak-{key[0]}/{key[1]}/{now.epoch_ms}",
+                node=key[0],
+                workload_id=key[1],
+                since=now.epoch_ms,
+                baseline=workload.baseline,
+                oom_kills=kills if at - killed_at <= SETTLES_S else 0,
+            )
+            self._open[key] = _Open(peak, workload, at, at)
+        current = self._open[key]
+        current.above_at = at
+        if used > current.peak.highest:
+            current.peak.highest, current.peak.grew_ms = used, round(1000 * (at - current.began_at))
+        return True
+
+    def _settle(self, key: Key, now: float) -> None:
+        """End a peak whose usage has stayed low, and count it once if it is a rescue."""
+        current = self._open[key]
+        peak, ended = current.peak, not current.workload.is_above and now - current.above_at >= SETTLES_S
+        steady = now - current.began_at - peak.grew_ms / 1000 >= STEADY_S
+        if (ended or steady) and not (current.counted or peak.oom_kills):
+            current.counted = True
+            current.workload.rescues += 1
+        if ended:
+            peak.lasted_ms = round(1000 * (current.above_at - current.began_at))
+            del self._open[key]
