@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import FIFTH, FIRST, FOURTH, SECOND, SIXTH, THIRD, install
+from tests.releases.release import FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -35,12 +35,17 @@ def sixth(tmp_path_factory):
     return install(SIXTH, tmp_path_factory.mktemp(SIXTH))
 
 
-@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth", "sixth"])
+@pytest.fixture(scope="session")
+def seventh(tmp_path_factory):
+    return install(SEVENTH, tmp_path_factory.mktemp(SEVENTH))
+
+
+@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth", "sixth", "seventh"])
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
-@pytest.fixture(scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth"])
+@pytest.fixture(scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth", "seventh"])
 def release(request):
     return request.getfixturevalue(request.param)

@@ -13,7 +13,16 @@ from tests.requirements import require
 
 ROOT = Path(__file__).parents[2]
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "5c7cd41", "03a27da", "d1b184d", "52b0390d", "5bcce37d", "4d604b67"
-VERSIONS = {FIRST: "0.1.0", SECOND: "0.1.0", THIRD: "0.2.0", FOURTH: "0.3.0", FIFTH: "0.4.0", SIXTH: "0.5.0"}
+SEVENTH = "0a317d3b"
+VERSIONS = {
+    FIRST: "0.1.0",
+    SECOND: "0.1.0",
+    THIRD: "0.2.0",
+    FOURTH: "0.3.0",
+    FIFTH: "0.4.0",
+    SIXTH: "0.5.0",
+    SEVENTH: "0.6.0",
+}
 
 
 @dataclass

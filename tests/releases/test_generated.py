@@ -29,8 +29,8 @@ BROKEN_BY_0_4_0 = [
 
 
 @pytest.fixture(scope="module")
-def releases(fifth, sixth):
-    return {"0.4.0": fifth, "0.5.0": sixth}
+def releases(sixth, seventh):
+    return {"0.5.0": sixth, "0.6.0": seventh}
 
 
 @pytest.fixture(scope="module")
@@ -41,6 +41,11 @@ def released(releases):
 @pytest.fixture(scope="module")
 def under_0_3_0(fourth):
     return played(fourth, SETUPS)
+
+
+@pytest.fixture(scope="module")
+def under_0_4_0(fifth):
+    return played(fifth, SETUPS)
 
 
 def assert_only_allowed_differences(setups, released):
@@ -65,13 +70,13 @@ def test_also_with_further_seeds(releases, seeds):
 
 
 @pytest.mark.extended
-def test_also_from_0_3_0(under_0_3_0):
-    assert_only_allowed_differences(SETUPS, {"0.3.0": under_0_3_0})
+def test_also_from_earlier_releases(under_0_3_0, under_0_4_0):
+    assert_only_allowed_differences(SETUPS, {"0.3.0": under_0_3_0, "0.4.0": under_0_4_0})
 
 
 @pytest.mark.extended
-def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, released):
-    found = unexplained("0.3.0", SETUPS, under_0_3_0, released["0.4.0"])
+def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, under_0_4_0):
+    found = unexplained("0.3.0", SETUPS, under_0_3_0, under_0_4_0)
     missed = [
         (trait, change)
         for trait, change in BROKEN_BY_0_4_0
