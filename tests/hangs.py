@@ -13,7 +13,8 @@ from pathlib import Path
 import psutil
 import pytest
 
-HANG_S = 60.0
+HANG_S = 300.0
+"""Beside other heavy work, a program of 20 s can take ten times as long."""
 BUILDS_FROM_S = 900
 """A test with such a time-out builds images or boots machines. Its programs may run for minutes."""
 LOG_BYTES = 3000

@@ -5,6 +5,8 @@ import signal
 
 from broker.bus import Identity, Subscription
 from broker.link import BEHIND_AFTER
+from broker.loop import on_loop
+from broker.options import BrokerOptions
 from broker.thinning import PER_SENDER, PER_TOPIC, OverloadFilter, Thinned
 from schemas.codec import Frame
 
@@ -38,16 +40,20 @@ def test_topics_of_two_levels_that_differ_in_the_last_letter_are_different_sende
 
 
 def burst(broker, started, frames):
-    """A listener that got these frames all at once."""
-    listener = started.client(broker, Identity("listener", (Subscription("#"),)))
-    sender = started.client(broker, Identity("sender"))
+    """A listener that got these frames all at once.
+
+    They are published in one call to the event loop. With a call for each, a busy machine keeps the broker stopped
+    for longer than the keep-alive time, and a lost connection rightly drops all QoS 0 messages.
+    """
+    patient = BrokerOptions(keepalive_s=600)
+    listener = started.client(broker, Identity("listener", (Subscription("#"),)), patient)
+    sender = started.client(broker, Identity("sender"), patient)
     listener.wait_connected()
     sender.wait_connected()
     listener.takes_s = 0.0001  # so that it is slower than the broker
     os.kill(broker.pid, signal.SIGSTOP)
     try:
-        for frame in (*frames, Frame("end", b"end")):
-            sender.bus.publish(frame)
+        assert on_loop(lambda: all(map(sender.bus.publish, (*frames, Frame("end", b"end")))))
     finally:
         os.kill(broker.pid, signal.SIGCONT)
     listener.wait_messages(b"end")

@@ -18,7 +18,7 @@ from tests.broker.proxy import Proxy
 from tests.fixtures.broker import RunningBroker
 from tests.fixtures.ejabberd import Ejabberd
 
-WAIT_S = 20.0
+WAIT_S = 120.0
 ANYBODY = "anybody"
 
 

@@ -18,7 +18,7 @@ EXPLORER_CUTS_AT = 20_000
 """Bytes. It shows no JSON above that."""
 CONTAINERS = 400
 """Enough for snapshots and metrics of several times that size."""
-PATIENCE_S = 40.0
+PATIENCE_S = 240.0
 
 
 class Explorer:
