@@ -6695,6 +6695,9 @@ components:
           maxLength: 4096
           type: string
           description: how the value is computed, if that is not what one would expect
+        unjudged:
+          type: boolean
+          description: 'true: it is a duration that the latency threshold ignores'
       required:
       - workload_id
       - kind

@@ -21,6 +21,7 @@ class SourceStatus(Frozen):
     at: Count | None = Field(None, description="when the value was read, UTC epoch ms")
     error: Text | None = Field(None, description="why it gives no value, and the remedy; absent: it works")
     note: Text | None = Field(None, description="how the value is computed, if that is not what one would expect")
+    unjudged: bool | None = Field(None, description="true: it is a duration that the latency threshold ignores")
 
 
 class NodeSources(Message):

@@ -78,7 +78,9 @@ def _sources_of(
             yield label
     for spec in specs:
         is_secondary = any(one.intent > spec.intent and _metric_of(one) == LATENCY for one in specs)
-        yield replace(spec, is_secondary=is_secondary)
+        yield replace(
+            spec, is_secondary=is_secondary, is_named_by_label=value_name(spec.settings) == labels.metric
+        )
 
 
 def _configured(
@@ -106,11 +108,15 @@ def _role(spec: Spec) -> tuple[str, Intent]:
 
 def _replaces(entry: Spec, label: Spec | SourceStatus) -> bool:
     """Whether an entry replaces a label for the same metric. If the label is clearer, both are read and judged."""
-    return isinstance(label, SourceStatus) or _role(entry)[1] >= label.intent
+    if isinstance(label, SourceStatus):
+        return True
+    named = label.settings.metric
+    names_another = named and named != value_name(entry.settings) and names_a_latency(named, if_unclear=True)
+    return _role(entry)[1] >= (Intent.STATED if names_another else label.intent)
 
 
 def _intent_of_label(labels: OwnPolicy, kind: SourceKind, metric: str) -> Intent:
-    """A metric that a label names is the latency, unless a probe stands beside it and its name does not say so."""
+    """A metric that a label names ranks below a probe, unless it has the name of a request duration."""
     if kind is SourceKind.PROBE or metric != LATENCY:
         return Intent.STATED
     if not labels.metric:

@@ -10,11 +10,18 @@ _NO_REQUEST: Final = re.compile(
     r"^(envoy|consul)_|^django_http_ajax_|_active_(milli)?seconds|(^|_)(gc|(http|g?rpc)_client)_|http[23]_.*frames"
 )
 """Known wrong guesses: connections, long polls, running requests, garbage collection, calls to others."""
-_TIMES_WORK: Final = re.compile(
-    r"(^|[_.-])(latency|request|response|rpc|frame|render|inference|processing|wait)s?"
-    r"([_.-]?(duration|time))?([_.-](p\d+|avg|mean|max))?$",
+_WORK: Final = r"(^|[_.-])(latency|request|response|rpc|frame|render|inference|processing|wait)s?"
+_DURATION: Final = r"([_.-]?(duration|time))"
+_END: Final = rf"{_DURATION}?([_.-](p\d+|avg|mean|max))?$"
+_ENDS_IN_WORK: Final = re.compile(_WORK + _END, re.IGNORECASE)
+_MENTIONS_LATENCY: Final = re.compile(rf"latenc|{_WORK}{_DURATION}[_.-]", re.IGNORECASE)
+_NO_WORK: Final = re.compile(
+    r"(^|[_.-])(since[_.-].*|up_?time|age|pause|gc|cpu|idle"
+    r"|timestamp|start|boot|created|expiry|offset|last_(run|seen|success|update)"
+    rf"|timeout|ttl|deadline|budget|limit|threshold|target|slo)s?{_END}",
     re.IGNORECASE,
 )
+"""Time that merely passes, points in time, and settings. The last word decides: `age_detection` is work."""
 
 
 def is_no_request(name: str) -> bool:
@@ -22,6 +29,13 @@ def is_no_request(name: str) -> bool:
     return bool(_NO_REQUEST.search(name))
 
 
-def times_work(stem: str) -> bool:
-    """Whether a name without its unit ends in the application's work: `frame_time` does, `frame_age` does not."""
-    return bool(_TIMES_WORK.search(stem))
+def times_work(stem: str) -> bool | None:
+    """Whether a name without its unit times the application's work; None: the name does not say.
+
+    `frame_time` and `latency_e2e` do, `frame_age` and `latency_budget` do not, and `detect_duration` may.
+    """
+    if _ENDS_IN_WORK.search(stem):
+        return True
+    if _NO_WORK.search(stem):
+        return False
+    return True if _MENTIONS_LATENCY.search(stem) else None

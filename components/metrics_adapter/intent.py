@@ -1,7 +1,7 @@
 """How clearly a source is meant as its workload's latency. Pure.
 
 The intent decides whether a `[[source]]` replaces a label, and which latency is shown while all of a workload's
-sources are healthy. Beside a clearer source, a duration counts as a latency only if its name says that it is one.
+sources are healthy. Beside a clearer source, the name of a duration also decides whether it counts as a latency.
 """
 
 import re

@@ -153,6 +153,8 @@ class Spec:
     intent: Intent = Intent.STATED
     is_secondary: bool = False
     """Whether another source of its workload gives a latency with a clearer intent."""
+    is_named_by_label: bool = False
+    """Whether it reads the metric of the label `piriscale.metric`."""
     is_optional: bool = False
     """Whether it may find no metric to choose, because a `[[source]]` names one for the same purpose."""
     replaces: tuple[str, ...] = ()
@@ -193,9 +195,10 @@ def is_in_seconds(name: str) -> bool:
     return bool(re.search(r"_seconds(_total|_sum|_bucket)?$", name))
 
 
-def names_a_latency(name: str) -> bool:
+def names_a_latency(name: str, *, if_unclear: bool = False) -> bool:
     """Whether the name of a duration says that it is a latency."""
-    return times_work(_UNIT.sub("", name)) and not is_no_request(name)
+    says = times_work(_UNIT.sub("", name))
+    return (if_unclear if says is None else says) and not is_no_request(name)
 
 
 def own_name(name: str) -> str:
@@ -207,12 +210,13 @@ def published_as(spec: Spec, name: str, unit: str | None) -> str:
     """The metric that a value becomes.
 
     A duration is the latency, unless a threshold has its own name. Beside a clearer source its name must say so.
+    The metric that a label names is meant for a threshold, so its name must only not say otherwise.
     """
     if spec.names_its_purpose:
         return spec.settings.as_ or LATENCY
     own = own_name(name)
-    is_latency = unit in MS_PER_UNIT and (not spec.is_secondary or names_a_latency(name))
-    return LATENCY if is_latency and own not in spec.thresholds else own
+    counts = not spec.is_secondary or names_a_latency(name, if_unclear=spec.is_named_by_label)
+    return LATENCY if unit in MS_PER_UNIT and counts and own not in spec.thresholds else own
 
 
 def some(names: list[str], most: int = 6) -> str:
@@ -270,7 +274,14 @@ class Source:
             at=self._last[1],
             error=self.error and self.error[:TEXT_MAX],
             note="; ".join(filter(None, notes))[:TEXT_MAX] or None,
+            unjudged=(self._is_unjudged and LATENCY in self.spec.thresholds) or None,
         )
+
+    @property
+    def _is_unjudged(self) -> bool:
+        """Whether it reads a duration that counts neither as the latency nor against a threshold of its own."""
+        is_other_duration = self.unit in MS_PER_UNIT and self.metric != LATENCY
+        return self.spec.is_secondary and is_other_duration and not self.threshold
 
     def _beside_clearer_source(self) -> str | None:
         """Whether its duration counts as a latency, and how to choose otherwise."""
@@ -278,7 +289,7 @@ class Source:
             return None
         if self.metric == LATENCY:
             return "it is judged too, but another source's latency is shown while this one is healthy"
-        if self.unit not in MS_PER_UNIT or self.threshold:
+        if not self._is_unjudged:
             return None
         remedy = "write a [[source]] with" if self.spec.labelled else "set"
         why = "its name does not say that it is a latency, so it is not judged"

@@ -4,6 +4,9 @@ import pytest
 
 from broker.access import ApplicationTopics, Principal, SourceTopic
 from components.metrics_adapter.offers import UNCHOSEN, offers_of
+from components.tools.overview.notes import notes_on
+from components.tools.overview.overview import Overview
+from schemas.resources import ResourceState
 from tests.metrics_adapter.driver import URL, AdapterDriver, container
 
 
@@ -170,6 +173,20 @@ def test_a_value_without_its_label_gets_an_example(key, written):
 def test_the_status_says_which_of_two_durations_counts(keys, note):
     adapter = AdapterDriver(container(latency_ms=60, probe=":80"), prometheus=URL, metric="gc_pause_ms", **keys)
     assert adapter.report.sources[0].note.endswith(note)
+
+
+@pytest.mark.parametrize(
+    ("keys", "noted"),
+    [({}, True), ({"as_": "backup_ms"}, False), ({"as_": "latency_ms"}, False), ({"metric": "wait_ms"}, False)],
+)
+def test_status_has_a_note_on_an_unjudged_duration_until_its_owner_decides(keys, noted):
+    adapter = AdapterDriver(
+        nav := container(latency_ms=60, probe=":80"), prometheus=URL, **{"metric": "backup_ms"} | keys
+    )
+    overview, key = Overview(), (adapter.report.node, nav.workload_id)
+    for message in (adapter.report, ResourceState(node=key[0], workload_id=key[1], sync_state="UNKNOWN")):
+        overview.update(message, 0, retained=True)
+    assert ["backup_ms is read, but not judged" in note.text for note in notes_on(overview, key)] == [True] * noted
 
 
 def test_quoted_names_are_read():

@@ -168,6 +168,14 @@ CASES = {
     "a frame time beside a probe": beside_probe("0.2.0 0.4.0", "frame_time_ms", 900, 900),
     "a render time beside a probe": beside_probe("0.4.0", "render_seconds", 0.9, 900),
     "a percentile beside a probe": beside_probe("0.2.0 0.4.0", "latency_p99_ms", 900, 900),
+    "a latency with a suffix beside a probe": beside_probe("0.2.0 0.4.0 0.6.0", "latency_e2e_ms", 900, 900),
+    "an unclear duration in a label": case(
+        "0.2.0 0.3.0 0.4.0 0.6.0",
+        f"{WATCHED} prometheus=:PORT metric=detect_duration_seconds",
+        "detect_duration_seconds 5\n",
+        seconds=8,
+        latency_ms=5000,
+    ),
     "an uptime in a label": case(
         "0.2.0 0.3.0 0.4.0 0.5.0",
         f"{WATCHED} prometheus=:PORT metric=process_uptime_seconds",

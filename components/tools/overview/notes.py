@@ -40,6 +40,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
+    yield from _unjudged(overview, key)
     if isinstance(use, ContainerUse) and use.fills_default_shm:
         text = (
             f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "
@@ -52,6 +53,16 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
             "To have its limits managed, create it with --cpus and --memory"
         )
         yield Note(text, "a service without a limit to raise")
+
+
+def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:
+    for source in overview.sources[key[0]].sources if key[0] in overview.sources else ():
+        if source.unjudged and source.workload_id == key[1]:
+            text = (
+                f"its duration {source.metric} is read, but not judged. In a [[source]] for it, "
+                f'set as = "latency_ms" if it is a latency, and as = "{source.metric}" if it is not'
+            )
+            yield Note(text, "a duration is read, but not judged")
 
 
 def _throttled(overview: Overview, key: Key, own: OwnPolicy) -> Iterator[Note]:
