@@ -75,11 +75,12 @@ class Instant:
         self._set(kernel, truth, name, value)
 
     def _set(self, kernel, truth, name, value):
-        truth.limits = truth.limits.merged(Limits(**{name: value}))
+        truth.cgroups.write(Limits(**{name: value}))
         truth.instant[name] = (value, self._world.now)
         truth.ours.pop(name, None)
         truth.by_hand.discard(name)
         self._world.note("kernel {}: {} instantly has {}", kernel.node, truth.name, truth.limits)
+        kernel.enforce(truth)
 
     def _must_fit(self, kernel, raised, name, value, but=None):
         """A raise must fit beside the limits in force, and beside the writes under way, except for `but`."""
@@ -119,11 +120,15 @@ class Instant:
     def told(self, write, limits):
         """The runtime has accepted these limits. It may overwrite a raise that came during its call."""
         truth = write.truth
-        for name in limits.by_name.keys() & truth.instant.keys():
-            if limits.number(name) < truth.instant[name][0]:
+        for name in truth.instant.keys() & truth.limits.by_name.keys():
+            if truth.limits.number(name) < truth.instant[name][0]:
                 self._must_return(write, name, self._system.agents[write.node].life)
-            elif name not in write.kept:
+            elif name in limits.by_name and name not in write.kept:
                 del truth.instant[name]
+
+    def reverted(self, truth):
+        """Systemd has written its own values."""
+        truth.instant = {name: one for name, one in truth.instant.items() if one[0] == truth.limits.number(name)}
 
     def _must_return(self, write, name, life):
         """When the call has returned, the agent writes the raise again. After a broken call it cannot."""

@@ -1,8 +1,9 @@
 """The containers of one node: what the kernel enforces, and a runtime that is slow, hangs, fails, lies."""
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from random import Random
 from typing import TYPE_CHECKING
 
 from greenlet import getcurrent  # type: ignore[import-untyped]  # has no stubs
@@ -22,14 +23,17 @@ from components.node_agent.runtime import (
     RuntimeUnavailableError,
     UnknownContainerError,
 )
-from schemas.limits import Amount, Limits, mismatches
+from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.units import BYTES_PER_MIB
+from tests.simulation.cgroups import Cgroups, Layout
 from tests.simulation.processes import Process
 from tests.simulation.truth import Mood, Truth, Write
 from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from tests.simulation.invariants import Monitor
+
+STARTS_WITH_MIB = 100
 
 
 class Kernel(ContainerRuntime):
@@ -42,6 +46,10 @@ class Kernel(ContainerRuntime):
         self.node = node
         self.total = total
         self.mood = Mood.WELL
+        platform = Random(f"platform {node} {world.seed}")
+        self.layout = platform.choice((Layout.PLAIN, Layout.CRUN, Layout.CRUN, Layout.RUNC))
+        self.stores = platform.random() < 0.7
+        """Whether every call writes all limits, as from Podman 5.1 on."""
         self.moody = 0.8
         """Share of writes that meet its mood."""
         self.containers_by_name: dict[str, Truth] = {}
@@ -74,7 +82,9 @@ class Kernel(ContainerRuntime):
     def create(self, name: str, image: str, limits: Limits, usage: Amount) -> Truth:
         """Make and start a container, in place of one of that name."""
         self._ids += 1
-        truth = Truth(name, f"{self.node}-{name}-{self._ids}", image, limits, limits, usage=usage)
+        truth = Truth(
+            name, f"{self.node}-{name}-{self._ids}", image, limits, Cgroups(self.layout, limits), usage=usage
+        )
         self.containers_by_name[name] = truth
         self.births[truth.id] = limits
         self._monitor.owners.may_wish(truth, limits)
@@ -114,7 +124,8 @@ class Kernel(ContainerRuntime):
         truth = self.containers_by_name.get(name)
         if truth is not None:
             truth.running = True
-            truth.limits, truth.ours, truth.by_hand = truth.born_with, {}, set()
+            truth.cgroups, truth.ours, truth.by_hand = Cgroups(self.layout, truth.born_with), {}, set()
+            self._no_longer_repeated(truth, ROOMS.keys())
             truth.instant = {}
             self._monitor.owners.may_wish(truth, truth.born_with)
             most = truth.limits.memory_limit
@@ -131,13 +142,38 @@ class Kernel(ContainerRuntime):
         """Somebody else writes."""
         truth = self.containers_by_name.get(name)
         if truth is not None and truth.running:
-            truth.limits = truth.limits.merged(changes)
+            truth.cgroups.update(truth.limits.merged(changes))
+            self._no_longer_repeated(truth, changes.by_name.keys())
             truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.by_name}
             truth.instant = {k: v for k, v in truth.instant.items() if k not in changes.by_name}
             truth.by_hand |= changes.by_name.keys()
             self._monitor.owners.may_wish(truth, changes)
             self.given |= {(name, limit, value) for limit, value in changes.by_name.items()}
             self._monitor.kernel_changed(self.node, truth)
+
+    def reload_systemd(self) -> None:
+        """Systemd writes its own values again, as after a `daemon-reload`."""
+        self.world.note("FAULT systemd of {} ({}) writes its values again", self.node, self.layout)
+        for truth in self.containers_by_name.values():
+            if truth.running:
+                truth.cgroups.set_properties(Limits())
+                self._monitor.instant.reverted(truth)
+                self.enforce(truth)
+
+    def enforce(self, truth: Truth) -> None:
+        """Kill a worker that uses more memory than the limit, as cgroup v2 does. It starts again at once."""
+        limit = truth.limits.memory_limit
+        if limit is not None and truth.usage.memory > limit:
+            self.world.note(
+                "kernel {}: {} is killed: {} of {} MiB", self.node, truth.name, truth.usage.memory, limit
+            )
+            self.use(truth, Amount(cpu=truth.usage.cpu, memory=min(STARTS_WITH_MIB, limit)))
+
+    def _no_longer_repeated(self, truth: Truth, names: Iterable[str]) -> None:
+        """Podman locks a container, so a start or another update comes after the call that is under way."""
+        for write in self.writing:
+            if write.truth is truth:
+                write.repeated = write.repeated.only(ROOMS.keys() - names)
 
     def _told(self) -> None:
         if not self.world.chance(0.1):  # events can be missed
@@ -204,6 +240,8 @@ class Kernel(ContainerRuntime):
         call = getcurrent()
         order, deadline = getattr(call, "order", None), getattr(call, "deadline", None)
         write = Write(self.node, truth, changes, order, self.origin, deadline, call=call)
+        if self.stores:
+            write.repeated = truth.limits.only(ROOMS.keys() - changes.by_name.keys())
         self.writing.append(write)
         self._monitor.write_begins(write)
         mood = self.mood if self.world.chance(self.moody) else Mood.WELL
@@ -211,22 +249,24 @@ class Kernel(ContainerRuntime):
             self._hang(write)
         took = self.world.rng.random() * (self.timeout_s * 0.9 if mood is Mood.SLOW else 0.05)
         applied = _what_applies(mood, changes, self.world)
-        self.world.after(took * self.world.rng.random(), self._apply, write, applied)
+        self.world.after(
+            took if mood is Mood.SLOW else took * self.world.rng.random(), self._apply, write, applied
+        )
         self.world.after(took, self._done, write)
         self.process.sleep(took)
         says_done = applied == changes if mood is not Mood.LYING else applied.empty
         if not says_done:
             raise RuntimeRefusedError("failed: exit status 1")
         if applied.empty:  # nobody can notice that it lied about a limit that is already in force
-            self._monitor.instant.told(
-                write, changes.only(changes.by_name.keys() - set(mismatches(changes, truth.limits)))
-            )
+            in_force = changes.only(changes.by_name.keys() - set(mismatches(changes, truth.limits)))
+            truth.cgroups.properties = truth.cgroups.properties.merged(in_force.only(ROOMS))
+            self._monitor.instant.told(write, in_force)
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
         """Take limits away at once."""
         truth = self.with_id(container.id)
         if truth is not None:
-            truth.limits = truth.limits.only(set(truth.limits.by_name) - names)
+            truth.cgroups.lift(names)
 
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """What it used so far; nothing ever falls short."""
@@ -289,11 +329,8 @@ class Kernel(ContainerRuntime):
     def _apply(self, write: Write, applied: Limits) -> None:
         truth = write.truth
         here = self.containers_by_name.get(truth.name) is truth and truth.running
-        wanted = applied.memory_limit
-        if wanted is not None and wanted < truth.usage.memory:
-            applied = applied.only({"cpu_limit"})
         if here and not applied.empty:
-            truth.limits = truth.limits.merged(applied)
+            truth.cgroups.update(write.repeated.merged(applied))
             self._monitor.instant.told(write, applied)
             applied = applied.only(applied.by_name.keys() - write.kept)
             generation = getattr(write.order, "generation", None)
@@ -311,6 +348,7 @@ class Kernel(ContainerRuntime):
             elif write.order.action_id.startswith("act-"):
                 self._monitor.owners.raised(self, truth, applied)
             self.world.note("kernel {}: {} now has {}", self.node, truth.name, truth.limits)
+            self.enforce(truth)
             self._monitor.kernel_changed(self.node, truth)
 
     def _done(self, write: Write) -> None:

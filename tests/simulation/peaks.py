@@ -7,8 +7,8 @@ from schemas.scaling import ScalingControl
 from tests.simulation.watcher import WatcherProcess
 from tests.simulation.world import some
 
-SHARE = 0.35
-"""In this share of the seeds without a scene, the workloads are services and the agents have a watcher."""
+SHARE = 0.8
+"""In this share of the seeds, the workloads are services with instant raises. The rest have `instant = false`."""
 MOMENTS = (
     *(("agent", one) for one in ("WatcherChanged", "snapshot", "UpdateRequest", "update", "Permit")),
     *(("resource_manager", one) for one in ("NodeSnapshot", "ActualReport")),
@@ -24,14 +24,13 @@ class Peaks:
         """`staged`: the seed's scene is about instant raises."""
         self._system = system
         self._rng = Random(f"peaks {system.world.seed}")
-        self.plays = staged or (not system.staged and self._rng.random() < SHARE)
+        self.plays = staged or self._rng.random() < SHARE
         self.watchers = {}
 
     def add_watcher(self, kernel):
-        """A watcher for a node; None: this seed has none."""
-        if self.plays:
-            self.watchers[kernel.node] = WatcherProcess(kernel, self._system.monitor.instant)
-        return self.watchers.get(kernel.node)
+        """A watcher for a node."""
+        self.watchers[kernel.node] = WatcherProcess(kernel, self._system.monitor.instant)
+        return self.watchers[kernel.node]
 
     def plan(self, until):
         if not self.plays:
@@ -53,6 +52,8 @@ class Peaks:
             self.watchers[node].dies = rng.choice(("before", "after"))
         elif rng.random() < 0.15:
             self.kill_between(node, *rng.choice(MOMENTS))
+        if rng.random() < 0.2:
+            system.world.after(some(rng, 0.3, 10), system.kernels[node].reload_systemd)
         self.watchers[node].peak(name, rng.choice((CPU, MEMORY)), rng.randint(1, 3), some(rng, 0.5, 20))
 
     def kill_between(self, node, kind, moment):

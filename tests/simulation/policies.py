@@ -36,13 +36,15 @@ class Policies:
 
     def settings(self):
         """The sections of the configuration. Extra returns soon, so that a history comes to rest soon."""
-        others = "service" if self._system.peaks.plays else None
+        instant = self._system.peaks.plays
+        others = "service" if instant else None
         if self._system.staged:
-            return {"policy": (PolicySettings(**{"class": others}),)} if others else {}
+            return {"policy": (PolicySettings(**{"class": others}),)} if instant else {}
         policies = (
             PolicySettings(
                 workload=name,
                 mode=mode,
+                instant=instant,
                 lend=self.lends,
                 preallocate=self.preallocates,
                 priority=priority if self._ranks else 50,

@@ -256,12 +256,11 @@ class System:
             kernel.create(f"w{number}", "image-a", born_with, Amount(cpu=rng.choice((100, 300)), memory=100))
         store = MemoryStore()
         watcher = self.peaks.add_watcher(kernel)
-        machine = Machine(node, keeps_monotonic=watcher is not None)
+        machine = Machine(node, keeps_monotonic=True)
 
         def died() -> None:
             kernel.connection_breaks()
-            if watcher is not None:
-                watcher.close()
+            watcher.close()
             self.monitor.memory_is_lost()
 
         def build(process: Process) -> Component:
@@ -278,7 +277,7 @@ class System:
                 boot_id,
                 node_use=_idle,
                 clock=lambda: process.now().monotonic,
-                pool=watcher and watcher.pool_for_agent(),
+                pool=watcher.pool_for_agent(),
             )
 
         self.agents[node] = self._process(f"agent {node}", machine, build)

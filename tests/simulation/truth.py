@@ -7,6 +7,7 @@ from typing import Any
 from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace
+from tests.simulation.cgroups import Cgroups
 
 
 class Mood(StrEnum):
@@ -31,7 +32,7 @@ class Truth:
     id: str
     image: str
     born_with: Limits
-    limits: Limits
+    cgroups: Cgroups
     running: bool = True
     started_at: int = 0
     usage: Amount = field(default_factory=Amount)
@@ -49,6 +50,11 @@ class Truth:
     instant: dict[str, tuple[int, float]] = field(default_factory=dict)
     """The value and the time of each instant change that the runtime was not told of as a desired limit."""
     throttled_us: int = 0
+
+    @property
+    def limits(self) -> Limits:
+        """What the kernel enforces."""
+        return self.cgroups.enforced
 
     def seen(self) -> Container:
         """What the runtime tells of it."""
@@ -76,6 +82,8 @@ class Write:
     """Whether its caller gave up waiting for it."""
     call: Any = None
     """The greenlet of the agent's update."""
+    repeated: Limits = field(default_factory=Limits)
+    """The other limits that were in force when the call began, if this Podman writes them too."""
 
     @property
     def kept(self) -> set[str]:

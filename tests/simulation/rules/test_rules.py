@@ -171,21 +171,21 @@ RULES = {
     ),
     "overtaken-raise-is-refused": Rule(
         "an ordinary raise is written although an instant one has taken its capacity",
-        "watcher/pool.py",
+        "node_agent/watcher/pool.py",
         "_lacks",
         "state['changed_at'] is None",
         "True",
     ),
     "instant-change-is-kept": Rule(
         "an update undoes an instant raise that it did not know of",
-        "watcher/pool.py",
+        "node_agent/watcher/pool.py",
         "claim",
         "target.get(name, 0) < value",
         "name not in target",
     ),
     "noted-before-written": Rule(
         "an instant change is written before it is noted",
-        "watcher/pool.py",
+        "node_agent/watcher/pool.py",
         "_write",
         "self._store.save(state)",
         "self.cgroups[change.container_id].set_limit(change.name, change.after); self._store.save(state); "
