@@ -9,6 +9,13 @@ from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import Vehicle
 
 
+@pytest.fixture(autouse=True)
+def instant(request, monkeypatch):
+    """Whether the test's vehicles have instant raises. See `marks.py`."""
+    monkeypatch.setattr(Vehicle, "instant", getattr(request, "param", True))
+    return Vehicle.instant
+
+
 @pytest.fixture
 def queues():
     """Makes a node whose services work off queues."""

@@ -9,6 +9,7 @@ from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl
+from tests.integration.marks import fails_with_instant
 from tests.integration.vehicle import NODE
 
 APP = {"latency_ms": "300"}
@@ -273,6 +274,7 @@ def test_memory_does_not_return_to_a_limit_that_killed(node):
     assert vehicle.changes("job", "memory_limit") == [128, 64 + 32]
 
 
+@fails_with_instant("an instant raise hides the leak")
 def test_a_slow_leak_gets_one_trial_and_is_then_told_as_a_leak(node):
     vehicle = node()
     vehicle.add("app", 200, 256, needs=10, **APP)

@@ -9,6 +9,7 @@ from schemas.limits import Limits
 from schemas.metrics import AppMetrics
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
+from tests.integration.marks import both_ways, without_instant
 from tests.integration.vehicle import NODE
 
 CALM = 0.05
@@ -76,7 +77,13 @@ def test_peaks_age_over_several_short_drives(node):
 
 
 @pytest.mark.parametrize(("image", "cpu", "ready"), [(None, 200, True), ("other", 200, False), (None, 300, False)])
-def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(queues, image, cpu, ready):
+@both_ways
+def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(
+    queues, image, cpu, ready, instant, request
+):
+    request.applymarker(
+        pytest.mark.xfail(instant and ready, reason="a job takes the inherited headroom", strict=True)
+    )
     vehicle = queues()
     vehicle.add_job()
     app = helped(vehicle, "nav-1", labels={"Name": "nav"})
@@ -89,6 +96,7 @@ def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(queues,
     assert (peak(vehicle, app) == 0) == ready
 
 
+@without_instant
 def test_a_peak_that_ends_before_its_queue_is_measured_by_the_whole_episode(queues):
     vehicle = queues(8)
     app = vehicle.serve("app", load=CALM, threads=4)
@@ -116,6 +124,7 @@ def test_raises_that_did_not_help_leave_no_peak(queues):
 
 
 @pytest.mark.parametrize("overcommit", [1.0, 2.0])
+@without_instant
 def test_peaks_that_do_not_fit_together_take_turns_and_name_overcommit(queues, overcommit):
     vehicle = queues(resource_manager={"overcommit": {"cpu": overcommit}})
     services = [helped(vehicle, f"app-{rank}", 0.8, labels={"priority": rank}) for rank in ("100", "50", "0")]
@@ -224,6 +233,7 @@ def test_the_stored_peaks_are_few_and_a_lower_one_outlives_a_higher():
     assert kept.peak_need == pytest.approx(5000, rel=0.1)
 
 
+@without_instant
 def test_services_that_search_at_once_take_nothing_from_each_other(queues):
     vehicle = queues()
     services = [

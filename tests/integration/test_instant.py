@@ -19,8 +19,6 @@ STEP_S = 0.01
 class SmallNode(Vehicle):
     """Its containers share `memory` MiB."""
 
-    has_watcher = True
-
     def __init__(self, memory=1024, **sections):
         rules = {"reserved": {"cpu": "0m", "memory": 0}}
         super().__init__(Amount(cpu=2000, memory=memory), resource_manager=rules, **sections)
@@ -51,8 +49,6 @@ class SmallNode(Vehicle):
 
 
 class Services(QueueVehicle):
-    has_watcher = True
-
     def run(self, seconds, step_s=0.025):
         return super().run(seconds, min(step_s, 0.025))
 

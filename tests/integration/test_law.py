@@ -9,6 +9,7 @@ from schemas.metrics import AppMetrics, Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
+from tests.integration.marks import both_ways, fails_with_instant, without_instant
 from tests.integration.queues import Service
 from tests.integration.vehicle import NODE
 
@@ -89,6 +90,7 @@ def test_a_peak_whose_time_is_over_does_not_size_a_later_need(queues):
 
 
 @pytest.mark.parametrize("neighbour", [False, True])
+@fails_with_instant("the watcher raises what the chain has just taken back")
 def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention(node, neighbour):
     vehicle = node()
     if neighbour:
@@ -123,7 +125,11 @@ def test_a_camera_that_was_switched_off_gets_cpu_when_it_is_on_again(node, off_s
 
 
 @pytest.mark.parametrize(("fps", "helped"), [(20, True), (8, False)])
-def test_more_frames_are_a_gain(node, fps, helped):
+@both_ways
+def test_more_frames_are_a_gain(node, fps, helped, instant, request):
+    request.applymarker(
+        pytest.mark.xfail(instant and not helped, reason="the watcher repeats a useless raise", strict=True)
+    )
     vehicle = node()
     vehicle.latency["camera"] = None
     vehicle.add("camera", 100, needs=120, fps_min="25")
@@ -176,6 +182,7 @@ def test_a_limit_follows_a_rising_load_before_the_application_is_late_again(queu
     assert (app.late_s(since), vehicle.cpu("app") > 700) == (0, True)
 
 
+@fails_with_instant("the watcher follows it to its maximum")
 def test_an_application_that_is_in_time_and_soaks_up_cpu_is_not_followed(node):
     vehicle = node()
     vehicle.add("app", 100, needs=150, latency_ms="300")
@@ -219,6 +226,7 @@ def test_an_oom_kill_overrides_giving_up(node):
     assert vehicle.changes("app", "memory_limit") == [200, 100, 200]
 
 
+@fails_with_instant("the chain returns memory early")
 def test_memory_that_is_in_use_is_not_taken_for_a_higher_priority(node):
     vehicle = node(policy=[{"memory_percent": 80}])
     for name, priority in (("job-low", "0"), ("job-high", "100")):
@@ -273,6 +281,7 @@ def test_the_labels_and_the_pause_of_a_dependency_hold(queues, labels, most):
     assert vehicle.cpu("tiles") == most
 
 
+@without_instant
 def test_a_dependency_that_two_callers_share_is_raised_once(queues):
     vehicle = queues()
     vehicle.latency["other"] = 900

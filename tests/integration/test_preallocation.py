@@ -16,12 +16,14 @@ from schemas.node import Parent
 from schemas.performance import PerfEffect
 from schemas.resources import ResourceState, ValidateReply, ValidateRequest
 from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus
+from tests.integration.marks import fails_with_instant, without_instant
 from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
 CPU, MEMORY = 1800, 7373
 """What the node has for containers."""
 ON = {"preallocate": "true"}
+fills_the_node = fails_with_instant("preallocation leaves memory free for the watcher")
 
 
 @pytest.fixture
@@ -142,6 +144,7 @@ def test_a_first_peak_is_late_only_without_preallocation(make, labels):
     assert (web.late_s() == 0 and len(car.actions("web")) == 1) == bool(labels)
 
 
+@fills_the_node
 def test_an_idle_node_is_neither_scaled_nor_planned_each_second(full):
     began = full.seconds
     full.wait(40)
@@ -150,6 +153,7 @@ def test_an_idle_node_is_neither_scaled_nor_planned_each_second(full):
     assert full.plan("a").not_preallocated is None and "no free CPU left" in full.plan("c").not_preallocated
 
 
+@fills_the_node
 def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(full):
     full.wait(3)
     began = full.seconds
@@ -165,6 +169,7 @@ def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(
     full.until(lambda: (full.cpu("b"), full.memory("c")) == (800, MEMORY - 6400), 8)
 
 
+@fills_the_node
 def test_a_new_service_of_a_higher_priority_gets_its_target_at_once(full):
     full.wait(10)
     add(full, "z", 100, 100, priority="100", **ON)
@@ -173,6 +178,7 @@ def test_a_new_service_of_a_higher_priority_gets_its_target_at_once(full):
 
 
 @pytest.mark.parametrize("name", ["job", "late"])
+@fills_the_node
 def test_a_need_of_the_lowest_priority_takes_preallocation(full, name):
     if name == "job":
         full.add_job(cpu_max="900m")
@@ -187,6 +193,7 @@ def test_a_need_of_the_lowest_priority_takes_preallocation(full, name):
     [{"cpu_limit": 1400}, {"cpu_limit": 205}, {"memory_limit": 5700}, {"cpu_limit": 900, "memory_limit": 3000}],
 )
 @pytest.mark.parametrize("paused", [False, True])
+@fills_the_node
 def test_a_manual_action_and_its_dry_run_are_not_refused(full, target, paused):
     full.publish(ScalingControl(paused=paused))
     wanted = Limits(**target)
@@ -203,6 +210,7 @@ def test_a_manual_action_and_its_dry_run_are_not_refused(full, target, paused):
     assert fits(full)
 
 
+@fills_the_node
 def test_what_does_not_fit_even_then_is_refused_and_moves_nothing(full):
     began = full.seconds
     full.scale("c", cpu_limit=1500)
@@ -212,6 +220,7 @@ def test_what_does_not_fit_even_then_is_refused_and_moves_nothing(full):
     assert scaled_since(full, began) == {"c"}
 
 
+@fills_the_node
 def test_memory_in_use_is_never_taken(full):
     use(full, "b", 2000)
     full.wait(2)
@@ -232,6 +241,7 @@ def test_cpu_in_use_is_a_need_and_others_are_lowered_instead(make):
     assert 600 < car.plan("z").peak_need < 800
 
 
+@fills_the_node
 def test_memory_that_grows_beside_holders_is_raised_in_time(full):
     add(full, "grows", 100, 128, **{"class": "service"})
     for step in range(24):
@@ -375,6 +385,7 @@ def test_overcommit_lets_more_targets_fit(make):
     assert [car.cpu(name) for name in "abcd"] == [800] * 4
 
 
+@fills_the_node
 def test_a_service_that_got_none_is_raised_to_its_target_in_one_step(full):
     full.serve("late", 100, {"priority": "0", **ON}, load=0.02)
     full.wait(3)
@@ -403,6 +414,7 @@ def test_a_raise_that_ends_after_the_switch_is_off_is_taken_back_too(make):
     assert car.changes("web") == [800, 200] and limits(car, "web") == (200, 256), car.history()
 
 
+@fills_the_node
 def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
     add(full, "grows", 100, 400, **{"class": "service"})
     full.wait(7)
@@ -428,6 +440,7 @@ def test_one_large_allocation_is_no_leak_although_several_samples_see_it_grow(ca
     assert not any(one.attention for one in car.all(WorkloadDemand))
 
 
+@without_instant
 def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make):
     car = make()
     for name, memory, priority in (("a", 800, "90"), ("b", 800, "90"), ("grows", 400, "10")):

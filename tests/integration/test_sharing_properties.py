@@ -8,6 +8,7 @@ import pytest
 
 from schemas.limits import Amount, is_lowest_weight
 from schemas.scaling import ScalingControl
+from tests.integration.marks import both_ways
 from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
@@ -60,6 +61,7 @@ def add(car, name):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@both_ways
 def test_at_rest_priority_orders_the_weights_and_only_background_jobs_yield(seed):
     rng = random.Random(seed)
     processors = rng.randint(2, 16)

@@ -3,6 +3,7 @@
 import pytest
 
 from schemas.limits import Amount
+from tests.integration.marks import both_ways
 from tests.integration.vehicle import Vehicle
 
 SECTIONS = {
@@ -22,6 +23,7 @@ def vehicle() -> Vehicle:
     return vehicle
 
 
+@both_ways
 def test_a_start_that_takes_ten_cpu_seconds_is_over_in_six_and_leaves_the_limit_as_it_was(
     vehicle: Vehicle,
 ) -> None:
@@ -34,6 +36,7 @@ def test_a_start_that_takes_ten_cpu_seconds_is_over_in_six_and_leaves_the_limit_
         assert vehicle.cpu("app") == 500, "for good"
 
 
+@both_ways
 def test_two_containers_that_start_at_the_same_moment_are_both_boosted(vehicle: Vehicle) -> None:
     """The action's id has the container's short id. All simulated containers had the same one."""
     for name in ("one", "other"):
@@ -41,6 +44,7 @@ def test_two_containers_that_start_at_the_same_moment_are_both_boosted(vehicle: 
     vehicle.until(lambda: vehicle.cpu("one") == vehicle.cpu("other") == 300, 2)
 
 
+@both_ways
 def test_a_boost_ends_by_its_time_though_the_application_never_does_well(vehicle: Vehicle) -> None:
     vehicle.work["app"] = 1000.0
     vehicle.add("app", 500, needs=2000, startup_cpu="2", startup_s="8")
@@ -50,6 +54,7 @@ def test_a_boost_ends_by_its_time_though_the_application_never_does_well(vehicle
     vehicle.until(lambda: vehicle.cpu("app") == 500, 4)
 
 
+@both_ways
 def test_on_a_full_node_a_start_gets_what_there_is(vehicle: Vehicle) -> None:
     vehicle.add("big", 1500, needs=10)
     vehicle.work["app"] = 1000.0

@@ -49,8 +49,8 @@ class Vehicle:
     runtime_class = FaultyRuntime
     update_s = 0.0
     """How long an update is on its way to the kernel."""
-    has_watcher = False
-    """Without one, the agent ignores permits, as one does that cannot write to the cgroups."""
+    instant = True
+    """The setting `instant`, unless a test gives its own."""
 
     def __init__(self, total: Amount, journal=None, **sections: Any) -> None:
         """With the path `journal`, PolicyManager can be killed."""
@@ -67,14 +67,16 @@ class Vehicle:
         self.work: dict[str, float] = {}
         """CPU seconds that a container takes before it does well."""
         sections["node_agent"] = {"node": NODE, **sections.get("node_agent", {})}
+        if not self.instant:
+            sections["policy_manager"] = {"instant": False, **sections.get("policy_manager", {})}
         self.settings = settings = with_models(Settings.model_validate(sections))
         numbers = itertools.count(1)
         self._ids = (f"id-{number}" for number in numbers)
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}
         self.runtime = self.runtime_class(total, sleep=self._sleep, **clock)
         agent: dict[str, Any] = {"node_use": self.runtime.node_use, "clock": lambda: self.seconds}
-        self.watcher = InlineWatcher(self.runtime, clock["clock"], self._sleep) if self.has_watcher else None
-        agent["pool"] = self.watcher and self.watcher.pool
+        self.watcher = InlineWatcher(self.runtime, clock["clock"], self._sleep)
+        agent["pool"] = self.watcher.pool
         self.components = [
             ResourceManager(Ledger(None, EPOCH_S), settings, self.now),
             ActionController(Inbox(None), settings.action_controller),
@@ -197,7 +199,7 @@ class Vehicle:
                         self.publish(AppMetrics(node=NODE, workload_id=name, latency_ms=latency_ms))
             while self._updates and self._updates[0][0] <= self.seconds:
                 self._carry(None, [self._updates.popleft()[1]])
-            for change in self.watcher.look() if self.watcher else ():
+            for change in self.watcher.look():
                 self._carry(self.components[-1], self.components[-1].handle(change, self.now))
             for component in self.components:
                 self._carry(component, component.tick(self.now))

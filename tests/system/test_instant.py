@@ -7,7 +7,7 @@ from functools import partial
 import psutil
 import pytest
 
-from components.tools.cli.demo.twins import CREATED_MIB, PEAK_FACTOR, SCRIPT, survives_its_peak
+from components.tools.cli.demo.twins import CREATED_MIB, SCRIPT, survives_its_peak
 from tests.cli.system import Configuration
 from tests.fixtures.podman import Box
 from tests.fixtures.waiting import eventually
@@ -57,16 +57,18 @@ def has_returned(state, after):
 
 def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, start):
     boxes = [start("first"), start("second")]
-    twin = start("twin", labels=SERVICE | {"piriscale.enabled": "false"})
+    twin = start("twin", labels=SERVICE | {"piriscale.instant": "false"})
     begin = system.client.mark()
     for box in boxes * 2:
         mark = system.client.mark()
         assert survives_its_peak(box.podman, box.name)
-        # Where memory fills slowly, an ordinary raise can come before an instant one. Either is recorded.
-        state = system.client.state(
-            NODE, box.name, lambda one: one["desired"]["memory_limit"] > PEAK_FACTOR * CREATED_MIB, since=mark
+        system.client.await_message(
+            f"node/{NODE}/instant", lambda one, box=box: one["workload_id"] == box.name, since=mark
         )
-        assert state["baselines"]["memory_limit"]["value"] == CREATED_MIB
+        state = system.client.state(
+            NODE, box.name, lambda one: one["sync_state"] == "SYNCHRONIZED" and "instant" in one, since=mark
+        )
+        assert state["instant"]["memory_limit"] > state["baselines"]["memory_limit"]["value"] == CREATED_MIB
         assert sum(one.memory >> 20 for one in (*boxes, twin)) <= 6 * CREATED_MIB
         system.client.state(NODE, box.name, partial(has_returned, after=state), since=mark)
         assert box.memory >> 20 == CREATED_MIB

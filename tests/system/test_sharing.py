@@ -118,7 +118,7 @@ def test_a_leak_gets_four_times_its_memory_and_needs_attention(system, podman):
     assert "likely a memory leak" in plan["attention"]
     assert "MiB/s" in plan["attention"]
     instantly = [one["after"]["memory_limit"] for one in heard(system, f"node/{NODE}/instant", "job-leak")]
-    assert {*instantly, *raised(system, "job-leak", "memory_limit")} == {128, 256}
+    assert sorted(instantly + raised(system, "job-leak", "memory_limit")) == [128, 256]
 
 
 def test_after_the_load_nginx_returns_to_its_own_limit(system, podman):
