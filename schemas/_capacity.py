@@ -42,8 +42,23 @@ def is_overcommitted(kind: Kind, node: NodeCapacity) -> bool:
     return kind.room(node.allocated) > kind.room(node.grantable)
 
 
+def kept_for_host(node: NodeCapacity) -> Amount:
+    """What the host needs beyond the reserve. A manual action may have it, but an automatic raise may not.
+
+    Of 2000 MiB, 256 are reserved. If the host uses 600 and its margin is 100, then 444 more are kept for it.
+    """
+    if node.real_memory is None or node.host_margin is None:
+        return Amount()
+    return Amount(memory=max(0, node.grantable.memory - max(0, node.real_memory - node.host_margin)))
+
+
+def left(node: NodeCapacity) -> Amount:
+    """What is really left on a node for automatic raises."""
+    return node.available.less(kept_for_host(node))
+
+
 def margin(node: NodeCapacity) -> Amount:
-    """What the node's ceiling leaves for a rise in the usage of containers without a limit."""
+    """What the node's ceiling leaves for the host, and for a rise in the usage of containers without a limit."""
     if node.ceiling is None:
         return Amount()
     return node.grantable.less(node.unlimited_usage or Amount()).less(node.ceiling)

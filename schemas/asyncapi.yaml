@@ -4617,6 +4617,23 @@ components:
       required:
       - runtime
       type: object
+    HostMemory:
+      description: The memory of the whole machine, even if the node is only a part of it.
+      properties:
+        total:
+          description: MemTotal, MiB
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        used:
+          description: used outside the containers and not reclaimable, MiB; it ignores small or brief changes
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+      required:
+      - total
+      - used
+      type: object
     Indicator:
       description: A metric's value and its threshold.
       properties:
@@ -4879,13 +4896,24 @@ components:
           allOf:
           - $ref: '#/components/schemas/Amount'
         ceiling:
-          description: 'what the limits may add up to: `allocatable` less a steady allowance for `unlimited_usage`'
+          description: 'what the limits may add up to: `allocatable`, or `real_memory` − `host_margin` if that is lower,
+            less a steady allowance for `unlimited_usage`'
           allOf:
           - $ref: '#/components/schemas/Amount'
         unlimited_usage:
           description: the part of `allocated` that is the usage of containers without a limit
           allOf:
           - $ref: '#/components/schemas/Amount'
+        host_usage:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'memory that is used outside the containers and not reclaimable, MiB; absent: not known'
+        real_memory:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the machine's memory less `host_usage`, MiB
         host_margin:
           maximum: 9007199254740992
           minimum: 0
@@ -5150,6 +5178,10 @@ components:
             $ref: '#/components/schemas/ContainerReport'
           type: array
           description: one entry for each container
+        host_memory:
+          description: 'absent: not measured'
+          allOf:
+          - $ref: '#/components/schemas/HostMemory'
       type: object
       required:
       - boot_id

@@ -227,6 +227,15 @@ class StatusReply(Reply):
     status: RuntimeStatus | None = None
 
 
+class HostMemory(Frozen):
+    """The memory of the whole machine, even if the node is only a part of it."""
+
+    total: Count = Field(description="MemTotal, MiB")
+    used: Count = Field(
+        description="used outside the containers and not reclaimable, MiB; it ignores small or brief changes"
+    )
+
+
 class NodeSnapshot(Message):
     """All containers of a node. If it is `truncated`, a container that is not listed may still exist."""
 
@@ -237,6 +246,7 @@ class NodeSnapshot(Message):
     trigger: SnapshotTrigger
     truncated: bool = False
     containers: tuple[ContainerReport, ...] = ()
+    host_memory: HostMemory | None = Field(None, description="absent: not measured")
 
 
 class Capability(Frozen):

@@ -233,11 +233,16 @@ class NodeCapacity(Message):
     allocatable: Amount | None = Field(None, description="total × overcommit − reserved; absent: total − reserved")
     ceiling: Amount | None = Field(
         None,
-        description="what the limits may add up to: `allocatable` less a steady allowance for `unlimited_usage`",
+        description="what the limits may add up to: `allocatable`, or `real_memory` − `host_margin` if that is "
+        "lower, less a steady allowance for `unlimited_usage`",
     )
     unlimited_usage: Amount | None = Field(
         None, description="the part of `allocated` that is the usage of containers without a limit"
     )
+    host_usage: Count | None = Field(
+        None, description="memory that is used outside the containers and not reclaimable, MiB; absent: not known"
+    )
+    real_memory: Count | None = Field(None, description="the machine's memory less `host_usage`, MiB")
     host_margin: Count | None = Field(
         None, description="what automatic raises leave free of MemAvailable, MiB; absent: that is not checked"
     )

@@ -204,6 +204,14 @@ class OomKills(NamedTuple):
     """Whether it is only likely that the kill hit this container."""
 
 
+class MachineMemory(NamedTuple):
+    """The memory of the whole machine, bytes."""
+
+    total: int
+    available: int
+    """What is free or can be reclaimed."""
+
+
 @dataclass(frozen=True, slots=True)
 class Host:
     """The node: the machine, or the part of it that the containers may use."""
@@ -316,6 +324,10 @@ class ContainerRuntime(Protocol):
 
     def host(self) -> Host:
         """The machine as the kernel shows it. Cheap. Raises QueryFailedError."""
+
+    def machine_memory(self) -> MachineMemory | None:
+        """The memory of the whole machine now; None: not known."""
+        return None
 
     def watch(self, notify: Callable[[Notice], None]) -> None:
         """Report changes to `notify`, from a separate thread, until the runtime is closed."""

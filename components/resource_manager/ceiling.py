@@ -1,19 +1,39 @@
-"""The steady part of a node that is set aside for its containers without a limit. Pure.
+"""The steady part of a node that is set aside for its host, and for its containers without a limit. Pure.
 
-Their usage differs in each report. A plan that followed it would scale all the time, and each scaling causes
-another report. So the allowance rises at once and with a margin, but falls only after a while.
+The usage of such containers differs in each report. A plan that followed it would scale all the time, and each
+scaling causes another report. So the allowance rises at once and with a margin, but falls only after a while.
+The host's usage is steady already when the agent reports it.
 """
 
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from components.common.settings import ResourceManagerSettings
 from schemas._capacity import amount
 from schemas.limits import ROOMS, Amount
+from schemas.node import HostMemory
+from schemas.resources import NodeCapacity
 
 MARGIN: Final = 0.05
 """The margin is this share of the node, but no more than the usage. So an idle container costs nothing."""
 UNUSED_S: Final = 120.0
 """An allowance falls when it has been too high for this long. That is four periodic reports, by default."""
+HOST_MARGIN: Final = 0.05
+"""This share of the machine stays free: the host's usage varies, and its programs need some page cache to run."""
+
+
+def with_host(room: NodeCapacity, host: HostMemory | None, rules: ResourceManagerSettings) -> NodeCapacity:
+    """Add the host's memory to a capacity. It bounds no raise if the user has said how much may be given."""
+    if host is None:
+        return room
+    is_users = "memory" in rules.reserved.model_fields_set or rules.overcommit.memory > 1
+    return room.model_copy(
+        update={
+            "host_usage": host.used,
+            "real_memory": max(0, host.total - host.used),
+            "host_margin": None if is_users else round(HOST_MARGIN * host.total),
+        }
+    )
 
 
 class _Level(NamedTuple):

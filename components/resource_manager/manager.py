@@ -29,6 +29,7 @@ from components.resource_manager.reports.notes import Notes
 from components.resource_manager.store.ledger import Ledger, tables_of
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import DRIFT_CAUSES, Live
+from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
@@ -48,6 +49,7 @@ from schemas.resources import (
 )
 from schemas.scaling import VehicleMode
 from schemas.topics import Role, address_of, topic_of
+from schemas.units import BYTES_PER_MIB
 
 _log = logging.getLogger(__name__)
 
@@ -326,3 +328,15 @@ def _capacity_gauges(live: Live) -> Iterator[Metric]:
                     for part in ("total", "allocated", "reserved", "available")
                 ),
             )
+    yield gauges(
+        "piriscale_node_host_memory_bytes",
+        "Memory that is used outside the containers and cannot be reclaimed; absent: not known",
+        ("node",),
+        (((node,), room.host_usage * BYTES_PER_MIB) for node, room in live.capacities.items() if room.host_usage),
+    )
+    yield gauges(
+        "piriscale_node_memory_left_bytes",
+        "Memory for automatic raises: what is available, less what the host needs beyond the reserve",
+        ("node",),
+        (((node,), left(room).memory * BYTES_PER_MIB) for node, room in live.capacities.items()),
+    )

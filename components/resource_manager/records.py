@@ -12,7 +12,7 @@ from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
-from schemas.node import CpuPlace, Parent
+from schemas.node import CpuPlace, HostMemory, Parent
 from schemas.resources import ATTEMPT_MAX, Baseline, Fence, LastFailure, ResourceState
 
 if TYPE_CHECKING:
@@ -122,6 +122,8 @@ class NodeRecord:
     """Whether the agent ever reported the node's containers to this ledger."""
     unsupported: dict[str, str] = field(default_factory=dict)
     """Limits that cannot be changed on this node, with the remedy."""
+    host: HostMemory | None = None
+    """It is stored, so that the first capacity after a restart does not offer what the host needs."""
 
     @property
     def reported(self) -> bool:

@@ -151,10 +151,10 @@ groups:
 
       - alert: PiriscaleCapacityShort
         expr: >-
-          sum without (kind) (piriscale_node_capacity_bytes{kind="available"})
+          sum without (kind) (piriscale_node_memory_left_bytes or ignoring (kind) piriscale_node_capacity_bytes{kind="available"})
           / sum without (kind) (piriscale_node_capacity_bytes{kind="total"}) < 0.05
           unless on (vehicle, node) (
-            sum by (vehicle, node) (piriscale_node_capacity_bytes{kind="available"})
+            sum by (vehicle, node) (piriscale_node_memory_left_bytes or ignoring (kind) piriscale_node_capacity_bytes{kind="available"})
             + sum by (vehicle, node) (piriscale_preallocated_memory_bytes)
           ) / sum by (vehicle, node) (piriscale_node_capacity_bytes{kind="total"}) >= 0.05
         for: 10m

@@ -9,7 +9,7 @@ from components.resource_manager.manager import ResourceManager
 from components.resource_manager.store.ledger import Ledger
 from schemas.enums import ConnectionState, DesiredOperation, Reason, SnapshotTrigger, UpdateResult
 from schemas.limits import Amount, Limits
-from schemas.node import ContainerReport, NodeInfo, NodeSnapshot, StatusReply
+from schemas.node import ContainerReport, HostMemory, NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
 from schemas.resources import (
     ActualReply,
@@ -103,6 +103,7 @@ class ResourceManagerDriver(Driver):
         node: str = NODE,
         truncated: bool = False,
         seq: int | None = None,
+        host_memory: HostMemory | None = None,
     ) -> None:
         if seq is None:
             self.seq = seq = self.seq + 1
@@ -114,6 +115,7 @@ class ResourceManagerDriver(Driver):
             seq=seq,
             trigger=trigger,
             truncated=truncated,
+            host_memory=host_memory,
             containers=containers,
         )
         self.retained[address_of(told)] = told

@@ -35,12 +35,13 @@ from components.node_agent.runtime import (
     Container,
     Enforced,
     Host,
+    MachineMemory,
     NotRunningError,
     QueryFailedError,
     QuickReading,
     RuntimeRefusedError,
 )
-from components.node_agent.watcher.memory_usage import machine_memory
+from components.node_agent.watcher.memory_usage import available, machine_memory
 from components.node_agent.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
@@ -97,6 +98,13 @@ class Kernel:
             cpus &= parse_cpuset(enclosing.cpuset_cpus)
         machine = Limits(cpu_limit=len(cpus) * MILLICORES_PER_CPU, memory_limit=memory // BYTES_PER_MIB)
         return Host(amount_of(machine.at_most(enclosing).at_most(self._capacity).numbers), cpus)
+
+    def memory(self) -> MachineMemory | None:
+        """The memory of the whole machine now; None: not known."""
+        try:
+            return MachineMemory(machine_memory(b"MemTotal", self._meminfo), available(self._meminfo))
+        except (OSError, ValueError):
+            return None
 
     def locate(self, containers: Iterable[Container]) -> None:
         """Learn from new runs which cgroups enclose the node."""

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from components.node_agent.heaps import Heaps
+from components.node_agent.observing.host_memory import HostMeter
 from components.node_agent.observing.members import Members
 from components.node_agent.runtime import (
     Container,
@@ -74,6 +75,7 @@ class Observer:
     def __post_init__(self) -> None:
         self._members = Members(self.runtime.listening_ports)
         self._heaps = Heaps(self.runtime.thread_names)
+        self.host = HostMeter(self.runtime.machine_memory)
 
     def _listed(self, *, fresh: bool) -> Sequence[Container]:
         containers = self.runtime.containers(fresh=fresh)
@@ -89,9 +91,14 @@ class Observer:
         """
         try:
             observation, stale = self._read(self._listed(fresh=fresh), exact=fresh, units=units)
-            return self.some(self._listed(fresh=True), units=units) if stale and not fresh else observation
+            if stale and not fresh:
+                observation = self.some(self._listed(fresh=True), units=units)
         except ContainerRuntimeError as error:
             problem = f"cannot tell which containers there are: {error}"
+        else:
+            usage = sum(one.reading.memory_bytes for one in observation.samples if one.reading)
+            self.host.measure(usage, observation.at)
+            return observation
         with suppress(ContainerRuntimeError):
             if cached := self.runtime.cached():
                 observation = self.some(cached, units=units)

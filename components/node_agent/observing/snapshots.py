@@ -96,7 +96,8 @@ class Snapshots:
         living = {sample.container.id for sample in seen.samples if sample.reading is not None}
         if whole and living != {key for key, actual in reported.items() if actual is not None}:
             return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
-        return self.want(SnapshotTrigger.UPDATE, now, fresh=False) if _is_outdated(self.last, seen) else []
+        outdated = _is_outdated(self.last, seen) or self.last.host_memory != self._observer.host.steady
+        return self.want(SnapshotTrigger.UPDATE, now, fresh=False) if outdated else []
 
     def _begin(self, now: Instant) -> list[Output]:
         if not self._started or self._wanted is None or not self._poller.due(now):
@@ -123,6 +124,7 @@ class Snapshots:
             trigger=trigger if seen.complete else SnapshotTrigger.PERIODIC,
             truncated=not (whole and seen.complete),
             containers=reports,
+            host_memory=self._observer.host.steady,
         )
         consequences = self._seen(seen, now)
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)

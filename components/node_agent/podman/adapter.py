@@ -46,6 +46,7 @@ from components.node_agent.runtime import (
     ContainersChanged,
     Enforced,
     Host,
+    MachineMemory,
     Notice,
     NotRunningError,
     OomKills,
@@ -268,6 +269,10 @@ class PodmanRuntime(ContainerRuntime):
     def host(self) -> Host:
         """The machine as the kernel shows it."""
         return self._kernel.host()
+
+    def machine_memory(self) -> MachineMemory | None:
+        """The memory of the whole machine now; None: not known."""
+        return self._kernel.memory()
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers, stopped ones too."""

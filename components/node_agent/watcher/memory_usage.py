@@ -44,9 +44,23 @@ def swapped(version: int, stat: bytes, read: Read) -> int:
     return max(0, _number(read, "memory.swap.current") - field(stat, b"swapcached"))
 
 
-def available(meminfo: str = MEMINFO) -> int:
-    """The memory that the machine can still give out without swapping. Raises OSError or ValueError."""
-    return machine_memory(b"MemAvailable", meminfo)
+def available(meminfo: str = MEMINFO, enough: float = float("inf")) -> int:
+    """The memory that the machine can still give out without swapping. Raises OSError or ValueError.
+
+    MemAvailable leaves out the free pages that each processor keeps at hand. Since Linux 6.7 these can be hundreds
+    of MiB after a peak. Counting them takes longer, so it is skipped if MemAvailable is `enough` already.
+    """
+    found = machine_memory(b"MemAvailable", meminfo)
+    return found if found >= enough else found + _free_on_processors(f"{meminfo.rpartition('/')[0]}/zoneinfo")
+
+
+def _free_on_processors(zoneinfo: str) -> int:
+    try:
+        with open(zoneinfo, "rb") as file:
+            lists = file.read().split(b" count:")[1:]
+    except OSError:
+        return 0
+    return sum(int(one.partition(b"\n")[0]) for one in lists) * os.sysconf("SC_PAGE_SIZE")
 
 
 def machine_slab(meminfo: str = MEMINFO) -> int:

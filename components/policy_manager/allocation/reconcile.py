@@ -1,6 +1,6 @@
 """The difference between what a node's workloads have and what they should have: the only source of actions."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -161,7 +161,7 @@ def _share(
     if name == CPU_LIMIT and (cut := pinning.within_cpusets(node, claims)):
         note_pinned_lacks({plan: claims[plan] for plan in cut}, cut)
         claims, wanted = claims | cut, {**wanted, **{plan: min(wanted[plan], cut[plan].highest) for plan in cut}}
-    unused_margin = _unused_margin(node, name, capacity, claims.values(), sum(amount for _, amount in waiting))
+    unused_margin = _unused_margin(node, name, capacity, claims.values(), [amount for _, amount in waiting])
     capacity, free = capacity - unused_margin, free - unused_margin
     coming = pool.next_raises(node, list(wanted), now) if levels and name == MEMORY_LIMIT else {}
     shares = _attainable_shares(
@@ -187,14 +187,18 @@ def _share(
     note_lacks(node, name, wanted, needed, capacity, now)
 
 
-def _unused_margin(node: Node, name: str, capacity: int, claims: Iterable[Claim], waiting: int) -> int:
+def _unused_margin(node: Node, name: str, capacity: int, claims: Collection[Claim], waiting: Sequence[int]) -> int:
     """The capacity above the node's ceiling that stays free.
 
     The node is filled only to its ceiling, which does not follow each change in the usage of containers without a
-    limit. Claims that cannot wait may take more, up to all that ResourceManager would grant.
+    limit. Claims that cannot wait may take more. But what the host needs goes only to what the user has asked for:
+    baselines and manual actions.
     """
-    urgent = waiting + sum(one.urgent(can_wait=KINDS[name].falls_freely) for one in claims)
-    return max(0, min(node.margin(name), capacity - urgent))
+    urgent = sum(waiting) + sum(one.urgent(can_wait=KINDS[name].falls_freely) for one in claims)
+    unowed = capacity - sum(max(one.floor, one.baseline, one.kept) for one in claims)
+    for amount in waiting:
+        unowed -= amount if amount <= unowed else 0
+    return max(0, min(node.margin(name), capacity - urgent), min(node.kept_for_host(name), unowed))
 
 
 def _held(plan: Plan, name: str, now: float) -> int:

@@ -41,6 +41,8 @@ def note_lacks(
         text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
         if holders:
             text += f". Held by {', '.join(f'{who} {kind.show(held[who])}' for who in holders)}"
+        if node.capacity and node.kept_for_host(name):
+            text += f". The host uses {kind.show(node.capacity.host_usage or 0)} outside the containers"
         could_borrow = headroom and not (exceeded or plan.facts.service or plan.facts.policy.background)
         plan.fits_in_headroom |= could_borrow
         plan.lacks[name] = text + _remedy(kind, exceeded=exceeded, could_borrow=could_borrow)

@@ -10,7 +10,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
-from schemas._capacity import allocation, margin, together, usable
+from schemas._capacity import allocation, kept_for_host, margin, together, usable
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
 from schemas.instant import InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
@@ -121,6 +121,10 @@ class Node:
     def margin(self, name: str) -> int:
         """The part of the capacity that lies above the node's ceiling."""
         return ROOMS[name].room(margin(self.capacity)) if self.capacity else 0
+
+    def kept_for_host(self, name: str) -> int:
+        """The part of the margin that no automatic raise may take."""
+        return ROOMS[name].room(kept_for_host(self.capacity)) if self.capacity else 0
 
     @property
     def overcommitted(self) -> bool:

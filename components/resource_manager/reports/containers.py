@@ -42,6 +42,8 @@ def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
     node = presence.node_of(work, report)
     if presence.reject_outdated_boot(work, node, report.boot_id):
         return
+    if report.host_memory != node.host and (report.boot_id, report.seq) > work.agent(report.node).counted:
+        work.ledger.nodes[report.node] = node = replace(node, host=report.host_memory)
     is_first = not node.heard
     if is_first:
         work.ledger.nodes[report.node] = node = replace(node, heard=True)

@@ -44,6 +44,8 @@ _MIGRATIONS: Final = (
     # Workloads have their owner's baselines, and actions say whether they set one. A limit that is already desired
     # has no known baseline until its owner sets it again.
     "SELECT 1",
+    # Nodes may have the memory of their host.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row is kept to answer repeated requests."""

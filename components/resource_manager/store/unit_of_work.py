@@ -11,7 +11,7 @@ from components.common.component import Instant, Output
 from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
 from components.resource_manager.capacity import Share, allocated, limits_together
-from components.resource_manager.ceiling import Allowance
+from components.resource_manager.ceiling import Allowance, with_host
 from components.resource_manager.records import (
     Key,
     NodeRecord,
@@ -23,7 +23,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.ledger import Ledger, Notice
 from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
-from schemas._capacity import allocatable
+from schemas._capacity import allocatable, kept_for_host
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Amount
@@ -131,13 +131,13 @@ class UnitOfWork:
 
     def capacity_with_ceiling(self, node: NodeRecord) -> NodeCapacity:
         """The node's current capacity, with its ceiling brought up to date."""
-        room, usage = self.capacity(node), Amount()
+        room, usage = with_host(self.capacity(node), node.host, self.rules), Amount()
         if room.unlimited:
             usage = room.allocated.less(limits_together(self.ledger.by_node[node.node].values()))
         before = self.live.allowances.get(node.node) or Allowance()
         allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic)
         self.live.allowances[node.node] = allowance
-        ceiling = room.grantable.less(allowance.amount)
+        ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
         return room.model_copy(update={"ceiling": ceiling, "unlimited_usage": usage if room.unlimited else None})
 
     def available(self, name: str) -> Amount | None:

@@ -15,7 +15,7 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas._capacity import is_overcommitted, reclaimable
 from schemas.enums import ConnectionState
-from schemas.limits import ROOMS, Amount
+from schemas.limits import MEMORY, ROOMS, Amount
 from schemas.topics import Role
 from schemas.wording import overcommit_remedy
 
@@ -73,6 +73,7 @@ def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
     """What needs no attention, but forbids saying that all is well. `more` is what the caller knows itself."""
     told = (text for one in overview.components.values() if not away(one) for text in one.notes or ())
     doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *more))]
+    doubts += beyond_real_memory(overview)
     noted = {key: found for key in overview.workloads if (found := _notes_on(overview, key))}
     return doubts + [
         Need(dotted(name, node, note.text), Level.QUIET, f"{note.why} {node}/{name}", node, name, note.why)
@@ -233,6 +234,19 @@ def _nodes(overview: Overview) -> Iterable[Need]:
                     f"To mend it, {overcommit_remedy(kind, capacity)}"
                 )
                 yield Need(text, Level.WARN, f"overcommitted {kind.noun} {node}", node, why="overcommitted")
+
+
+def beyond_real_memory(overview: Overview) -> Iterable[Need]:
+    """Nodes whose limits exceed their real memory. That is a warning and no fault: the user may have chosen it."""
+    for node, capacity in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
+        if capacity.real_memory is not None and capacity.allocated.memory > capacity.real_memory:
+            text = (
+                f"the memory limits on {node} add up to {MEMORY.plain(capacity.allocated.memory)}, but it has "
+                f"only {MEMORY.plain(capacity.real_memory)} for containers, because the host uses "
+                f"{MEMORY.plain(capacity.host_usage or 0)}. If they use more than that, the kernel may kill any "
+                "of them. Lower some limits, or free memory on the host"
+            )
+            yield Need(text, Level.WARN, f"real memory {node}", node, why="limits exceed the real memory")
 
 
 def _paused(overview: Overview) -> Iterable[Need]:

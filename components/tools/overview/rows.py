@@ -32,10 +32,11 @@ from components.tools.overview.words import (
     number,
     within,
 )
+from schemas._capacity import kept_for_host, left
 from schemas.diagnosis import Bottleneck
 from schemas.enums import SyncState
 from schemas.kinds import Kind
-from schemas.limits import ROOMS, Amount, Limits
+from schemas.limits import MEMORY, ROOMS, Amount, Limits
 from schemas.metrics import AppMetrics, NodeMetrics, Strain
 from schemas.performance import WatchedBy
 from schemas.resources import NodeCapacity
@@ -81,6 +82,8 @@ class NodeRow:
     """For the kinds in `ROOMS` that are preallocated: how much, "1.2". It is allocated, but yields to anybody."""
     not_preallocated: str
     """The workloads that got no preallocation, in a sentence; empty: there are none."""
+    host: str = ""
+    """The memory that is used outside the containers; empty: the reserve covers it."""
 
 
 @dataclass(frozen=True)
@@ -136,7 +139,12 @@ def node_rows(overview: Overview) -> Iterator[NodeRow]:
         amounts = {name: kind.room(preallocation[node].reclaimable) for name, kind in ROOMS.items()}
         reclaimable = {name: ROOMS[name].plain(amount) for name, amount in amounts.items() if amount}
         runtime, got_none = runtime if info else "", preallocation[node].who_got_none
-        yield NodeRow(node, agent.word, agent.level, runtime, simulated, rooms, used, reclaimable, got_none)
+        host = _host(capacity) if capacity else ""
+        yield NodeRow(node, agent.word, agent.level, runtime, simulated, rooms, used, reclaimable, got_none, host)
+
+
+def _host(node: NodeCapacity) -> str:
+    return f"the host uses {MEMORY.plain(node.host_usage or 0)}" if kept_for_host(node).memory else ""
 
 
 def _load(load: NodeMetrics) -> dict[str, str]:
@@ -148,9 +156,10 @@ def _load(load: NodeMetrics) -> dict[str, str]:
 
 
 def _allocated(kind: Kind, node: NodeCapacity) -> Part:
-    total, free, taken, kept = map(kind.room, (node.total, node.available, node.allocated, node.reserved))
+    total, free, taken, kept = map(kind.room, (node.total, left(node), node.allocated, node.reserved))
     whole = max(total, kind.room(node.grantable) + kept) if total > kept else total
     overcommit = f" ({kind.plain(total)} × {number(whole / total)})" if whole > total else ""
+    kept += kind.room(node.available) - free  # for the host
     return Part(kind.portion(free, whole) + overcommit, taken / (whole or 1), kept / (whole or 1))
 
 

@@ -7,6 +7,7 @@ from typing import Final, Literal, NamedTuple
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import describe_preallocation, explain_preallocation
 from components.tools.overview.words import dotted, listed, natural
+from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
 from schemas.kinds import Kind
 from schemas.limits import CPU, KINDS, ROOMS, Limits
@@ -200,7 +201,9 @@ def _held(overview: Overview, name: str) -> defaultdict[str, dict[str, _Held]]:
 
 
 def _stack(kind: Kind, node: NodeCapacity, held: dict[str, _Held]) -> list[Slice]:
-    allocated, reserved, free = map(kind.room, (node.allocated, node.reserved, node.available))
+    allocated, reserved, free = map(kind.room, (node.allocated, node.reserved, left(node)))
+    for_host = kind.room(node.available) - free
+    reserved += for_host
     shown = sorted(held, key=lambda name: (held[name].own == sum(held[name]), -held[name].own, name))[:STACKED_MAX]
     limits = sum(sum(held[name]) for name in shown)
     counted = min(1.0, allocated / (limits or 1))  # a pod's members count as the pod's limit at most
@@ -215,7 +218,7 @@ def _stack(kind: Kind, node: NodeCapacity, held: dict[str, _Held]) -> list[Slice
     other = max(0, allocated - limits)  # smaller workloads, those without a limit, and reservations
     slices += [
         Slice("other", None, other, f"others {kind.plain(other)}"),
-        Slice("reserved", None, reserved, f"reserved {kind.plain(reserved)}"),
+        Slice("reserved", None, reserved, f"reserved {'for the host ' if for_host else ''}{kind.plain(reserved)}"),
         Slice("free", None, free, f"free {kind.plain(free)}"),
     ]
     return [one for one in slices if one.amount]

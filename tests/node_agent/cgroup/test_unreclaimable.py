@@ -1,5 +1,7 @@
 """The definition of unreclaimable memory, on the files of kernels and settings that few machines have."""
 
+import mmap
+
 import pytest
 
 from components.node_agent.watcher.memory_usage import available, field, unreclaimable
@@ -45,9 +47,14 @@ def test_a_line_is_found_by_its_whole_name():
     assert [field(text, key) for key in (b"anon", b"kernel", b"file")] == [1, 0, 45]
 
 
-def test_available_memory_is_read_in_bytes(tmp_path):
+def test_available_memory_includes_the_free_pages_of_each_processor(tmp_path):
     (meminfo := tmp_path / "meminfo").write_text("MemTotal:  4096 kB\nMemAvailable:    2048 kB\nCached: 1 kB\n")
     assert available(str(meminfo)) == 2 * MIB
+    (tmp_path / "zoneinfo").write_text(
+        "    cpu: 0\n      count: 3\n      high: 9\n    cpu: 1\n      count:    4\n"
+    )
+    assert available(str(meminfo)) == 2 * MIB + 7 * mmap.PAGESIZE
+    assert available(str(meminfo), enough=MIB) == 2 * MIB
     meminfo.write_text("MemTotal:  4096 kB\n")
     with pytest.raises(ValueError, match="no MemAvailable"):
         available(str(meminfo))

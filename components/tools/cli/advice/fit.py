@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from schemas._capacity import kept_for_host
 from schemas.limits import ROOMS
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.sizing import Recommendation
@@ -38,7 +39,7 @@ class Nodes:
             for one in self._advised
             if one.node == node and self.runs(one)
         ]
-        most = self._capacities[node].grantable
+        most = self._capacities[node].grantable.less(kept_for_host(self._capacities[node]))
         over = {
             name: sum(one.number(name) or 0 for one in limits) - kind.room(most) for name, kind in ROOMS.items()
         }

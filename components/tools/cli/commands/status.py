@@ -26,6 +26,7 @@ from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.rows import NodeRow, node_rows, workload_row
 from components.tools.overview.sharing import share_of
 from components.tools.overview.words import describe_pace, describe_threshold, dotted, in_order, joined
+from schemas._capacity import left
 from schemas.limits import ROOMS
 from schemas.metrics import ContainerMetrics, NodeMetrics
 from schemas.operations import DeadLetter
@@ -186,12 +187,12 @@ def _node_lines(overview: Overview, screen: Console, selection: Selection) -> No
             cells: list[str | Text] = [Text(row.node, STYLE_OF_LEVEL[row.level])]
             capacity = overview.nodes.get(row.node)
             for name, kind in ROOMS.items():
-                amounts = (capacity.allocated, capacity.available) if capacity else (None, None)
+                amounts = (capacity.allocated, left(capacity)) if capacity else (None, None)
                 cells += [
                     row.used.get(name, "–"),
                     *(kind.plain(kind.room(one)) if one else "–" for one in amounts),
                 ]
-            rows.append([*cells, dotted("simulated" * row.simulated, _preallocation(row))])
+            rows.append([*cells, dotted("simulated" * row.simulated, row.host, _preallocation(row))])
     heads = [head for room in ROOM_HEADS for head in (f"{room} USED", "ALLOCATED", "LEFT")]
     show_table(screen, "nodes", ("NODE", *heads, "NOTE"), rows)
 
