@@ -16,6 +16,7 @@ from typing import Any, cast
 from tests.node_agent.cgroup.test_cgroups import ID, PID, SYSTEMD, V2_ALL, V2_FREE, Tree, unified
 
 MIB = 1024 * 1024
+CONMON_PID = 77
 
 
 class NewerPodman:
@@ -145,7 +146,12 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(200, [{"Names": ["app"], "Id": ID, "State": "running", "Pid": PID}])
         elif "/containers/" in self.path:
             state = {"Status": "running", "Pid": PID, "StartedAt": "2026-01-02T03:04:05.678901234+09:00"}
-            known = {"Name": "app", "Id": ID, "State": state, "HostConfig": self._podman.stored}
+            known = {
+                "Name": "app",
+                "Id": ID,
+                "State": state | {"ConmonPid": CONMON_PID},
+                "HostConfig": self._podman.stored,
+            }
             self._answer(200, known | self._podman.inspected)
         elif "/events?" in self.path:
             self._stream()

@@ -1,21 +1,26 @@
 """An update repeats the device rules and ulimits that Podman would drop, or is refused. tests/vm has real ones."""
 
 import json
+import re
+import subprocess
 from contextlib import ExitStack, closing
 
+import psutil
 import pytest
 
 from components.common.settings import NodeAgentSettings
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.api.preserving import RULES_MAX
+from components.node_agent.podman.api.preserving import FIRST_THAT_REPLACES_ULIMITS, RULES_MAX
+from components.node_agent.podman.api.rest import version_in
 from components.node_agent.updating.update import UpdateOrder, UpdateProcedure
+from components.tools.cli.demo.private_podman import IMAGE
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import check_podman
 from schemas.enums import Reason
 from schemas.limits import Limits
 from tests.cli.findings import V2
 from tests.fixtures.store import MemoryStore
-from tests.node_agent.newer import MIB, NewerPodman
+from tests.node_agent.newer import CONMON_PID, MIB, NewerPodman
 
 DENY = {"allow": False, "access": "rwm"}
 ALLOW = {"allow": True, "access": "rwm"}
@@ -37,10 +42,10 @@ class Node:
         self.url = f"unix://{self.podman.socket}"
         self.runtime = PodmanRuntime(self.url, 5.0, root=folder)
 
-    def started_with(self, rules, nodes=(NODE,), rlimits=(), **resources):
+    def started_with(self, rules, nodes=(NODE,), **resources):
         linux = {"resources": {"devices": rules, **resources}, "devices": nodes}
         self.file.parent.mkdir(parents=True, exist_ok=True)
-        self.file.write_text(json.dumps({"linux": linux, "process": {"rlimits": rlimits}}))
+        self.file.write_text(json.dumps({"linux": linux}))
 
     def scale(self):
         procedure = UpdateProcedure(self.runtime, MemoryStore(), lambda: 1, margin_mib=32, clock=lambda: 0.0)
@@ -175,17 +180,54 @@ def test_the_stored_rules_cannot_grow_without_end(make):
     assert "re-create" in result.message
 
 
-@pytest.mark.parametrize("readable", [True, False])
-def test_the_ulimits_are_repeated_where_podman_replaces_them(make, readable):
+@pytest.mark.parametrize(
+    ("rootless", "capabilities", "command", "files", "stored"),
+    [
+        pytest.param(False, "1ffffffffff", "", 1_048_576, False, id="the default"),
+        pytest.param(True, "1ffffffffff", "", 524_288, False, id="clamped without root"),
+        pytest.param(False, "1fffeffffff", "", 524_288, False, id="clamped without CAP_SYS_RESOURCE"),
+        pytest.param(False, "1ffffffffff", "", 524_288, True, id="root clamps nothing"),
+        pytest.param(True, "1ffffffffff", "", 500, True, id="another value"),
+        pytest.param(True, "1ffffffffff", "--ulimit core=0,nofile=524288", 524_288, True, id="named by the owner"),
+        pytest.param(True, None, "", 524_288, True, id="conmon cannot be seen"),
+    ],
+)
+def test_only_stored_ulimits_are_repeated(make, tmp_path, *, rootless, capabilities, command, files, stored):
     node = make("5.8.2")
-    own = {"type": "RLIMIT_RTPRIO", "soft": 7, "hard": 9}
-    rlimits = [own, {"type": "RLIMIT_NPROC", "soft": 1_048_576, "hard": 1_048_576}]
-    if readable:
-        node.started_with([DENY], nodes=[], rlimits=rlimits)
-    else:
-        shown = [{"Name": one["type"], "Soft": one["soft"], "Hard": one["hard"]} for one in rlimits]
-        node.podman.stored["Ulimits"] = shown
-    assert node.sent()["r_limits"] == [own]
+    node.podman.host["security"] = {"rootless": rootless}
+    node.podman.inspected |= {"Config": {"CreateCommand": command.split()}}
+    if capabilities:
+        (conmon := tmp_path / f"proc/{CONMON_PID}").mkdir(parents=True)
+        (conmon / "status").write_text(f"CapEff:\t{capabilities}\n")
+        (conmon / "limits").write_text("Max processes unlimited unlimited p\nMax open files 524288 524288 files\n")
+    shown = {"RLIMIT_MEMLOCK": -1, "RLIMIT_NOFILE": files, "RLIMIT_NPROC": 1_048_576}
+    node.podman.stored["Ulimits"] = [{"Name": name, "Soft": most, "Hard": most} for name, most in shown.items()]
+    expected = {"RLIMIT_MEMLOCK": 2**64 - 1} | ({"RLIMIT_NOFILE": files} if stored else {})
+    assert node.sent()["r_limits"] == [{"type": name, "soft": one, "hard": one} for name, one in expected.items()]
+
+
+def test_a_real_container_follows_the_ulimits_of_its_next_start_after_an_update(own_podman):
+    """tests/node_agent/podman5 runs this on Podman 5.8."""
+    if version_in(own_podman.command("--version")) < FIRST_THAT_REPLACES_ULIMITS:
+        pytest.skip("this Podman's updates leave ulimits alone")
+    file = own_podman.directory / "containers.conf"
+    file.write_text(re.sub("default_ulimits.*", "", file.read_text()))
+
+    def with_files(most, *arguments):
+        clamped = ["prlimit", f"--nofile=512:{most}", "setpriv", "--bounding-set=-sys_resource"]
+        subprocess.run([*clamped, *own_podman._command(*arguments)], env=own_podman._environment(), check=True)
+
+    options = ("--name=app", "--network=none", "--cpus=0.5", "--ulimit=msgqueue=7:9", "--ulimit=fsize=-1:-1")
+    with_files(4000, "run", "--detach", *options, IMAGE, "/bin/busybox", "sleep", "1000")
+    with closing(PodmanRuntime(f"unix://{own_podman.socket}", 60.0)) as runtime:
+        procedure = UpdateProcedure(runtime, MemoryStore(), lambda: 1, margin_mib=32, clock=lambda: 0.0)
+        assert procedure.run(UpdateOrder("app", Limits(cpu_limit=1000), deadline=60.0)).success
+    with_files(3000, "restart", "--time=0", "app")
+
+    process = psutil.Process(own_podman.inspect("app")["State"]["Pid"])
+    assert process.rlimit(psutil.RLIMIT_NOFILE) == (3000, 3000)
+    assert process.rlimit(psutil.RLIMIT_MSGQUEUE) == (7, 9)
+    assert process.rlimit(psutil.RLIMIT_FSIZE) == (-1, -1)
 
 
 class TestDoctor:

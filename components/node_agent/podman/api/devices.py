@@ -32,7 +32,6 @@ class RunSpec:
 
     resources: Mapping[str, Any]
     nodes: Sequence[Mapping[str, Any]]
-    rlimits: Sequence[Mapping[str, Any]]
 
     @property
     def rules(self) -> Sequence[Rule]:
@@ -91,8 +90,8 @@ class DeviceSetup:
         """Read the specification below `root`. Raises OSError, or ValueError if the file holds none."""
         spec = json.loads((root / self.spec_path.lstrip("/")).read_bytes())
         try:
-            linux, process = spec["linux"], spec.get("process") or {}
-            return RunSpec(linux.get("resources") or {}, linux.get("devices") or (), process.get("rlimits") or ())
+            linux = spec["linux"]
+            return RunSpec(linux.get("resources") or {}, linux.get("devices") or ())
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError("it is no OCI specification") from error
 

@@ -17,6 +17,7 @@ from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resource
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.devices import DeviceSetup, RunSpec, without_repeats
 from components.node_agent.podman.api.rest import PodmanRest, full_set, is_rootless
+from components.node_agent.podman.api.ulimits import Ulimit, stored_ulimits
 from components.node_agent.runtime import Container, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
@@ -26,10 +27,6 @@ FIRST_THAT_MERGES: Final = (5, 4)
 FIRST_THAT_REPLACES_ULIMITS: Final = (5, 8)
 RULES_MAX: Final = 4096
 """An update stores at most this many device rules. Each start compiles them into a program of bounded size."""
-DEFAULT_ULIMITS: Final = [
-    {"type": name, "soft": 1_048_576, "hard": 1_048_576} for name in ("RLIMIT_NOFILE", "RLIMIT_NPROC")
-]
-"""Podman adds these at each start, and does not store them."""
 
 
 class WouldHarmError(RuntimeRefusedError):
@@ -68,7 +65,7 @@ class Preserver:
         else:
             named = full_set(body, own, {})
             whole = {**spec.resources, **{part: spec.resources.get(part, {}) | named[part] for part in named}}
-        ulimits = {"r_limits": self._ulimits(container, spec)} if version >= FIRST_THAT_REPLACES_ULIMITS else {}
+        ulimits = {"r_limits": self._ulimits(container)} if version >= FIRST_THAT_REPLACES_ULIMITS else {}
         return {**whole, **ulimits, **self._devices(container, spec)}
 
     def _spec(self, container: Container) -> RunSpec | None:
@@ -106,13 +103,8 @@ class Preserver:
             loses = has_unstored and setup.update_applies_rules(self._host())
         return loses and not is_rootless(self._host())
 
-    def _ulimits(self, container: Container, spec: RunSpec | None) -> list[Mapping[str, Any]]:
-        if spec is None:
-            shown = self._host_config(container).get("Ulimits") or ()
-            spec = RunSpec(
-                {}, (), [{"type": one["Name"], "soft": one["Soft"], "hard": one["Hard"]} for one in shown]
-            )
-        return [limit for limit in spec.rlimits if limit not in DEFAULT_ULIMITS]
+    def _ulimits(self, container: Container) -> list[Ulimit]:
+        return stored_ulimits(self._rest.inspect(container.id), self._root, rootless=is_rootless(self._host()))
 
     def _host_config(self, container: Container) -> Mapping[str, Any]:
         return self._rest.inspect(container.id).get("HostConfig") or {}

@@ -1,0 +1,55 @@
+"""Tells the ulimits that Podman has stored for a container from the defaults that it adds at each start.
+
+Podman's API shows only both together. A default is 1048576. A Podman that may not raise ulimits clamps it to its
+own, which conmon inherits. If an update stored that value, the container could not start under lower ulimits.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+Ulimit = Mapping[str, Any]
+"""An entry of the OCI `process.rlimits`."""
+
+DEFAULT: Final = 1_048_576
+_ROWS: Final = {"RLIMIT_NOFILE": "Max open files", "RLIMIT_NPROC": "Max processes"}
+"""The ulimits that have a default, and their names in /proc/PID/limits."""
+_CAP_SYS_RESOURCE: Final = 1 << 24
+
+
+def stored_ulimits(inspected: Mapping[str, Any], root: Path, *, rootless: bool) -> list[Ulimit]:
+    """The ulimits of `containers/{id}/json` without Podman's defaults. /proc is read below `root`."""
+    shown = (inspected.get("HostConfig") or {}).get("Ulimits") or ()
+    conmon = root / "proc" / str((inspected.get("State") or {}).get("ConmonPid"))
+    defaults = _defaults(conmon, rootless=rootless)
+    named = _named_in((inspected.get("Config") or {}).get("CreateCommand") or ())
+    return [
+        {"type": one["Name"], "soft": one["Soft"] % 2**64, "hard": one["Hard"] % 2**64}  # no limit is shown as -1
+        for one in shown
+        if one["Name"] in named or (one["Soft"], one["Hard"]) != defaults.get(one["Name"])
+    ]
+
+
+def _defaults(conmon: Path, *, rootless: bool) -> dict[str, tuple[int, ...]]:
+    """The soft and hard defaults of the run. If conmon cannot be seen, a clamped one counts as the owner's."""
+    try:
+        if rootless or not int(_row(conmon / "status", "CapEff:")[0], 16) & _CAP_SYS_RESOURCE:
+            return {name: tuple(map(_clamped, _row(conmon / "limits", row)[:2])) for name, row in _ROWS.items()}
+    except (OSError, ValueError, IndexError):
+        pass
+    return dict.fromkeys(_ROWS, (DEFAULT, DEFAULT))
+
+
+def _row(file: Path, title: str) -> list[str]:
+    return file.read_text(encoding="utf-8").partition(title)[2].partition("\n")[0].split()
+
+
+def _clamped(limit: str) -> int:
+    return DEFAULT if limit == "unlimited" else min(int(limit), DEFAULT)
+
+
+def _named_in(command: Sequence[str]) -> set[str]:
+    """The ulimits in the command that created a container. They are stored even if they equal a default."""
+    options = ",".join(re.findall(r"--ulimit[= ](\S+)", " ".join(command)))
+    return {f"RLIMIT_{name.upper()}" for name in re.findall(r"([a-zA-Z]+)=", options)}
