@@ -1,0 +1,39 @@
+# The stages of .ci/run that every change must pass, except `alone`, which needs processors that nobody else uses.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  stages:
+    name: ${{ matrix.stages }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: [lint types layers simulation, everyday, system]
+    container:
+      image: debian:12
+      # The tests start Podman containers with limits, and read their cgroups.
+      options: --init --privileged --cgroupns=host
+    steps:
+      - name: Install what the checkout and .ci/run need
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends ca-certificates git procps python3
+          git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the tests take the earlier releases from the history
+          persist-credentials: false
+      - run: .ci/run ${{ matrix.stages }}
