@@ -1,5 +1,6 @@
 # Prometheus beside the services of compose.yaml. On a vehicle without compose, and with `piriscale up`, the targets
-# are other ones: put them in place of those below, such as 127.0.0.1:9464.
+# are other ones: put them in place of those below, such as 127.0.0.1:9464. piriscale-small.target has 127.0.0.1:9470
+# and 127.0.0.1:9477, and piriscale.target has the ports 9471 to 9478.
 global:
   scrape_interval: 5s
   evaluation_interval: 15s

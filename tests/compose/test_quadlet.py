@@ -79,6 +79,14 @@ def test_locked_the_broker_listens_with_tls_only(locked: dict[str, str]) -> None
     ]
 
 
+def test_the_agent_reports_when_it_is_ready_and_waits_for_no_broker_or_network(units: dict[str, str]) -> None:
+    agent = units["piriscale-agent.service"]
+    after = " ".join(re.findall(r"(?m)^(?:After|Requires)=(.*)", agent + units["piriscale-network.service"]))
+    assert set(after.split()) == {"podman.socket", "piriscale-network.service"}
+    for option in ("--sdnotify=container", "--ulimit=nice=30:30", "--pid=host", "-v /run/piriscale-agent:"):
+        assert option in start_of(agent)
+
+
 def test_images_are_those_of_the_containerfile_and_compose(units: dict[str, str]) -> None:
     commands = containers(units)
     assert len(commands) == len(list(QUADLETS.glob("*.container")))

@@ -87,6 +87,32 @@ def test_the_target_wants_every_component_and_each_is_one() -> None:
     assert sorted(wanted) == sorted(UNPRIVILEGED)
 
 
+def values(unit: str, key: str) -> set[str]:
+    text = (UNITS / unit).read_text(encoding="utf-8").replace("\\\n", " ")
+    return set(" ".join(re.findall(rf"(?m)^{key}=(.*)", text)).split())
+
+
+def test_the_shared_service_takes_the_place_of_every_separate_one() -> None:
+    shared, separate = "piriscale-control.service", set(INSTANCES) - {"piriscale-agent.service"}
+    assert values(shared, "ExecStart") >= set(UNPRIVILEGED)
+    assert values(shared, "BindReadOnlyPaths") == {f"-/etc/piriscale/certs/{role_of(one)}" for one in UNPRIVILEGED}
+    assert values(shared, "After") | values(shared, "Before") >= separate
+    assert values(shared, "Conflicts") == separate - values("piriscale-agent.service", "Wants")
+    for key in ("User", "StateDirectory", "TemporaryFileSystem", "SystemCallFilter"):
+        assert values(shared, key) == values("piriscale@.service", key)
+
+
+def test_an_application_after_the_agent_waits_for_nothing_else_and_not_for_ever() -> None:
+    agent = "piriscale-agent.service"
+    assert values(agent, "After") | values(agent, "Requires") == {"basic.target", "podman.socket"}
+    assert 0 < int(*values(agent, "TimeoutStartSec")) <= 90
+
+
+@pytest.mark.parametrize("agent", ["piriscale-agent.service", "../quadlet/piriscale-agent.container"])
+def test_the_slice_passes_on_the_memory_protection_of_the_agent(agent: str) -> None:
+    assert values(agent, "MemoryMin") == values("system.slice.d/00-piriscale.conf", "MemoryMin") != set()
+
+
 def test_every_component_serves_its_metrics_on_a_port_of_its_own() -> None:
     ports = [
         re.findall(r"METRICS_PORT=(\d+)", drop_in.read_text(encoding="utf-8"))[0]

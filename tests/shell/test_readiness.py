@@ -5,8 +5,13 @@ import threading
 
 import pytest
 
+from broker.client import MqttBus
+from broker.options import BrokerOptions
+from components.common.component import Call
 from components.common.shell import readiness
-from tests.cli.system import configuration
+from components.common.shell.run import Process
+from tests.cli.system import configuration, until
+from tests.shell.doubles import Probe
 
 
 @pytest.fixture
@@ -33,6 +38,39 @@ def test_a_start_that_does_not_end_holds_nobody_up(systemd, monkeypatch):
     monkeypatch.setattr(readiness, "START_MAX_S", 0.1)
     readiness.notify_when(lambda: False)
     assert systemd.recv(64) == b"READY=1"
+
+
+class Preparing(Probe):
+    """Like the agent, it is tied to a machine, and its start is over when a call has returned."""
+
+    machine = "0123456789ab"
+    ready_without_broker = True
+
+    @property
+    def starting(self):
+        return "prepared" not in self.handled
+
+
+def test_a_component_works_and_gets_ready_although_the_broker_was_never_there(systemd, monkeypatch):
+    monkeypatch.setattr(readiness, "START_MAX_S", 600)
+    probe, prepared = Preparing(), threading.Event()
+    probe.on_start = lambda: [Call("prepare", lambda: prepared.wait(60) and "prepared")]
+    probe.on_tick = lambda: [Call("sample", lambda: "sampled")]
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        process = Process(lambda *given: MqttBus(BrokerOptions(port=deaf.getsockname()[1]), *given))
+        process.add(lambda _post: probe)
+        process.start()
+        try:
+            (shell,) = process.shells
+            shell.post("news")
+            until(lambda: {"news", "sampled"} <= set(probe.handled), "it is served")
+            assert not shell.has_started
+            prepared.set()
+            assert systemd.recv(64) == b"READY=1"
+            assert not shell.up
+        finally:
+            assert process.stop()
 
 
 def test_the_real_program_tells(systemd, tmp_path):
