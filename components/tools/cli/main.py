@@ -158,8 +158,9 @@ def main() -> None:
     _prepare_streams()
     gc.set_threshold(_ALLOCATIONS_OF_A_START)
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # the search reads every installed package
-    # Podman's library loads these if it finds them: megabytes for a progress bar, and for texts that are no UTF-8.
-    for optional in ("rich.progress", "charset_normalizer"):
+    # Our libraries load these if they find them: for a progress bar, for texts that are not UTF-8, and for SRV
+    # records. They would cost megabytes, and a hundred more files to read at each start.
+    for optional in ("rich.progress", "charset_normalizer", "chardet", "dns"):
         sys.modules[optional] = None  # type: ignore[assignment]
     warnings.filterwarnings("ignore", "Unable to find acceptable character detection")
     atexit.register(gc.freeze)  # spares the last garbage collection, which would search all the models
