@@ -30,12 +30,11 @@ class Board(Vehicle):
     runtime_class = WithHost
 
     def __init__(self, host=600, machine=2000, labels=None, *, instant=False, **rules):
-        self.has_watcher = instant
         super().__init__(Amount(cpu=2000, memory=2000), resource_manager=rules)
         self.runtime.machine_mib, self.runtime.host_mib = machine, host
         self.add("store", 100, 1000)
         self.need("store", memory=900)
-        self.add("app", 100, 128, **{"class": "service"} | (labels or {}))
+        self.add("app", 100, 128, **{"class": "service", "instant": str(instant).lower()} | (labels or {}))
         self.start().wait(8)
 
     def leak(self):
