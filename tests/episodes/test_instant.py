@@ -17,10 +17,10 @@ from schemas.enums import SyncState
 from schemas.instant import InstantChange, PermitStatus
 from schemas.limits import Limits
 from schemas.metrics import OomCause
-from schemas.performance import WorkloadHealth
+from schemas.performance import PerfDegraded, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
-from tests.episodes.drive import NODE, Drive, about
+from tests.episodes.drive import LATE, NODE, OWN, Drive, about, health
 from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import EPOCH_S
 
@@ -165,9 +165,9 @@ def killed(drive, car, limit):
     ("memory", "labels", "mib_s", "limit", "note", "preallocation_helps"),
     [
         (1024, {"instant": "false"}, 1000, 64, "it had no permit for instant raises of its memory", True),
-        (192, {}, 1000, 128, "its node had no memory free for an instant raise", False),
+        (192, {}, 1000, 128, "cause the node was full: other held 64 MiB", False),
         (1024, {}, 1000, 256, "instant raises end at its maximum of 256 MiB", False),
-        (1024, {}, 9000, 64, "its node had 896 MiB free, so it probably grew too fast", True),
+        (1024, {}, 9000, 64, "no raise came in time, although it had a permit for up to 256 MiB", True),
     ],
 )
 def test_why_says_what_kept_an_instant_raise_from_preventing_a_kill(
@@ -176,6 +176,7 @@ def test_why_says_what_kept_an_instant_raise_from_preventing_a_kill(
     car = SmallNode(memory=memory)
     car.serve("other")
     car.serve("app", **labels)
+    car.wait(3)
     assert not car.peak("app", 400, mib_s)
     assert car.memory("app") == limit
     text = killed(drive, car, limit)
@@ -189,6 +190,42 @@ def test_why_names_a_failed_watcher(drive):
     car.serve("app")
     car.publish(car.all(PermitStatus)[-1].model_copy(update={"problem": "the watcher hangs"}))
     assert "it could not be raised instantly: the watcher hangs" in killed(drive, car, 64)
+
+
+@pytest.mark.parametrize(("after_s", "blamed"), [(2, True), (20, False)])
+def test_a_watcher_that_is_found_hanging_explains_the_kill_just_before(drive, after_s, blamed):
+    car = SmallNode()
+    car.serve("app")
+    car.wait(3)
+    assert "watcher" not in killed(drive, car, 64)
+    drive.advance(after_s)
+    drive.say(car.all(PermitStatus)[-1].model_copy(update={"problem": "the watcher hangs"}))
+    drive.advance(1)
+    assert ("cause the watcher did not work" in drive.text("why", "app")) == blamed
+
+
+def test_preallocation_is_not_advised_against_a_kill_at_the_start(drive):
+    car = SmallNode()
+    car.serve("app")
+    text = killed(drive, car, 64)
+    assert text.endswith("--memory=128m") and "preallocate" not in text
+
+
+def test_an_episode_lists_the_instant_raise_that_came_just_before_its_event(drive):
+    drive.say(
+        health(),
+        InstantChange(**about(), id="r", before=OWN.only({"memory_limit"}), after=Limits(memory_limit=128)),
+    )
+    drive.say(PerfDegraded(**drive.ids("web"), indicators=LATE))
+    drive.recover()
+    assert "done raised memory 64 MiB → 128 MiB" in drive.text("why", "web")
+
+
+@pytest.mark.parametrize(("taker", "reason"), [("web", ", for web"), (None, "; an unused raise went back")])
+def test_a_decrease_of_memory_says_where_it_went(taker, reason):
+    limits = {"before": Limits(memory_limit=256), "after": Limits(memory_limit=64)}
+    (event,) = seen([InstantChange(**about("idle"), **limits, used_memory=20, for_workload=taker)]).events
+    assert event.text == f"lowered instantly: memory 256 MiB → 64 MiB{reason}; it used only 20 MiB"
 
 
 def test_status_never_complains_while_a_raise_is_recorded():

@@ -39,6 +39,8 @@ class MemoryPeak(BaseModel):
     """The time from `since` to its highest usage."""
     lasted_ms: int | None = None
     """None: its end has not been seen."""
+    interrupted: bool = False
+    """Whether the recording stopped before its end."""
     oom_kills: int = 0
 
 

@@ -15,6 +15,9 @@ from components.common.database.storage import StorageError, read_rows
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of, temporary_name
+from components.tools.cli.errors import CliError
+from components.tools.cli.past import read_missed_raises
+from components.tools.episodes.store import Filter
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, TaskState
 from schemas.scaling import ScalingStatus, read_action
@@ -68,6 +71,16 @@ def add_journals(overview: Overview, settings: Settings) -> None:
         with suppress(StorageError, ValueError, PermissionError):  # `history` says why
             if ours and (path := database_of(role, settings)).exists():
                 add(overview, path)
+    if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
+        with suppress(CliError):
+            _add_missed_raises(overview, settings.history_file)
+
+
+def _add_missed_raises(overview: Overview, path: Path) -> None:
+    for key, health in overview.health.items():
+        wanted = Filter(limit=1, node=key[0], workload=key[1])
+        if health.oom_kills and (missed := read_missed_raises(path, wanted).get(health.killed_at)):
+            overview.missed_raises[key] = missed.text
 
 
 def _add_open_actions(overview: Overview, path: Path) -> None:

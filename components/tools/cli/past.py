@@ -17,12 +17,14 @@ from rich.console import Console
 from components.action_controller.journal import Ending
 from components.common.clock_steps import STEP_MIN_MS
 from components.common.database.storage import StorageError
+from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
 from components.tools.episodes.missed_raises import MissedRaise
+from components.tools.episodes.peaks import describe_peak, duration_of
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
 from components.tools.overview.instant import is_instant
 from components.tools.overview.words import describe_indicators
@@ -104,6 +106,15 @@ def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[
     return found
 
 
+def read_peaks(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[MemoryPeak]:
+    """The newest memory peaks. No peak of a copy goes on. Raises CliError."""
+    parse = MemoryPeak.model_validate_json
+    found = read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.PEAK, wanted)]) or []
+    for one in found:
+        one.interrupted |= is_copy and one.lasted_ms is None
+    return found
+
+
 def read_kills(path: Path, wanted: Filter) -> list[WorkloadHealth]:
     """The newest reports of OOM kills. Raises CliError."""
     parse = WorkloadHealth.model_validate_json
@@ -167,6 +178,12 @@ def show_episodes(episodes: Sequence[Episode], screen: Console) -> None:
     ]
     heads = ("BEGAN (UTC)", "NODE", "WORKLOAD", "WAS", "WORST", "CAUSE", "RAISED", "VERDICT", "CHART")
     show_table(screen, "episodes", heads, rows, none="no episode was recorded")
+
+
+def show_peaks(peaks: Sequence[MemoryPeak], screen: Console) -> None:
+    """Print a row for each memory peak."""
+    rows = [(utc(one.since), one.node, one.workload_id, describe_peak(one), duration_of(one)) for one in peaks]
+    show_table(screen, "memory peaks", ("BEGAN (UTC)", "NODE", "WORKLOAD", "WHAT", "LASTED"), rows)
 
 
 def no_history(path: Path) -> str:

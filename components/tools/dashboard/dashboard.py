@@ -201,6 +201,7 @@ class Dashboard(Component):
 
     def _show(self, now: Instant) -> None:
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._overview.workloads) / LARGE)
+        self._overview.missed_raises = {key: one.text for key, one in self._recorder.missed.newest.items()}
         sections = sections_of(self._overview, self._timelines, self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
         sections |= self._episodes.sections()

@@ -1,12 +1,14 @@
-"""Episodes as rows of the page, each with the text of `why`."""
+"""Episodes and memory peaks as rows of the page, each with the text of `why`."""
 
 from contextlib import suppress
 from typing import Final
 
 from components.common.database.storage import StorageError
+from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.dashboard.items import Document
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import cause_of, how_long, lines_of
+from components.tools.episodes.peaks import beside_peaks, coincides, describe_peak, lines_of_peak
 from components.tools.episodes.recorder import Recorder
 from components.tools.episodes.store import Filter
 from components.tools.overview.events import Level
@@ -28,8 +30,7 @@ class EpisodeRows:
         """Their sections of the picture."""
         if self._revision != self._recorder.revision:
             with suppress(StorageError):  # the recorder reports a failing disk
-                episodes = self._recorder.episodes(Filter(limit=EPISODES_SHOWN))
-                self._rows = {one.episode_id: _row(one) for one in episodes}
+                episodes, self._rows = self._read(Filter(limit=EPISODES_SHOWN))
                 self._open = [one for one in episodes if one.state is EpisodeState.OPEN]
                 self._revision = self._recorder.revision
         about = {"durable": self._recorder.durable, "most": EPISODES_SHOWN}
@@ -40,8 +41,28 @@ class EpisodeRows:
 
     def of_workload(self, node: str | None, workload: str | None) -> Document:
         """The latest episodes of one workload; None: of any."""
-        episodes = self._recorder.episodes(Filter(limit=EPISODES_SHOWN, node=node, workload=workload))
-        return {"episodes": [_row(one) for one in episodes]}
+        _, rows = self._read(Filter(limit=EPISODES_SHOWN, node=node, workload=workload))
+        return {"episodes": list(rows.values())}
+
+    def _read(self, wanted: Filter) -> tuple[list[Episode], dict[str, Document]]:
+        """The episodes that get a row, and all rows. The episode of a kill says more than its peak does."""
+        peaks = self._recorder.peaks(wanted)
+        episodes = beside_peaks(self._recorder.episodes(wanted), peaks)
+        killed = [one for one in episodes if one.killed]
+        peaks = [peak for peak in peaks if not (peak.oom_kills and any(coincides(one, peak) for one in killed))]
+        return episodes, {row["key"]: row for row in (*map(_row, episodes), *map(_peak_row, peaks))}
+
+
+def _peak_row(peak: MemoryPeak) -> Document:
+    return {
+        "key": peak.peak_id,
+        "node": peak.node,
+        "workload": peak.workload_id,
+        "since": peak.since,
+        "level": Level.BAD if peak.oom_kills else Level.GOOD,
+        "text": describe_peak(peak),
+        "lines": list(lines_of_peak(peak)),
+    }
 
 
 def _row(episode: Episode) -> Document:

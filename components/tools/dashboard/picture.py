@@ -78,7 +78,7 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
                 "count": len(needs),
                 "items": _groups(needs),
                 "notes": _groups(noted),
-                "clear": all_clear(noted).capitalize(),
+                "clear": all_clear(noted, shown=True).capitalize(),
             }
         },
         "nodes": {row.node: vars(row) | first_release.of_node(overview, row.node) for row in node_rows(overview)},

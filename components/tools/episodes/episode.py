@@ -6,8 +6,14 @@ from typing import Final
 from pydantic import BaseModel, Field
 
 from components.tools.episodes.deployed import BY_HAND
-from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills, is_about_cpu, with_kill_first
-from components.tools.episodes.missed_raises import MissedRaise
+from components.tools.episodes.kills import (
+    KILL_SLACK_MS,
+    describe_kills,
+    diagnosis_of,
+    is_about_cpu,
+    with_kill_first,
+)
+from components.tools.episodes.missed_raises import MissedRaise, Obstacle
 from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.measures import Measures
@@ -134,6 +140,8 @@ class Episode(BaseModel):
     """Whether its scaling is known not to be paused now."""
     killed_under_mib: int | None = None
     """The memory limit at its newest OOM kill. It is the parent's limit if `oom_cause` says so."""
+    killed_at: int | None = Field(None, exclude=True)
+    """The time of that kill. The history stores it with the kill."""
     oom_kills: int | None = None
     """How many processes were killed, as far as the workload's health has counted them."""
     oom_cause: OomCause | None = None
@@ -170,6 +178,11 @@ class Episode(BaseModel):
         return self.oom_cause in (OomCause.PARENT, OomCause.NODE)
 
     @property
+    def obstacle(self) -> Obstacle | None:
+        """What kept an instant raise from preventing its newest kill."""
+        return self.missed_raise.obstacle if self.missed_raise else None
+
+    @property
     def kills_in_words(self) -> str:
         """How many processes were killed, and at which limit."""
         return describe_kills(
@@ -193,6 +206,8 @@ class Episode(BaseModel):
         An OOM kill always comes first.
         """
         found = self._decisive()
+        if self.killed and self.missed_raise and (bound := diagnosis_of(self.missed_raise)):
+            return (bound, *filter(is_about_cpu, found))
         return with_kill_first(found, self.oom_cause, self.kills_in_words) if self.killed else found
 
     @property
@@ -279,7 +294,7 @@ class Episode(BaseModel):
         """Add so many of the OOM kills that the workload's health reports."""
         self.oom_kills = (self.oom_kills or 0) + number
         self.oom_cause, self.oom_likely, self.missed_raise = health.oom_cause, health.oom_likely, missed
-        self.killed_under_mib = health.oom_limit or self.killed_under_mib
+        self.killed_at, self.killed_under_mib = health.killed_at, health.oom_limit or self.killed_under_mib
 
     def add_demand(self, demand: WorkloadDemand) -> None:
         """Take the limits of PolicyManager's newest plan. Of preallocation, the earliest plan counts."""

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.episode import Change, Episode, EpisodeState
+from components.tools.episodes.missed_raises import Obstacle
 from components.tools.episodes.preallocation import switch_for, what_it_had
 from components.tools.episodes.remedies import remedy_for
 from components.tools.overview.decisions import changed, result_of
@@ -39,10 +40,10 @@ def utc(epoch_ms: int) -> str:
 
 def headline(episode: Episode) -> str:
     """Who was late, when and how long."""
-    verb, when = "has been" if episode.state is EpisodeState.OPEN else "was", "from"
+    verb, when, at_ms = "has been" if episode.state is EpisodeState.OPEN else "was", "from", episode.since
     if episode.killed and not episode.somebody_waited:
-        verb, when = "was", "at"
-    return f"{episode.workload_id} on {episode.node} {verb} {how_long(episode)}, {when} {utc(episode.since)} UTC"
+        verb, when, at_ms = "was", "at", episode.killed_at or episode.since
+    return f"{episode.workload_id} on {episode.node} {verb} {how_long(episode)}, {when} {utc(at_ms)} UTC"
 
 
 def how_long(episode: Episode) -> str:
@@ -60,6 +61,10 @@ def cause_of(episode: Episode) -> str:
     """The decisive bottleneck in a few words."""
     if episode.oom_cause is OomCause.NODE:
         return "the node ran out of memory"
+    if episode.obstacle is Obstacle.WATCHER_DOWN:
+        return "the watcher did not work"
+    if episode.missed_raise and episode.obstacle is Obstacle.POOL_EMPTY:
+        return episode.missed_raise.text
     if episode.switched_off and not episode.killed:
         return describe_switch(episode.deployment_of(episode.workload_id))
     diagnoses = episode.diagnoses
@@ -151,7 +156,11 @@ def _measurements(episode: Episode) -> Iterator[Line]:
 def _causes(episode: Episode) -> Iterator[Line]:
     diagnoses, second = episode.diagnoses[:CAUSES_SHOWN], episode.cause_beside_kill
     yield "cause", cause_of(episode)
-    shown_elsewhere = (episode.kills_in_words, second and second.evidence)
+    shown_elsewhere = (
+        episode.kills_in_words,
+        second and second.evidence,
+        episode.missed_raise and episode.missed_raise.text,
+    )
     evidence = dict.fromkeys(for_people(one.evidence) for one in diagnoses if one.evidence not in shown_elsewhere)
     if text := listed(*evidence) if diagnoses else "" if episode.switched_off else episode.refusal:
         yield "evidence", text
@@ -164,7 +173,7 @@ def _causes(episode: Episode) -> Iterator[Line]:
 
 def missed_raise_of(episode: Episode) -> Iterator[Line]:
     """Why no instant raise prevented its kill, if that was recorded."""
-    if episode.missed_raise is not None and not episode.switched_off:
+    if episode.missed_raise and episode.missed_raise.text != cause_of(episode) and not episode.switched_off:
         yield "note", for_people(episode.missed_raise.text)
 
 

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from components.tools.episodes.missed_raises import MissedRaise, Obstacle
 from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.limits import MEMORY
 from schemas.metrics import OomCause
@@ -42,6 +43,16 @@ def with_kill_first(found: tuple[Diagnosis, ...], cause: OomCause | None, eviden
         return found
     bottleneck = _BOTTLENECKS.get(cause, Bottleneck.MEMORY_LIMIT)
     return (Diagnosis(bottleneck=bottleneck, evidence=evidence, limit=MEMORY_LIMIT), *filter(is_about_cpu, found))
+
+
+def diagnosis_of(missed: MissedRaise) -> Diagnosis | None:
+    """The bound at which instant raises ended. PolicyManager sees only the state after the kill."""
+    bound = {Obstacle.MAXIMUM: Bottleneck.MAXIMUM, Obstacle.POOL_EMPTY: Bottleneck.NODE_FULL}.get(missed.obstacle)
+    if bound is None:
+        return None
+    return Diagnosis(
+        bottleneck=bound, evidence=missed.text, limit=MEMORY_LIMIT, workloads=tuple(missed.holders or ())
+    )
 
 
 def is_about_cpu(diagnosis: Diagnosis) -> bool:

@@ -36,8 +36,9 @@ def switch_for(episode: Episode) -> Remedy | None:
         or name in episode.preallocation_target.numbers
         or name in episode.needs_no_switch
         or episode.switched_off
-        # Preallocation has the same maximum, and takes from the same free memory.
-        or (episode.missed_raise and episode.missed_raise.obstacle in (Obstacle.MAXIMUM, Obstacle.POOL_EMPTY))
+        # Preallocation has the same maximum, takes from the same free memory, and begins only after a start.
+        or episode.obstacle in (Obstacle.MAXIMUM, Obstacle.POOL_EMPTY, Obstacle.UNKNOWN)
+        or (episode.missed_raise and episode.missed_raise.at_start)
     ):
         return None
     text = "let piriscale raise its limits from the node's free capacity before a peak: set a policy key, or"

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from components.common.component import Instant
+from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.presence import CONTROL_PLANE, away
 from components.tools.episodes.deployed import BY_HAND, Remedy, describe_switch, give_heap, give_label
 from components.tools.episodes.episode import Change, Episode
@@ -26,6 +27,7 @@ from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
+from components.tools.overview.notes import describe_next_start
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import describe_threshold, listed
@@ -52,6 +54,8 @@ class Answer:
     """A `Bottleneck`, HEAP, NO_SAMPLES or NO_THRESHOLD; None: it was not late, or no cause was recorded."""
     remedy: Remedy | None = None
     episode: Episode | None = None
+    peak: MemoryPeak | None = None
+    """Its newest memory peak."""
 
     def document(self) -> dict[str, Any]:
         """For scripts."""
@@ -61,6 +65,7 @@ class Answer:
             "cause": self.cause,
             "remedy": self.remedy and self.remedy._asdict(),
             "episode": self.episode and document_of(self.episode),
+            "peak": self.peak and self.peak.model_dump(exclude_none=True),
             "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in self.lines)],
         }
 
@@ -96,6 +101,7 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     notes = [missing_limits(state.actual) if state and overview.is_service(key) else "", shared_memory(use)]
     if key in overview.demands and (policy := overview.demands[key].held_for):
         notes.append(describe_risk(policy))
+    notes.append(describe_next_start(overview, key))
     return [("note", text) for text in notes if text]
 
 

@@ -13,9 +13,10 @@ from broker.bus import Delivery, Subscription
 from components.common.clock_steps import ClockSteps, corrected
 from components.common.component import Component, Instant, Output
 from components.common.database.storage import StorageError
+from components.common.measurement._memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
 from components.common.settings import Settings
 from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.missed_raises import MissedRaises
+from components.tools.episodes.missed_raises import MissedRaise, MissedRaises
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.episodes.tracker import Tracker
 from components.tools.overview.instant import OF_INSTANT, as_status, is_instant, only_records, writes_of
@@ -25,9 +26,10 @@ from schemas.codec import Decoded, decode_once
 from schemas.instant import InstantChange, Permit, PermitStatus
 from schemas.limits import Limits
 from schemas.message import Message
-from schemas.metrics import AppMetrics, AppValue
+from schemas.metrics import AppMetrics, AppValue, ContainerMetrics
 from schemas.node import NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
+from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingStatus, SignedAction, proved
 from schemas.topics import Role, may_be_retained, topic_of
 from schemas.units import BYTES_PER_MIB
@@ -47,7 +49,7 @@ PENDING_MAX: Final = 5_000
 RECORDED: Final[tuple[type[Message], ...]] = (
     *(PerfDegraded, PerfRecovered, PerfState, PerfOutcome, PerfEffect, WorkloadHealth, WorkloadDemand),
     *(ScalingAction, SignedAction, ScalingStatus, AppMetrics, AppValue, NodeSnapshot),
-    *(InstantChange, Permit, PermitStatus),
+    *(InstantChange, Permit, PermitStatus, ContainerMetrics, ResourceState),
 )
 
 
@@ -66,7 +68,7 @@ class Recorder(Component):
         self.instance = "main" if signs else "history"
         self.handlers = {Delivery: self._on_delivery}
         self.revision = 0
-        """Grows whenever stored episodes change."""
+        """Grows whenever stored episodes or peaks change."""
         self.durable = store.path is not None
         self._store = store
         self._keep_s = keep_s
@@ -76,7 +78,9 @@ class Recorder(Component):
         self._ended: RecentIds[str] = RecentIds(PENDING_MAX)
         self._instant: RecentIds[tuple[str, str, str, int]] = RecentIds(PENDING_MAX)
         """The instant changes that are in the history, so that the reconciles which record them stay out."""
-        self._missed = MissedRaises()
+        self.missed = MissedRaises()
+        self._memory = MemoryPeaks()
+        self._peaks: dict[str, MemoryPeak] = {}
         self._episodes: dict[str, Episode] = {}
         self._entries: list[Entry] = []
         self._lost = 0
@@ -105,9 +109,9 @@ class Recorder(Component):
         return []
 
     def disconnected(self, now: Instant) -> None:
-        """The open episodes may end unseen."""
+        """The open episodes and peaks may end unseen."""
         self._advance(now)
-        self._tracker.interrupt()
+        self._interrupt()
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """A message that cannot be recorded causes no dead letter."""
@@ -127,13 +131,29 @@ class Recorder(Component):
 
     def close(self) -> None:
         """Write the rest, and close the file."""
-        self._tracker.interrupt()
+        self._interrupt()
         self._write()
         self._store.close()
 
     def episodes(self, wanted: Filter) -> list[Episode]:
         """The newest stored episodes, the open ones as they are now. Raises StorageError."""
-        return [episode for episode in map(self._restored, self._store.episodes(wanted)) if episode]
+        return [episode for episode in map(self._restored, self._store.bodies(Kind.EPISODE, wanted)) if episode]
+
+    def peaks(self, wanted: Filter) -> list[MemoryPeak]:
+        """The newest stored memory peaks, without damaged ones. Raises StorageError."""
+        found = []
+        for body in self._store.bodies(Kind.PEAK, wanted):
+            with suppress(ValidationError):
+                found.append(MemoryPeak.model_validate_json(body))
+        return found
+
+    def _interrupt(self) -> None:
+        self._tracker.interrupt()
+        for peak in self._memory.open_peaks:
+            peak.interrupted = True
+            self._note_peak(peak)
+        self._memory = MemoryPeaks()
+        self.missed.interrupt()
 
     def _advance(self, now: Instant) -> None:
         """Follow the clock. If it is set forward, it was wrong before, so the times of this run are corrected.
@@ -155,6 +175,8 @@ class Recorder(Component):
         self._entries = [one._replace(at_ms=one.at_ms + step_ms) for one in self._entries]
         for episode in (self._episodes | self._tracker.fix_starts()).values():
             episode.since = corrected(episode.since, step_ms, now_ms)
+        for peak in (self._peaks | {one.peak_id: one for one in self._memory.open_peaks}).values():
+            peak.since = corrected(peak.since, step_ms, now_ms)
         self.revision += 1
         self._store.shift(step_ms, now_ms)
 
@@ -163,11 +185,8 @@ class Recorder(Component):
             return []
         self._advance(now)
         message: Decoded = decode_once(delivery.topic, delivery.payload)
-        self._missed.update(message, now.monotonic)
-        missed = None
-        if isinstance(message, WorkloadHealth) and message.oom_kills and not delivery.retained:
-            missed = self._missed.explain(message, now.monotonic)
-        self._tracker.update(message, self._now, missed)
+        self._tracker.update(message, self._now)
+        self._follow_memory(message, retained=delivery.retained)
         match message:
             case ScalingAction() if action := proved(message) if self._signs else message:
                 self._actions.setdefault(action.action_id, action)
@@ -182,12 +201,30 @@ class Recorder(Component):
                 self._add(Kind.DECISION, message.event_id, message, message)
             case PerfEffect():
                 self._add(Kind.EFFECT, message.action_id, message, message)
-            case WorkloadHealth() if message.oom_kills:
-                body = message.model_dump(mode="json", exclude_none=True)
-                body |= {"missed_raise": missed} if missed else {}
-                self._add(Kind.KILL, f"{message.node}/{message.workload_id}/{message.killed_at}", message, body)
-                self._write_within(NEWS_WITHIN_S)
         return []
+
+    def _follow_memory(self, message: Decoded, *, retained: bool) -> None:
+        """Record memory peaks, OOM kills, and what kept an instant raise from preventing those."""
+        for peak in self._memory.update(message, self._now):
+            self._note_peak(peak)
+        if isinstance(message, WorkloadHealth) and message.oom_kills:
+            self._add_kill(message, None)
+        for kill, missed in self.missed.update(message, self._now.monotonic, retained=retained):
+            self._add_kill(kill, missed)
+            self._tracker.explain_kill(kill, missed)
+
+    def _add_kill(self, kill: WorkloadHealth, missed: MissedRaise | None) -> None:
+        body = kill.model_dump(mode="json", exclude_none=True) | ({"missed_raise": missed} if missed else {})
+        self._add(Kind.KILL, f"{kill.node}/{kill.workload_id}/{kill.killed_at}", kill, body)
+        self._write_within(NEWS_WITHIN_S)
+
+    def _note_peak(self, peak: MemoryPeak) -> None:
+        if len(self._peaks) >= PENDING_MAX and peak.peak_id not in self._peaks:
+            self._lost += peak.lasted_ms is not None
+            return
+        self._peaks[peak.peak_id] = peak
+        creeps = peak.lasted_ms is None and peak.grew_ms > 1000 * STEADY_S  # a leak must not write every second
+        self._write_within(REST_WITHIN_S if creeps else NEWS_WITHIN_S)
 
     def _on_final(self, final: ScalingStatus) -> None:
         action = self._actions.pop(final.action_id, None) or ScalingAction(
@@ -235,17 +272,21 @@ class Recorder(Component):
             self._entry(Kind.EPISODE, key, (one.node, one.workload_id), _body_of(one))
             for key, one in self._episodes.items()
         ]
+        peaks = [
+            self._entry(Kind.PEAK, key, (one.node, one.workload_id), _body_of(one))
+            for key, one in self._peaks.items()
+        ]
         self._write_at = math.inf
         try:
-            self._store.write([*episodes, *self._entries])
+            self._store.write([*episodes, *peaks, *self._entries])
         except StorageError as error:
             self._failure = str(error)
             self._write_within(NEWS_WITHIN_S)
             return
         if self._lost:
             _log.warning("the history lacks %d entries that could not be written", self._lost)
-        self.revision += bool(episodes)
-        self._episodes, self._entries, self._lost, self._failure = {}, [], 0, None
+        self.revision += bool(episodes or peaks)
+        self._episodes, self._peaks, self._entries, self._lost, self._failure = {}, {}, [], 0, None
 
     def _find(self, episode_id: str) -> Episode | None:
         if episode_id in self._episodes:
@@ -268,8 +309,8 @@ class Recorder(Component):
         return self._episodes.get(episode.episode_id, episode)
 
 
-def _body_of(episode: Episode) -> str:
-    return episode.model_dump_json(exclude_none=True)
+def _body_of(entry: Episode | MemoryPeak) -> str:
+    return entry.model_dump_json(exclude_none=True)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Recorder:

@@ -4,6 +4,8 @@ from typing import Final
 
 from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, switch_on
 from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.kills import MEMORY_LIMIT
+from components.tools.episodes.missed_raises import Obstacle
 from components.tools.overview.codes import detail_of, overcommit_of
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import ROOMS
@@ -27,14 +29,29 @@ def remedy_for(episode: Episode) -> Remedy:
         return switch_on(episode.deployment_of(name))
     if not episode.diagnoses or episode.raised_needlessly:
         return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
-    if episode.killed_before_raise:
-        return give_memory(episode.deployment_of(name), episode.limits.memory_limit)
-    if episode.oom_cause is OomCause.NODE:
-        text = f"limit the memory of all that runs on {node}; see what uses most"
-        return Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
+    if episode.killed and (remedy := _against_kill(episode)):
+        return remedy
     if episode.diagnoses[0].unseen:
         return Remedy(f"see on {node} what its kernel lacks", "piriscale doctor")
     return _against(episode, episode.diagnoses[0])
+
+
+def _against_kill(episode: Episode) -> Remedy | None:
+    """None: the kill's diagnosis has the remedy."""
+    node, deployment = episode.node, episode.deployment_of(episode.workload_id)
+    if episode.oom_cause is OomCause.NODE:
+        text = f"limit the memory of all that runs on {node}; see what uses most"
+        return Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
+    if episode.obstacle is Obstacle.WATCHER_DOWN:
+        return Remedy("see whether the watcher works again", f"piriscale status --node {node}")
+    if episode.obstacle is Obstacle.POOL_EMPTY:
+        text = "keep these peaks apart, or make room on the node; see who has more than they need"
+        return Remedy(text, f"piriscale recommend --node {node}")
+    if episode.obstacle is Obstacle.MAXIMUM:
+        return None
+    if episode.missed_raise and episode.missed_raise.at_start and episode.killed_under_mib:
+        return give_memory(deployment, max(2 * episode.killed_under_mib, episode.limits.memory_limit or 0))
+    return give_memory(deployment, episode.limits.memory_limit) if episode.killed_before_raise else None
 
 
 def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
@@ -143,7 +160,8 @@ def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     """No message has the workload's maximum. But its limit has reached it, so twice that limit is a higher one."""
     name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
     kind = ROOMS[name]
-    twice = 2 * max(episode.limits.number(name) or 0, episode.demand.number(name) or 0)
+    killed_under = episode.killed_under_mib if name == MEMORY_LIMIT else None
+    twice = 2 * max(killed_under or 0, episode.limits.number(name) or 0, episode.demand.number(name) or 0)
     if detail_of(diagnosis) == Detail.UNIT:
         return Remedy("let piriscale scale its unit: add to the quadlet", "Label=piriscale.scale-unit=true")
     if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT:

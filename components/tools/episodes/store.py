@@ -27,11 +27,12 @@ _MIGRATIONS: Final = (
     "SELECT 1",  # entries have codes beside their sentences; those without them are read by their sentences
     # In the same version, an episode has keys for its deployments and its switch, and each has a default.
     # An episode and a kill may also have the key `missed_raise`, and a scaling may be an instant change.
+    "SELECT 1",  # there are entries of the kind `peak`, and a missed raise has further keys with defaults
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
     " AND at_ms >= ? AND ifnull(node = ?, 1)"
-    " AND (ifnull(at_ms < ?, 1) OR kind = 'episode' AND json_extract(body, '$.since') < ?)"
+    " AND (ifnull(at_ms < ?, 1) OR kind IN ('episode', 'peak') AND json_extract(body, '$.since') < ?)"
     " AND ({}) ORDER BY seq DESC LIMIT ?"
 )
 _LAST_SEQ: Final = "SELECT ifnull(max(seq), 0) FROM entry"
@@ -53,6 +54,7 @@ class Kind(StrEnum):
     EFFECT = "effect"
     KILL = "kill"
     """The WorkloadHealth that reported an OOM kill. A workload without a threshold has no episode for it."""
+    PEAK = "peak"
 
 
 _IN_VAIN: Final = (
@@ -63,6 +65,7 @@ _NOT_COMPLETED: Final = """NOT instr(body, '"outcome":"COMPLETED"')"""
 _MAY_NEED_ATTENTION: Final = {
     Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))"""
     """ OR instr(body, '"oom_kills":') OR instr(body, '"killed_under_mib":')""",
+    Kind.PEAK: """NOT instr(body, '"oom_kills":0')""",
     Kind.SCALING: f"""{_NOT_COMPLETED} OR instr(body, '"dry_run":true') OR id IN ({_IN_VAIN.format("id")})""",
     Kind.DECISION: f"""instr(body, '"reason":') OR {_NOT_COMPLETED} AND NOT instr(body, '"NOT_REQUIRED"')"""
     f""" OR id IN ({_IN_VAIN.format("json_extract(body, '$.event_id')")})""",
@@ -73,10 +76,14 @@ _INTERRUPT: Final = (
     """ WHERE kind = 'episode' AND instr(body, '"state":"OPEN"')"""
 )
 """An episode that is still stored as open when the recorder starts was cut off, such as by a loss of power."""
+_INTERRUPT_PEAKS: Final = (
+    """UPDATE entry SET body = replace(body, '"interrupted":false', '"interrupted":true')"""
+    """ WHERE kind = 'peak' AND NOT instr(body, '"lasted_ms":')"""
+)
 
 
 class Entry(NamedTuple):
-    """One row. The row of an episode or of an effect is updated in place. All other rows are written once."""
+    """One row. Episodes, effects, peaks and the explanations of kills are updated in place."""
 
     kind: Kind
     id: str
@@ -163,6 +170,7 @@ class Store:
             with self.database.transaction() as connection:
                 connection.execute("INSERT OR IGNORE INTO writer VALUES (1)")
                 connection.execute(_INTERRUPT)
+                connection.execute(_INTERRUPT_PEAKS)
             self.database.query("PRAGMA wal_checkpoint(TRUNCATE)")
         return self._database
 
@@ -180,8 +188,9 @@ class Store:
             connection.executemany(
                 "INSERT INTO entry (kind, id, at_ms, node, workload, body, stable_name)"
                 " VALUES (?, ?, ?, ?, ?, ?, ?)"
-                " ON CONFLICT (kind, id) DO UPDATE SET at_ms = excluded.at_ms, body = excluded.body"
-                " WHERE kind IN ('episode', 'effect')",
+                " ON CONFLICT (kind, id) DO UPDATE"
+                " SET at_ms = CASE kind WHEN 'kill' THEN at_ms ELSE excluded.at_ms END, body = excluded.body"
+                """ WHERE kind IN ('episode', 'effect', 'peak') OR instr(excluded.body, '"missed_raise":')""",
                 entries,
             )
             while self._number("PRAGMA page_count") - self._number("PRAGMA freelist_count") > self._pages_max:
@@ -198,7 +207,7 @@ class Store:
         with self.database.transaction() as connection:
             connection.create_function("corrected", 1, lambda at_ms: at_ms and corrected(at_ms, step_ms, now_ms))
             connection.execute("UPDATE entry SET at_ms = corrected(at_ms) WHERE seq > ?", (self._earlier_seq,))
-            for kind, key in ((Kind.EPISODE, "$.since"), (Kind.KILL, "$.killed_at")):
+            for kind, key in ((Kind.EPISODE, "$.since"), (Kind.PEAK, "$.since"), (Kind.KILL, "$.killed_at")):
                 connection.execute(
                     "UPDATE entry SET body = json_replace(body, :key, corrected(json_extract(body, :key)))"
                     " WHERE kind = :kind AND seq > :earlier",
@@ -225,9 +234,9 @@ class Store:
         rows = self.database.query("SELECT body FROM entry WHERE kind = ? AND id = ?", Kind.EPISODE, episode_id)
         return str(rows[0][0]) if rows else None
 
-    def episodes(self, wanted: Filter) -> list[str]:
-        """The bodies of the newest episodes."""
-        statement, values = wanted.query(Kind.EPISODE)
+    def bodies(self, kind: Kind, wanted: Filter) -> list[str]:
+        """The bodies of the newest entries of a kind."""
+        statement, values = wanted.query(kind)
         return [str(body) for _, body in self.database.query(statement, *values)]
 
     def _number(self, pragma: str) -> int:
@@ -268,11 +277,11 @@ def read_dropped(path: Path, since_ms: int) -> list[tuple[str, int, int]]:
 
 
 def read_workloads(path: Path) -> list[tuple[str, str]]:
-    """Node and names of each workload that has an episode or a kill. Raises StorageError."""
+    """Node and names of each workload that has an episode, a peak or a kill. Raises StorageError."""
     rows = _read(
         path,
-        "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind IN (?, ?)",
-        (Kind.EPISODE, Kind.KILL),
+        "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind IN (?, ?, ?)",
+        (Kind.EPISODE, Kind.PEAK, Kind.KILL),
     )
     return [(node, name) for node, *names in rows for name in names if name]
 

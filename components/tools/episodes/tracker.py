@@ -49,6 +49,8 @@ class _Workload:
     """The open episode."""
     ended: Episode | None = None
     """The episode that ended last. An OOM kill can be reported just after the end that it caused."""
+    instant: deque[tuple[int, Limits, Limits]] = field(default_factory=lambda: deque(maxlen=LEAD_IN_SAMPLES))
+    """Its newest instant changes outside an episode: the time, and the limits before and after."""
     kills: tuple[int, int] = (0, 0)
     """The time and the number of the OOM kills in its last health message."""
     chart_at: float = 0.0
@@ -93,8 +95,8 @@ class Tracker:
         self._fixed = set(found)
         return found
 
-    def update(self, message: Decoded, now: Instant, missed: MissedRaise | None = None) -> None:
-        """Take one message in. Other types are ignored. `missed` is about the kill that the message reports."""
+    def update(self, message: Decoded, now: Instant) -> None:
+        """Take one message in. Other types are ignored."""
         self._now_ms = now.epoch_ms
         match message:
             case AppMetrics() | AppValue():
@@ -104,7 +106,7 @@ class Tracker:
             case PerfRecovered() | PerfState(ending=Ending()):
                 self._on_ending(message)
             case PerfDegraded() | PerfState() | WorkloadDemand() | WorkloadHealth():
-                self._on_workload(message, now, missed)
+                self._on_workload(message, now)
             case PerfOutcome() if episode := self.open_episode((message.node, message.workload_id)):
                 episode.refusal = refusal_of(message) if message.reason else ""
                 self._diagnose(episode, message.diagnoses)
@@ -113,6 +115,14 @@ class Tracker:
                 self._changed(episode, True)
             case Cleared() if message.message in (PerfState, WorkloadDemand, WorkloadHealth):
                 self._on_cleared(message.message, (message.values["node"], message.values["workload_id"]))
+
+    def explain_kill(self, kill: WorkloadHealth, missed: MissedRaise) -> None:
+        """Add to the episode of a kill why no instant raise prevented it."""
+        workload = self._workloads.get((kill.node, kill.workload_id), _Workload())
+        for episode in (workload.episode, workload.ended):
+            if episode and episode.killed and episode.covers(kill.killed_at or 0):
+                episode.missed_raise = missed
+                self._changed(episode, True)
 
     def add_scaling(self, action: ScalingAction, final: ScalingStatus) -> None:
         """Add an action that has ended to the episodes that it served or changed."""
@@ -132,6 +142,10 @@ class Tracker:
         answers = cause.type not in (*BY_PEOPLE, CauseType.RECONCILE) and not cause.preallocation
         if served is not None and (answers or is_instant(final)):
             self._add_change(served, name, before, after)
+        elif (
+            is_instant(final) and not cause.for_workload and (workload := self._workloads.get((final.node, name)))
+        ):
+            workload.instant.append((self._now_ms, before, after))
 
     def _add_change(self, served: Episode, name: str, before: Limits, after: Limits) -> None:
         """Add a change of the limits of the workload `name` to the episode for which it was made."""
@@ -189,10 +203,7 @@ class Tracker:
         self._workloads.clear()
 
     def _on_workload(
-        self,
-        message: PerfDegraded | PerfState | WorkloadDemand | WorkloadHealth,
-        now: Instant,
-        missed: MissedRaise | None,
+        self, message: PerfDegraded | PerfState | WorkloadDemand | WorkloadHealth, now: Instant
     ) -> None:
         key = (message.node, message.workload_id)
         if key not in self._workloads and len(self._workloads) >= WORKLOADS_MAX:
@@ -201,14 +212,14 @@ class Tracker:
         workload = self._workloads.setdefault(key, _Workload())
         if isinstance(message, WorkloadHealth):
             workload.watched = True
-            self._on_kills(workload, message, missed)
+            self._on_kills(workload, message)
         elif isinstance(message, WorkloadDemand):
             workload.demand = message
             self._take_demand(workload)
         else:
             self._on_degraded(workload, message, now)
 
-    def _on_kills(self, workload: _Workload, health: WorkloadHealth, missed: MissedRaise | None) -> None:
+    def _on_kills(self, workload: _Workload, health: WorkloadHealth) -> None:
         """Add new OOM kills to their episode. The health counts all kills of the last minutes together."""
         (known_at, known), killed_at = workload.kills, health.killed_at or 0
         workload.kills = (killed_at, health.oom_kills)
@@ -216,7 +227,7 @@ class Tracker:
         if not health.oom_kills or killed_at == known_at or episode is None or not episode.covers(killed_at):
             return
         if known or not episode.oom_kills:  # otherwise a retained message repeats what a resumed episode has
-            episode.add_kills(health, max(1, health.oom_kills - known), missed)
+            episode.add_kills(health, max(1, health.oom_kills - known))
             self._changed(episode, True)
 
     def _on_degraded(self, workload: _Workload, message: PerfDegraded | PerfState, now: Instant) -> None:
@@ -241,7 +252,15 @@ class Tracker:
             episode.switched_off |= self.names.is_switched_off((episode.node, episode.workload_id))
             episode.add_deployments(self.names)
             self._take_demand(workload)
+            self._take_instant(workload, episode)
         self._changed(episode, begins)
+
+    def _take_instant(self, workload: _Workload, episode: Episode) -> None:
+        """The watcher is faster than an event, so the raises for an episode may have come just before it."""
+        while workload.instant:
+            at_ms, before, after = workload.instant.popleft()
+            if episode.covers(at_ms):
+                self._add_change(episode, episode.workload_id, before, after)
 
     def _add_event(self, episode: Episode, event: PerfDegraded) -> None:
         limits = event.limits or Limits()

@@ -88,12 +88,13 @@ def _notes_on(overview: Overview, key: Key) -> list[Note]:
     return list(notes_on(overview, key))
 
 
-def all_clear(noted: Collection[Need]) -> str:
-    """The verdict when nothing needs attention, with these `notes`."""
+def all_clear(noted: Collection[Need], *, shown: bool = False) -> str:
+    """The verdict when nothing needs attention, with these `notes`. `shown`: the reader sees them below it."""
     if not noted:
         return "all is well"
     if any(one.why != THROTTLED for one in noted):
-        return "nothing needs attention, but `piriscale status` has notes"
+        where = f"see the note{'s' * (len(noted) > 1)} below" if shown else "`piriscale status` has notes"
+        return f"nothing needs attention, but {where}"
     who = f"{len(noted)} containers are" if len(noted) > 1 else "1 container is"
     return f"nothing needs attention, but {who} throttled"
 

@@ -97,7 +97,7 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
         return _absent(overview, key, absence)
     if state.desired is not None and (unrecorded := overview.measures.unrecorded_on(key[0]).get(key[1])):
         state = _with_instant(state, unrecorded)
-    found = _of_state(state, now_ms) if managed else Condition(_care_of(overview, key), Level.QUIET)
+    found = _of_state(state, now_ms) if managed else Condition(care_of(overview, key), Level.QUIET)
     found = replace(found, note=dotted(*(note.text for note in notes_on(overview, key))))
     if key in overview.degraded:
         return _degraded(overview, key, found, now_ms)
@@ -119,15 +119,17 @@ def _with_instant(state: ResourceState, unrecorded: Limits) -> ResourceState:
     return state.model_copy(update=update)
 
 
-def _care_of(overview: Overview, key: Key) -> str:
-    """The word for a container that was never scaled."""
+def care_of(overview: Overview, key: Key) -> str:
+    """Whether a container is watched, in a word."""
     own, health = overview.workloads[key].policy, overview.health.get(key)
     if own is not None and own.untouchable:
         return "protected"
     if health is not None and (health.watched or health.watched_by):
         return "watched"
     server = overview.components.get((Role.MONITORING_SERVER, "main"))
-    return "not scaled" if server and server.version.startswith(_SILENT_ON_USE) else "unwatched"
+    if server and server.version.startswith(_SILENT_ON_USE):
+        return "running" if overview.workloads[key].generation else "not scaled"
+    return "unwatched"
 
 
 def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
@@ -137,7 +139,8 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     broken = [source for source in sources if source.error and source.workload_id == key[1]]
     if key in overview.health:
         silence = describe_silent_sources(overview, key, now_ms)
-        yield from _on_health(overview.health[key], silence, has_broken_source=bool(broken))
+        missed = overview.missed_raises.get(key, "")
+        yield from _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken))
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         code = overview.measures.exit_code_of(key)
         text = f"it crashed with exit code {code}, and was started again: see its log"
@@ -168,10 +171,10 @@ def describe_silent_sources(overview: Overview, key: Key, now_ms: int) -> str:
     return some_of(texts, "; ")
 
 
-def _on_health(health: WorkloadHealth, silence: str, *, has_broken_source: bool) -> Iterator[Remark]:
+def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_source: bool) -> Iterator[Remark]:
     if health.oom_kills:
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
-        yield Remark(KILLS, for_people(health.attention or kills), "OOM kills")
+        yield Remark(KILLS, for_people(dotted(health.attention or kills, missed)), "OOM kills")
     elif health.attention and health.takes_all:
         yield Remark("cpu", health.attention, "takes all CPU")
     elif health.attention and not (has_broken_source or health.starving):

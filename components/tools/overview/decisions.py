@@ -2,10 +2,12 @@
 
 from typing import Final
 
-from components.tools.overview.codes import refusal_in
+from components.tools.overview.codes import detail_of, refusal_in
+from components.tools.overview.diagnoses import name_bottleneck
 from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
-from schemas.enums import CauseType
+from schemas.diagnosis import Detail
+from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS, MEMORY, Limits
 from schemas.performance import PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
@@ -52,6 +54,11 @@ def why_of(cause: Cause | None) -> str:
 def refusal_of(end: ScalingStatus | PerfOutcome | PerfState) -> str:
     """The reason of an action or an event, with its numbers."""
     refusal = refusal_in(end)
+    diagnoses = end.diagnoses if isinstance(end, PerfOutcome) and end.reason is Reason.AT_MAXIMUM else None
+    if diagnoses and detail_of(diagnoses[0]) == Detail.BORROWING_STOPPED:
+        return name_bottleneck(
+            diagnoses[0]
+        )  # the wire has no better reason for a job that is held at its baseline
     return for_people(joined(refusal.reason, refusal.message))
 
 

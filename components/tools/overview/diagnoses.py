@@ -37,7 +37,8 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
         return starved if with_workloads else "a background job was starved"
     if detail_of(diagnosis) == Detail.BORROWING_STOPPED:
         by = f": {some_of(diagnosis.workloads)}" if with_workloads and diagnosis.workloads else ""
-        return f"other load stopped its borrowing{by}"
+        load = "load outside containers" if diagnosis.bottleneck is Bottleneck.OUTSIDE_LOAD else "other load"
+        return f"{load} stopped its borrowing{by}"
     if detail_of(diagnosis) == Detail.SHARED_CPUS:
         return f"it is pinned to the same CPUs as {some_of(diagnosis.workloads) if with_workloads else 'others'}"
     words, lead = _WORDS[diagnosis.bottleneck]

@@ -9,7 +9,8 @@ from typing import Final
 
 from components.tools.overview.newest import Key
 from schemas.codec import Cleared, Decoded
-from schemas.limits import ROOMS, rooms
+from schemas.instant import InstantChange
+from schemas.limits import ROOMS, Amount, rooms
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.performance import PerfDegraded
 from schemas.resources import ResourceState
@@ -57,6 +58,8 @@ class Series:
         """The metric in the column "value": the first of the application's `values` that has a threshold."""
         self.used = Points(*(f"{kind.part}_use" for kind in ROOMS.values()), *ROOMS)
         """What its container used, and the limits in force: millicores and MiB."""
+        self.highest_mib = 0
+        """The highest memory usage since the last point. The next point shows it, however short it was."""
         self.thresholds: dict[str, float] = {}
         """The threshold of each metric that is watched, or that a performance event named."""
         self.needed_ms: int | None = None
@@ -109,16 +112,23 @@ class History:
             case AppMetrics():
                 self._take_sample(message, now_ms)
             case ContainerMetrics():
-                for one in message.containers:
-                    if series := self._series.get((message.node, one.workload_id)):
-                        series.used.add(now_ms, *rooms(one.usage).values(), *map(one.limits.numbers.get, ROOMS))
+                self._take_usage(message, now_ms)
             case PerfDegraded():
                 series = self.follow(message.node, message.workload_id)
                 series.thresholds.update({one.metric: one.threshold for one in message.indicators})
-            case ScalingAction():
+            case ScalingAction() | InstantChange():
                 self.follow(message.node, message.workload_id)
             case Cleared(message=kind) if kind is ResourceState:
                 self._series.pop((message.values["node"], message.values["workload_id"]), None)
+
+    def _take_usage(self, samples: ContainerMetrics, now_ms: int) -> None:
+        for name, mib in (samples.highest_memory or {}).items():
+            if series := self._series.get((samples.node, name)):
+                series.highest_mib = max(series.highest_mib, mib)
+        for one in samples.containers:
+            if series := self._series.get((samples.node, one.workload_id)):
+                usage, series.highest_mib = one.usage.larger(Amount(memory=series.highest_mib)), 0
+                series.used.add(now_ms, *rooms(usage).values(), *map(one.limits.numbers.get, ROOMS))
 
     def _take_sample(self, sample: AppMetrics, now_ms: int) -> None:
         key = (sample.node, sample.workload_id)

@@ -41,6 +41,8 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
     yield from _unjudged(overview, key)
+    if text := describe_next_start(overview, key):
+        yield Note(text, "its next start depends on piriscale")
     if isinstance(use, ContainerUse) and use.fills_default_shm:
         text = (
             f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "
@@ -63,6 +65,16 @@ def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:
                 f'set as = "latency_ms" if it is a latency, and as = "{source.metric}" if it is not'
             )
             yield Note(text, "a duration is read, but not judged")
+def describe_next_start(overview: Overview, key: Key) -> str:
+    """The note for a workload whose steady usage is above its created memory limit; empty: it is not."""
+    created = overview.demands[key].outgrown_memory if key in overview.demands else None
+    if not created or overview.measures.absence_of(key):
+        return ""
+    return (
+        f"it steadily uses more than the {MEMORY.words(created)} that it was created with, so its next start "
+        "depends on piriscale. Create it with more memory, or start it from a unit with "
+        "After=piriscale-agent.service"
+    )
 
 
 def _throttled(overview: Overview, key: Key, own: OwnPolicy) -> Iterator[Note]:

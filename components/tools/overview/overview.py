@@ -120,6 +120,8 @@ class Overview:
         """A workload without one has just its own limits."""
         self.health: dict[Key, WorkloadHealth] = {}
         """Thresholds and OOM kills. The kills of a job outlive its container."""
+        self.missed_raises: dict[Key, str] = {}
+        """Why no instant raise prevented a workload's last kill. Only the history knows that."""
         self.recommendations: dict[Key, Recommendation] = {}
         self.sources: dict[str, NodeSources] = {}
         self.permits: dict[str, PermitStatus] = {}
@@ -318,6 +320,8 @@ class Overview:
         kept, most = self._states[type(state)]
         key = attrgetter(*topic_of(type(state)).fields)(state)
         self._unconfirmed.discard((type(state), key))
+        if isinstance(state, WorkloadHealth) and key in kept and kept[key].killed_at != state.killed_at:
+            self.missed_raises.pop(key, None)
         if not isinstance(state, ComponentStatus) or supersedes(kept.get(key), state):
             self._put(kept, key, state, most)
 
@@ -346,6 +350,8 @@ class Overview:
         if kind is ResourceState:
             self.reliefs.pop(key, None)
             self.measures.forget(key)
+        elif kind is WorkloadHealth:
+            self.missed_raises.pop(key, None)
         elif kind is NodeInfo:
             self.measures.forget_node(key)
 

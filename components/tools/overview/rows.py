@@ -11,6 +11,7 @@ from components.tools.overview.conditions import (
     NODE_LOST,
     Condition,
     Remark,
+    care_of,
     condition_of,
     presence_of,
     remarks_on,
@@ -226,11 +227,13 @@ def _trouble(condition: Condition, remarks: list[Remark]) -> str:
 
 
 def _chart(overview: Overview, key: Key) -> str:
-    diagnoses = overview.demands[key].diagnoses if key in overview.demands else None
+    demand = overview.demands.get(key)
+    diagnoses = demand.diagnoses if demand else None
     short_of_memory = bool(
         diagnoses and diagnoses[0].bottleneck in (Bottleneck.MEMORY_LIMIT, Bottleneck.PAGE_CACHE)
     )
-    return "memory_limit" if short_of_memory or overview.has_oom_kills(key) else "cpu_limit"
+    has_extra = demand is not None and demand.extra.memory > 0 and not (demand.extra.cpu or diagnoses)
+    return "memory_limit" if short_of_memory or has_extra or overview.has_oom_kills(key) else "cpu_limit"
 
 
 def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
@@ -260,7 +263,7 @@ def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has
         return "held back"
     if overview.is_service(key) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
         return "in time"
-    return "running" if isinstance(condition.word, SyncState) else condition.word
+    return care_of(overview, key) if isinstance(condition.word, SyncState) else condition.word
 
 
 def _measured(app: AppMetrics, thresholds: dict[str, float]) -> str:

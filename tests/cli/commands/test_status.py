@@ -68,7 +68,7 @@ def test_a_storm_is_one_line_with_its_number_and_each_is_named_when_asked_for() 
         "✗ 51 things need attention",
         "  50 workloads · hpc-1 · FAILED",
         "  nav · hpc-1 · drifted from its desired limits",
-        "  `piriscale status --needs` names them all",
+        "  --needs names them all",
     ]
     lines = printed(seen, selection=Selection(needs=True))
     assert lines[2].startswith("  w-1 · hpc-1 · FAILED"), "sorted as people do"
@@ -129,7 +129,7 @@ def test_what_is_used_stands_beside_what_is_in_force() -> None:
     lines = printed(picture([*well("hpc-1"), workload("cam"), use("hpc-1", cam=1500)]))
 
     (row,) = [line for line in lines if " cam " in line]
-    assert " ".join(row.split()[:3]) == "hpc-1 cam running"
+    assert " ".join(row.split()[:3]) == "hpc-1 cam unwatched"
     assert row.endswith("  1.5 of 2  150 of 512 MiB")
 
 

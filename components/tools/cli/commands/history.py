@@ -3,6 +3,7 @@
 import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -13,6 +14,7 @@ from rich.text import Text
 
 from components.action_controller.journal import Ending, read_endings
 from components.common.database.storage import StorageError, read_rows
+from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of
 from components.tools.cli.errors import CliError
@@ -28,12 +30,15 @@ from components.tools.cli.past import (
     read_episodes,
     read_file,
     read_kept,
+    read_peaks,
     remark,
     show_episodes,
+    show_peaks,
 )
 from components.tools.cli.screen import console, show_table, styled
 from components.tools.episodes.episode import Episode
 from components.tools.episodes.explanation import document_of, utc
+from components.tools.episodes.peaks import beside_peaks
 from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.decisions import (
     changed,
@@ -177,7 +182,7 @@ def history(
     as_json: Json = False,
     since: Since = None,
     until: Until = None,
-    episodes: Annotated[bool, typer.Option("--episodes", help="Only the times that a workload was late.")] = False,
+    episodes: Annotated[bool, typer.Option("--episodes", help="Only lateness and memory peaks.")] = False,
     data: Data = None,
 ) -> None:
     """Show how scalings ended, and whether they helped.
@@ -194,6 +199,9 @@ def history(
     if lack := incomplete(path):
         remark(lack)
     parts: dict[str, Any] = {} if episodes else _read_journals(settings, selection)
+    with suppress(CliError):  # the other readers of this file report it
+        if peaks := read_peaks(path, selection, is_copy=data is not None):
+            parts["peaks"] = peaks
     if episodes or since is not None or until is not None:
         found = read_episodes(path, selection, is_copy=data is not None)
         if found is None and episodes:
@@ -204,13 +212,23 @@ def history(
         for kind, number, until_ms in read_file(path, lambda: read_dropped(path, selection.since_ms)) or ():
             remark(f"{number} {kind}s up to {utc(until_ms)} UTC were dropped to keep within [history] max_size")
     if as_json:  # null where the file is not here
-        print(
-            json.dumps(parts, default=lambda one: document_of(one) if isinstance(one, Episode) else one.document())
-        )
-        return
-    if parts.get("episodes") is not None:
-        show_episodes(parts["episodes"], console())
-    if not episodes:
+        print(json.dumps(parts, default=_document))
+    else:
+        _show_parts(parts)
+
+
+def _document(one: Episode | MemoryPeak | Entry | Notice) -> dict[str, Any]:
+    if isinstance(one, Episode):
+        return document_of(one)
+    return _plain(one) if isinstance(one, MemoryPeak) else one.document()
+
+
+def _show_parts(parts: Mapping[str, Any]) -> None:
+    if peaks := parts.get("peaks", ()):
+        show_peaks(peaks, console())
+    if parts.get("episodes") is not None and ((others := beside_peaks(parts["episodes"], peaks)) or not peaks):
+        show_episodes(others, console())
+    if "actions" in parts:
         _show_journals(parts["actions"], parts["decisions"], parts.get("notices", ()))
 
 

@@ -107,7 +107,7 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
         screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
     scrolled_away = screen.is_terminal and not selection.needs and (selection.wide or brief)
     if wrong and scrolled_away:
-        screen.print(f"{_headline(wrong)}: see above, or `piriscale status --needs`", style="bold red")
+        screen.print(f"{_headline(wrong)}: see above, or add --needs", style="bold red")
     return not wrong
 
 
@@ -122,7 +122,7 @@ def _headline(wrong: Sequence[Need]) -> str:
 def _notes(overview: Overview, settings: Settings, selection: Selection) -> list[Need]:
     known = [*settings.notes, *model_warnings(settings)]
     if selection.workload and not any(selection.has(*key) for key in (*overview.workloads, *overview.health)):
-        known.append(f"no workload is called {selection.workload}; `piriscale status` lists the names")
+        known.append(f"no workload is called {selection.workload}; leave the name out to list all")
     return [
         replace(one, text=f"note: {one.text}")
         for one in notes(overview, known)
@@ -132,7 +132,7 @@ def _notes(overview: Overview, settings: Settings, selection: Selection) -> list
 
 def _attention(wrong: list[Need], noted: list[Need], screen: Console, selection: Selection) -> None:
     colour = "red" if wrong else "yellow" if noted else "green"
-    screen.print(_headline(wrong) if wrong else f"✓ {all_clear(noted)}", style=f"bold {colour}")
+    screen.print(_headline(wrong) if wrong else f"✓ {all_clear(noted, shown=True)}", style=f"bold {colour}")
     told = wrong + noted
     _needs(told if selection.needs else grouped(told)[:ATTENTION_MAX], len(told), screen)
 
@@ -235,7 +235,7 @@ def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
         text = Padding(Text(printable(need.text), STYLE_OF_LEVEL[need.level]), (0, 0, 0, 2), expand=False)
         screen.print(text if screen.is_terminal else f"  {need.text}", soft_wrap=not screen.is_terminal)
     if len(needs) < count:
-        screen.print("  `piriscale status --needs` names them all", style="dim")
+        screen.print("  --needs names them all", style="dim")
 
 
 def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:

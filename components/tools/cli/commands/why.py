@@ -8,13 +8,14 @@ from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 from textwrap import wrap
-from typing import Final
+from typing import Final, NamedTuple
 
 from rich.console import Console
 from rich.text import Text
 
 from components.action_controller.journal import Ending
 from components.common.labels.merging import policy_for
+from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.commands.status import MEASURED_WITHIN_S
@@ -31,13 +32,16 @@ from components.tools.cli.past import (
     read_kills,
     read_last_instant,
     read_missed_raises,
+    read_peaks,
     remark,
 )
 from components.tools.cli.screen import console, printable
+from components.tools.episodes.deployed import Remedy
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import (
     Line,
     advice_on,
+    advise,
     cause_of,
     document_of,
     headline,
@@ -48,6 +52,7 @@ from components.tools.episodes.explanation import (
     utc,
 )
 from components.tools.episodes.missed_raises import MissedRaise
+from components.tools.episodes.peaks import coincides, describe_peak, is_part_of, lines_of_peak, outranks
 from components.tools.episodes.present import (
     Answer,
     absent_role,
@@ -65,6 +70,7 @@ from components.tools.overview.instant import describe_instant
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import listed
+from schemas.diagnosis import Bottleneck
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport
@@ -76,10 +82,15 @@ RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
 RECENT_KILL_MS: Final = 600_000
 """An OOM kill up to this long before an episode is mentioned with it."""
 RESTART_MS: Final = 30_000
-"""An episode that begins this soon after an OOM kill, and shows no cause of its own, is the restart."""
+"""An episode that begins this soon after an OOM kill, is the restart, unless it has a metric and a cause."""
 
-Missed = Mapping[int | None, MissedRaise]
-"""Why no instant raise prevented a kill, by the time of that kill."""
+
+class Memory(NamedTuple):
+    """What the history has about a workload's memory, beside its episodes and kills."""
+
+    missed: Mapping[int | None, MissedRaise] = {}
+    """Why no instant raise prevented a kill, by the time of that kill."""
+    peak: MemoryPeak | None = None
 
 
 def why(
@@ -113,10 +124,14 @@ def why(
             kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
         elif until is not None:
             overview = _present(settings, workload)
-    missed, instant = _about_instant_raises(path, wanted)
-    found = answer(key, overview, kept[0] if kept else None, kill, settings, missed=missed)
+    memory, instant = _about_instant_raises(path, wanted, is_copy=data is not None)
+    found = answer(key, overview, kept[0] if kept else None, kill, settings, memory=memory)
+    if (peak := memory.peak) is not None and found.peak is None:
+        found.peak = peak
+        _add_line(found, "peak", f"from {utc(peak.since)} UTC it {describe_peak(peak)}")
     if instant is not None:
-        _add_instant(found, instant)
+        verb, text = describe_instant(instant.final)
+        _add_line(found, "instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}")
     if path and (lack := incomplete(path)):
         remark(lack)
     if kept is None:
@@ -146,19 +161,19 @@ def _recorded(
         return None, None
 
 
-def _about_instant_raises(path: Path | None, wanted: Filter) -> tuple[Missed, Ending | None]:
-    """Why the last kill was not prevented, and the last instant change."""
+def _about_instant_raises(path: Path | None, wanted: Filter, *, is_copy: bool) -> tuple[Memory, Ending | None]:
+    """Why the last kill was not prevented, the last peak, and the last instant change."""
     with suppress(CliError):  # `_recorded` has reported a history that cannot be read
         if path is not None:
-            return read_missed_raises(path, wanted), read_last_instant(path, wanted)
-    return {}, None
+            peak = next(iter(read_peaks(path, wanted, is_copy=is_copy)), None)
+            return Memory(read_missed_raises(path, wanted), peak), read_last_instant(path, wanted)
+    return Memory(), None
 
 
-def _add_instant(found: Answer, instant: Ending) -> None:
-    """Put the last instant change and its reason before the remedies."""
-    verb, text = describe_instant(instant.final)
+def _add_line(found: Answer, label: str, text: str) -> None:
+    """Put a line before the remedies."""
     place = next((at for at, line in enumerate(found.lines) if line[0] == "you can"), len(found.lines))
-    found.lines.insert(place, ("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
+    found.lines.insert(place, (label, text))
 
 
 def answer(
@@ -168,17 +183,17 @@ def answer(
     kill: WorkloadHealth | None = None,
     settings: Settings | None = None,
     *,
-    missed: Missed | None = None,
+    memory: Memory | None = None,
 ) -> Answer:
     """Explain the open episode. Without one, explain the last episode or OOM kill, or else the present state.
 
     `last` and `kill` are from the history. Without `overview`, nothing is known about the present.
     """
-    missed = missed or {}
+    memory = memory or Memory()
     if overview is None:
         if last is not None and last.state is EpisodeState.OPEN:
             last.state = EpisodeState.INTERRUPTED
-        return _past_answer(key, None, last, kill, settings, missed=missed) or Answer(
+        return _past_answer(key, None, last, kill, settings, memory=memory) or Answer(
             key, f"no episode of {key[1]} on {key[0]} is kept for that time"
         )
     if key in overview.degraded:
@@ -191,7 +206,7 @@ def answer(
             crash.lines.insert(1, ("also", f"{how_long(last)} from {utc(last.since)} UTC: {cause_of(last)}"))
             crash.episode = last
         return crash
-    return _present_or_past(key, overview, last, kill, settings, missed=missed)
+    return _present_or_past(key, overview, last, kill, settings, memory=memory)
 
 
 def _present_or_past(
@@ -201,7 +216,7 @@ def _present_or_past(
     kill: WorkloadHealth | None,
     settings: Settings | None,
     *,
-    missed: Missed,
+    memory: Memory,
 ) -> Answer:
     """Explain the last episode or OOM kill with a line on the present, or else the present alone."""
     present, health = present_answer(overview, key, now_ms()), overview.health.get(key)
@@ -209,7 +224,7 @@ def _present_or_past(
         kill = health
     elif health is not None and health.starving:
         return present
-    if (found := _past_answer(key, overview, last, kill, settings, missed=missed)) is None:
+    if (found := _past_answer(key, overview, last, kill, settings, memory=memory)) is None:
         return present
     now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
     is_open = (
@@ -228,10 +243,17 @@ def _past_answer(
     kill: WorkloadHealth | None,
     settings: Settings | None,
     *,
-    missed: Missed,
+    memory: Memory,
 ) -> Answer | None:
-    """Explain the last episode, or the last OOM kill if that came later; None: there is neither."""
-    killed_at = (kill and kill.killed_at) or 0
+    """Explain the last episode, or the last OOM kill or rescue if that came later; None: there is none."""
+    killed_at, (missed, peak) = (kill and kill.killed_at) or 0, memory
+    if (
+        peak
+        and not peak.oom_kills
+        and not (kill and peak.since - killed_at <= RECENT_KILL_MS)
+        and outranks(peak, last)
+    ):
+        return _peak_answer(key, peak, last if last and coincides(last, peak) else None)
     if kill is not None and (last is None or (killed_at > last.since and not last.covers(killed_at))):
         return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
     if last is None:
@@ -241,15 +263,28 @@ def _past_answer(
     if kill is not None and last.covers(killed_at):
         last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or missed.get(killed_at))
     elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
-        if (
+        if (peak and is_part_of(last, peak)) or (
             last.since - killed_at <= RESTART_MS
             and last.state is not EpisodeState.OPEN
-            and not last.cause_is_measured
+            and not (last.cause_is_measured and last.worst and last.worst.is_app_metric)
         ):
             return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
         earlier = [("killed", f"before that, by {utc(killed_at)} UTC, {Episode.of_kill(kill).kills_in_words}")]
     lines = [*earlier, *lines_of(last)]
     return Answer(key, headline(last), lines, document_of(last)["cause"], remedy_for(last), last)
+
+
+def _peak_answer(key: Key, peak: MemoryPeak, episode: Episode | None) -> Answer:
+    """Explain a rescue. `episode` was open at the same time."""
+    lines = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)]
+    if episode is not None and episode.cause_is_measured and not is_part_of(episode, peak):
+        lines.append(("also", f"{how_long(episode)}: {cause_of(episode)}"))
+    remedy = Remedy(
+        "leave it so, or see the limits that it would need without raises",
+        f"piriscale recommend --node {key[0]} --workload {key[1]}",
+    )
+    title = f"{key[1]} on {key[0]} {describe_peak(peak)}"
+    return Answer(key, title, [*lines, *advise(remedy)], Bottleneck.MEMORY_LIMIT, remedy, episode, peak)
 
 
 def _kill_answer(

@@ -27,7 +27,7 @@ export function startChart() {
     redraw();
   });
   matchMedia('(prefers-color-scheme: dark)').addEventListener('change', redraw);
-  new ResizeObserver(() => plots.forEach((plot, at) => plot.setSize({ width: widthOf(), height: HEIGHTS[at] })))
+  new ResizeObserver(() => plots.forEach((plot) => plot.setSize({ width: widthOf(), height: plot.height })))
     .observe(byId('chart'));
   document.addEventListener('visibilitychange', () => document.hidden || poll());
   byId('moment').addEventListener('input', () => point(Number(byId('moment').value)));
@@ -117,12 +117,13 @@ function draw() {
   const silent = !table[1].some(Number.isFinite);
   const wantedPlot = `${silent} ${measure[0]} ${kind.name} ${limitUnit[0]} ${wanted.node}/${wanted.workload}`;
   const parts = [[table[0], table[1], table[2]], [table[0], ...table.slice(3)]];
+  const shown = silent ? [1] : [0, 1]; // without a metric, the usage and the limit get the whole height
   if (plotted !== wantedPlot) {
     clear();
-    byId('chart').replaceChildren(silent ? h('p', { class: 'waiting' }, 'no latency comes from its application') : '');
-    plots = parts.map((part, at) => new window.uPlot(options(at, measure), part, byId('chart')));
+    byId('chart').replaceChildren();
+    plots = shown.map((at) => new window.uPlot(options(at, measure, silent), parts[at], byId('chart')));
     plotted = wantedPlot;
-  } else plots.forEach((plot, at) => plot.setData(parts[at]));
+  } else plots.forEach((plot, at) => plot.setData(parts[shown[at]]));
   set(byId('moment'), 'max', table[0].length - 1);
   if (moment === null) byId('moment').value = table[0].length - 1;
   return drawLegend();
@@ -152,7 +153,7 @@ function ticks(values, unit) {
   return values.map((one) => `${one >= 10000 ? compact(one) : Number(one.toPrecision(4))}${unit}`);
 }
 
-function options(at, [, label, unit]) {
+function options(at, [, label, unit], alone) {
   const style = getComputedStyle(document.documentElement);
   const colour = (name) => style.getPropertyValue(`--${name}`).trim();
   const axis = { stroke: colour('muted'), font: AXIS_FONT, ticks: { show: false }, grid: { stroke: colour('chart-grid'), width: 1 } };
@@ -160,7 +161,7 @@ function options(at, [, label, unit]) {
   const stepped = { paths: window.uPlot.paths.stepped({ align: 1 }) };
   return {
     width: widthOf(),
-    height: HEIGHTS[at],
+    height: alone ? HEIGHTS[0] + HEIGHTS[1] : HEIGHTS[at],
     legend: { show: false },
     cursor: { drag: { x: false, y: false }, y: false, sync: { key: 'moment' } },
     scales: { x: { time: true }, y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.3 : 1] } },
@@ -172,7 +173,7 @@ function options(at, [, label, unit]) {
       ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false }),
         line('baseline', 'muted', { width: 1, dash: [2, 3] }), line('recommended', 'chart-advice', { dash: [6, 4] })]
       : [{}, line(label, 'chart-measure'), line('threshold', 'bad', { width: 1, dash: [5, 5] })],
-    hooks: { draw: [(plot) => drawMarks(plot, colour, at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
+    hooks: { draw: [(plot) => drawMarks(plot, colour, alone || at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
   };
 }
 
@@ -236,7 +237,7 @@ function drawLegend() {
   const items = [
     ['measure', label, measured(value(1))], ['threshold', 'threshold', measured(value(2))],
     ['use-line', 'use', amount(value(3))], ['limit', 'limit', amount(value(4))],
-  ];
+  ].filter(([key, , text]) => text !== '–' || key === 'use-line' || key === 'limit');
   for (const [key, word, column] of [['own', 'baseline', 5], ['advice', 'recommended', 6]]) {
     if (value(column) !== undefined) items.push([key, word, amount(value(column))]);
   }

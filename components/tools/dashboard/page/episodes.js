@@ -1,4 +1,4 @@
-// Each time that a workload was late, the latest first. A row opens to the text of `piriscale why`.
+// Each time that a workload was late or had a memory peak, the latest first. A row opens to the text of `piriscale why`.
 
 import { byId, h, keyed, set, setText, show } from './dom.js';
 import { rows, sections } from './live.js';

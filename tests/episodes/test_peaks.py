@@ -1,0 +1,116 @@
+"""A memory peak is one entry on every screen, and follows from measurements alone."""
+
+import pytest
+
+from components.tools.dashboard.episodes import EpisodeRows
+from components.tools.overview.history import History
+from schemas.codec import Cleared
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.performance import Indicator, PerfDegraded, PerfRecovered
+from schemas.resources import Baseline, ResourceState
+from tests.episodes.drive import NODE, OWN, about, demand
+
+STATE = ResourceState(
+    **about(), actual=OWN, sync_state="UNKNOWN", baselines={"memory_limit": Baseline(value=64, revision=1)}
+)
+RESCUE = "peaked at 183 MiB, above its baseline of 64 MiB; raised in time"
+NOBODY = ContainerMetrics(node=NODE, containers=())
+CALM = (20,) * 4
+
+
+def sample(mib, limit=256, **fields):
+    use = ContainerUse(workload_id="web", usage=Amount(memory=mib), limits=Limits(memory_limit=limit), **fields)
+    return ContainerMetrics(node=NODE, containers=[use])
+
+
+def watcher_saw(mib):
+    return ContainerMetrics(node=NODE, containers=(), highest_memory={"web": mib})
+
+
+def kill(limit, **fields):
+    return sample(20, limit, oom_kills=1, oom_cause="CONTAINER", **fields)
+
+
+def play(drive, *seconds):
+    drive.say(STATE)
+    for one in seconds:
+        drive.say(sample(one) if isinstance(one, int) else one)
+        drive.advance(1)
+
+
+def peaks(drive):
+    return drive.json("history", "--episodes").get("peaks", [])[::-1]
+
+
+CASES = {
+    "within the baseline": ((40, 64, watcher_saw(64)), []),
+    "several steps": ((70, 130, 183, 100), [(183, 0)]),
+    "two peaks under one raise": ((183, *CALM, 90), [(183, 0), (90, 0)]),
+    "between two samples": ((20, watcher_saw(183)), [(183, 0)]),
+    "a height that is reported late": ((100, 20, watcher_saw(183)), [(183, 0)]),
+    "a height from the kernel's mark": ((100, sample(20, memory_peak=183)), [(183, 0)]),
+    "the mark of an earlier peak": (
+        (183, *(sample(mib, memory_peak=183) for mib in (*CALM, 90))),
+        [(183, 0), (90, 0)],
+    ),
+    "swap under a limit that was never raised": ((sample(90, 64),), []),
+    "a kill at the baseline": ((kill(64),), []),
+    "a kill at a raised limit": ((100, 20, kill(128)), [(128, 1)]),
+    "a kill before the raise arrived": ((kill(64), 100), [(100, 1)]),
+    "a kill of long ago": ((100, kill(128, oom_at=1).model_copy(update={"ts": 60_000})), [(100, 0)]),
+}
+
+
+@pytest.mark.parametrize(("seconds", "expected"), CASES.values(), ids=CASES)
+def test_each_peak_has_its_height_and_its_kills(drive, seconds, expected):
+    play(drive, *seconds, *CALM)
+    assert [(one["highest"], one["oom_kills"]) for one in peaks(drive)] == expected
+    assert sum("raised in time" in line for line in drive.text("history")) == sum(
+        not kills for _, kills in expected
+    )
+    assert len(drive.json("history", "--needs").get("peaks", ())) == sum(kills for _, kills in expected)
+
+
+def test_a_job_that_is_gone_before_its_first_sample_was_rescued(drive):
+    play(drive, Cleared(ResourceState, about()), watcher_saw(183), NOBODY, NOBODY)
+    assert drive.text("why", "web")[0] == f"web on hpc-1 {RESCUE}"
+    assert peaks(drive)[0]["lasted_ms"] == 0
+
+
+def test_the_episode_that_saw_the_peak_coming_is_no_second_entry(drive):
+    near = [Indicator(metric="memory_percent", value=90, threshold=80)]
+    drive.say(PerfDegraded(**drive.ids("web"), indicators=near), demand("NONE"))
+    play(drive, 183, PerfRecovered(**drive.ids("web"), ending="RULES_CHANGED"), *CALM)
+    for command in (("why", "web"), ("history", "--episodes")):
+        text = " ".join(drive.text(*command))
+        assert RESCUE in text and "thresholds" not in text and "no raise" not in text
+    assert [one["text"] for one in EpisodeRows(drive.component).sections()["episodes"].values()] == [RESCUE]
+    assert len(drive.json("history", "--episodes")["episodes"]) == 1, "scripts keep their row"
+
+
+def test_why_explains_the_later_of_a_peak_and_an_episode(drive):
+    play(drive, 183, *CALM)
+    drive.relieved_episode()
+    first, *rest = drive.text("why", "web")
+    assert "was late" in first and RESCUE in str(rest)
+    play(drive, *CALM, *CALM, 183, *CALM)
+    assert RESCUE in drive.text("why", "web")[0]
+
+
+@pytest.mark.parametrize("power_cut", [False, True])
+def test_a_peak_does_not_go_on_after_the_recorder_has_stopped(drive, power_cut):
+    play(drive, 183, 183)
+    if power_cut:
+        drive.cut_power()
+    drive.boot()
+    (row,) = EpisodeRows(drive.component).of_workload(NODE, "web")["episodes"]
+    assert ("lasted", "its end was not recorded") in row["lines"]
+
+
+def test_the_chart_shows_a_peak_between_two_samples_once():
+    history = History()
+    series = history.follow(NODE, "web")
+    for at_ms, message in enumerate((sample(20), watcher_saw(183), sample(20), sample(20)), 1):
+        history.update(message, at_ms)
+    assert series.used.since()["memory_use"] == [20, 183, 20]
