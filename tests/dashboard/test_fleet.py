@@ -158,7 +158,8 @@ def test_without_samples_of_latency_there_is_no_empty_axis(browser: Browser) -> 
             while not one.page.locator("#chart canvas").count():
                 site.say(use("hpc-1", cam=1500))
                 one.page.wait_for_timeout(200)
-            expect(one.page.locator("#chart")).to_contain_text("no latency comes from its application")
+            chart, canvas = (one.page.locator(part).bounding_box() for part in ("#chart", "#chart canvas"))
+            assert canvas["height"] > 0.9 * chart["height"]
             expect(one.page.locator("#chart canvas:visible")).to_have_count(1)
             one.page.get_by_role("radio", name="Memory").check()
             expect(one.page.locator("#chart-legend")).to_contain_text("use 150 MiB")

@@ -4,6 +4,7 @@ import pytest
 
 from components.common.component import Refusal
 from components.tools.cli.commands.why import answer
+from components.tools.overview.decisions import refusal_of
 from schemas.allocation import WorkloadDemand
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits
@@ -62,6 +63,19 @@ def test_the_diagnosis_of_a_late_service_names_the_job_and_what_starved_it(starv
     starved.until(lambda: starved.all(PerfOutcome, "web"), 5)
     found = [one for one in starved.all(PerfOutcome, "web")[0].diagnoses if one.detail == "starved_job"]
     assert [one.workloads for one in found] == [("writer", "xz")]
+
+
+def test_a_job_that_the_host_starves_blames_no_service(queues):
+    car = queues()
+    car.serve("web", 400, load=0.3)
+    car.serve("job", 300, BACKGROUND, load=2, threads=2, threshold_ms=None)
+    car.wait(5)
+    car.runtime.host_load = 1.68
+    car.until(lambda: car.plan("job").not_borrowing and car.cpu("job") == 300, 10)
+    car.runtime.host_load = 1.3
+    car.wait(12)
+    assert car.plan("job").not_borrowing.startswith("processes outside containers left it")
+    assert refusal_of(car.all(PerfOutcome, "job")[-1]) == "load outside containers stopped its borrowing"
 
 
 def test_a_starved_job_is_not_said_to_be_at_its_maximum(queues):

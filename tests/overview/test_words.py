@@ -11,7 +11,7 @@ from components.tools.overview.words import (
     listed,
     natural,
 )
-from schemas.limits import Amount, Limits, ranges
+from schemas.limits import CPU, Amount, Limits, ranges
 from schemas.metrics import Strain
 from schemas.performance import Indicator
 from schemas.scaling import Loan, NodeLoans
@@ -105,3 +105,13 @@ def test_a_value_at_its_threshold_is_not_over_it(metric: str) -> None:
 def test_what_somebody_wrote_or_is_to_write_stays_as_it_is():
     text = "'16m' is no quantity; write 512Mi, 2Gi, 512m or bytes; the node's 500m"
     assert for_people(text) == text.replace("500m", "0.5")
+
+
+def test_a_small_cpu_limit_is_shown_exactly():
+    assert [CPU.plain(millicores) for millicores in (0, 4, 15, 20, 1234)] == [
+        "0",
+        "0.004",
+        "0.015",
+        "0.02",
+        "1.23",
+    ]

@@ -193,6 +193,8 @@ def check_why(system, program, peaks, kills):
     assert "node was full" not in text and "watcher did not work" not in text, text
     if "raised in time" in text.partition("\n")[0] or "near its limit" in text:
         assert kills or not peaks or not any(words in text for words in DENIALS), text
+    killed_under = re.search(r"^killed: \d.* limit of (\d+) MiB", text, re.MULTILINE)
+    assert not (killed_under and int(killed_under[1]) > BASELINE and "done: no raise" in text), text
     return text
 
 
@@ -272,7 +274,7 @@ def test_a_short_job_was_saved(own_podman, options):
     with system_on(own_podman) as system:
         script, labels = GROWS + "time.sleep(4); grow(110, 800, 0.1)", {"piriscale.class": "background"}
         programs.python(own_podman, "job", script, cpus=1, memory_mib=BASELINE, labels=labels, options=options)
-        printed(system, "a second or less", "history")
+        printed(system, "3 s or less", "history")
         text = printed(system, "job on bench-1 peaked at 11", "why", "job")
         assert not any(words in text for words in (*DENIALS, "no raise"))
 

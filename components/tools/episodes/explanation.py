@@ -179,9 +179,11 @@ def missed_raise_of(episode: Episode) -> Iterator[Line]:
 
 def _actions(episode: Episode) -> Iterator[Line]:
     kept = "" if episode.limits.empty else f"its limits: {describe_actual(episode.limits)}"
-    none = (
-        "it was raised before, but killed before that was in force" if episode.killed_before_raise else "no raise"
-    )
+    baseline = episode.baseline.memory_limit
+    has_raise = baseline and (episode.killed_under_mib or 0) > baseline
+    none = "no further raise" if has_raise and not episode.killed_by_other_limit else "no raise"
+    if episode.killed_before_raise:
+        none = "it was raised before, but killed before that was in force"
     raised = listed(f"raised {raises_of(episode)}", next_run(episode, episode.memory_raised_to))
     yield "done", raised if episode.raised else listed(none, kept)
     if (episode.raised or episode.lowered) and not episode.partial:

@@ -21,7 +21,7 @@ def duration_of(peak: MemoryPeak) -> str:
     """How long the usage was above the baseline. Samples are a second apart, so it is no more exact than that."""
     if peak.lasted_ms is None:
         return "its end was not recorded" if peak.interrupted else "it has not ended"
-    return f"about {lasting(round(peak.lasted_ms, -3))}" if peak.lasted_ms > 1500 else "a second or less"
+    return f"about {lasting(round(peak.lasted_ms, -3))}" if peak.lasted_ms >= 2000 else "3 s or less"
 
 
 def lines_of_peak(peak: MemoryPeak) -> Iterator[Line]:
@@ -41,7 +41,9 @@ def coincides(episode: Episode, peak: MemoryPeak) -> bool:
 
 def is_part_of(episode: Episode, peak: MemoryPeak) -> bool:
     """Whether an episode only saw the peak approach a limit. The peak then tells the whole story."""
-    about_memory = episode.worst is not None and episode.worst.metric == "memory_percent"
+    if (worst := episode.worst) is None or worst.is_app_metric:
+        return False
+    about_memory = worst.metric == "memory_percent" or episode.covers(peak.since)
     unhindered = all(one.bottleneck in (Bottleneck.MEMORY_LIMIT, Bottleneck.NONE) for one in episode.diagnoses[:1])
     return about_memory and unhindered and not episode.killed and coincides(episode, peak)
 

@@ -50,7 +50,7 @@ class _Workload:
     ended: Episode | None = None
     """The episode that ended last. An OOM kill can be reported just after the end that it caused."""
     instant: deque[tuple[int, Limits, Limits]] = field(default_factory=lambda: deque(maxlen=LEAD_IN_SAMPLES))
-    """Its newest instant changes outside an episode: the time, and the limits before and after."""
+    """Its newest instant changes: the time, and the limits before and after."""
     kills: tuple[int, int] = (0, 0)
     """The time and the number of the OOM kills in its last health message."""
     chart_at: float = 0.0
@@ -142,9 +142,7 @@ class Tracker:
         answers = cause.type not in (*BY_PEOPLE, CauseType.RECONCILE) and not cause.preallocation
         if served is not None and (answers or is_instant(final)):
             self._add_change(served, name, before, after)
-        elif (
-            is_instant(final) and not cause.for_workload and (workload := self._workloads.get((final.node, name)))
-        ):
+        if is_instant(final) and not cause.for_workload and (workload := self._workloads.get((final.node, name))):
             workload.instant.append((self._now_ms, before, after))
 
     def _add_change(self, served: Episode, name: str, before: Limits, after: Limits) -> None:

@@ -65,6 +65,8 @@ def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:
                 f'set as = "latency_ms" if it is a latency, and as = "{source.metric}" if it is not'
             )
             yield Note(text, "a duration is read, but not judged")
+
+
 def describe_next_start(overview: Overview, key: Key) -> str:
     """The note for a workload whose steady usage is above its created memory limit; empty: it is not."""
     created = overview.demands[key].outgrown_memory if key in overview.demands else None

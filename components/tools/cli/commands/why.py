@@ -280,7 +280,7 @@ def _peak_answer(key: Key, peak: MemoryPeak, episode: Episode | None) -> Answer:
     if episode is not None and episode.cause_is_measured and not is_part_of(episode, peak):
         lines.append(("also", f"{how_long(episode)}: {cause_of(episode)}"))
     remedy = Remedy(
-        "leave it so, or see the limits that it would need without raises",
+        "see the limits that it would need without raises",
         f"piriscale recommend --node {key[0]} --workload {key[1]}",
     )
     title = f"{key[1]} on {key[0]} {describe_peak(peak)}"
