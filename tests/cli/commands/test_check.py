@@ -162,3 +162,14 @@ def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_p
 
     assert [(one["level"], TOLD in one["text"]) for one in found if one["area"] == "config"] == [("note", True)]
     assert TOLD in child.err
+
+
+@pytest.mark.parametrize("section", ["policy", "monitoring.thresholds"])
+@pytest.mark.parametrize(
+    ("pattern", "is_near"),
+    [("Sim-1", True), ("sim-1.", True), ("sim_1", True), ("SIM-*", True), ("sim-1", False), ("sim-3", False)],
+)
+def test_a_near_name_is_suggested_and_the_exit_code_stays(tmp_path, section, pattern, is_near):
+    result = written(tmp_path, f'{SIMULATED}[[{section}]]\nworkload = "{pattern}"\n').cli("check")
+
+    assert (result.exit_code, "did you mean 'sim-1'?" in result.stdout) == (0, is_near)

@@ -110,6 +110,7 @@ def check(
             _applied(written, settings, one, labels[one.name], inferred.get(one.name, []), total)
             for one in sorted(found, key=lambda one: natural(one.name))
         ]
+        notes += _near_names(written, labels)
         notes += _not_raised(settings, found, labels)
         policies = {name: policy_for(settings, name, own) for name, own in labels.items()}
         notes += beyond_capacity(found, policies, settings, total)
@@ -165,6 +166,28 @@ def _inferred(
         if groups[name] and not (named or (own and own.untouchable)):
             members[groups[name]].append(name)
     return {name: members[groups[name]] for name in services}
+
+
+def _near_names(written: Settings, labels: Mapping[str, OwnPolicy | None]) -> Iterator[str]:
+    """Entries that match no container, but would without a difference in case, separators or a final period.
+
+    It is no warning, because such an entry may be right for another node.
+    """
+    names = sorted({*labels, *filter(None, map(stable_name, labels.values()))}, key=natural)
+    patterns = {
+        "policy": [one.workload for one in written.policy],
+        "monitoring.thresholds": [one.workload for one in written.monitoring.thresholds],
+        "source": [one.workload for one in written.source],
+    }
+    for section, of_section in patterns.items():
+        for number, pattern in enumerate(of_section, 1):
+            near = [name for name in names if names_workload(_loosely(pattern), _loosely(name))]
+            if near and not any(names_workload(pattern, name) for name in names):
+                yield f"[[{section}]] {Match(number, pattern)} matches nothing here; did you mean {near[0]!r}?"
+
+
+def _loosely(name: str) -> str:
+    return name.lower().strip(" .").replace("_", "-")
 
 
 def _not_raised(
