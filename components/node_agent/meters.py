@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.measurement.peaks import Peaks
+from components.common.measurement.signs import REREAD_SHARE
 from components.node_agent.runtime import NO_LIMITS, NOT_COUNTED, Container, Counters, Enforced
 from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
@@ -23,6 +24,8 @@ YOUNG_MS: Final = 5000
 """For a container this young, everything in its counters counts as recent."""
 HUGE_PAGE_BYTES: Final = mmap.PAGESIZE**2 // 8
 """What one page of 8-byte page table entries maps: 2 MiB with pages of 4 KiB."""
+READ_BACK_MARGIN: Final = 2
+"""One read of a page can take two refaults, because the limit also drops what was read ahead."""
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
 _OF_CPU: Final = ("cpu_throttled_percent", "cpu_pressure_percent")
 _OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits", "memory_refaults")
@@ -98,6 +101,8 @@ class MemoryUse:
     """The most of these faults that can have brought a huge page."""
     swapped: int = 0
     """Memory that is only in swap. It is no part of `used`."""
+    dirtied: int = 0
+    """The pages that the whole machine has written to files."""
 
 
 class WorkingSet:
@@ -105,10 +110,17 @@ class WorkingSet:
 
     The kernel shows such a page in three ways. A second read() makes it active. A mapped page stays inactive until
     memory is short, however often it is read. A page that came back from disk may begin as inactive again.
+
+    A page that the run has written comes back from disk at its very first read. So a download of 600 MiB explains
+    600 MiB of refaults, unless the cache shows in one of the other two ways that it is read again.
     """
 
     def __init__(self) -> None:
-        self._negated_refaults = Peaks(keep_s=REMEMBERED_S)
+        self._negated_rereads = Peaks(keep_s=REMEMBERED_S)
+        self._last: MemoryUse | None = None
+        self._rereads = 0
+        self._unread = 0
+        """The refaults that the run's own writes can still explain."""
 
     def measure(self, use: MemoryUse, now: float, *, reached_limit: bool = False) -> int:
         """The working set at `now` (seconds), bytes.
@@ -116,9 +128,19 @@ class WorkingSet:
         At the limit the kernel also makes those pages active that it cannot drop because they are not written yet.
         """
         reused = max(0, use.reused - use.unwritten) if reached_limit else use.reused
-        refaults = use.refaults or 0
-        a_minute_ago = -self._negated_refaults.add(-refaults, now)
-        return use.used + min(use.cache, reused + (refaults - a_minute_ago) * mmap.PAGESIZE)
+        self._count_rereads(use, streams=reused < REREAD_SHARE * use.cache)
+        a_minute_ago = -self._negated_rereads.add(-self._rereads, now)
+        return use.used + min(use.cache, reused + (self._rereads - a_minute_ago) * mmap.PAGESIZE)
+
+    def _count_rereads(self, use: MemoryUse, *, streams: bool) -> None:
+        last, self._last = self._last or use, use
+        if max(last.unwritten, use.unwritten) >= BYTES_PER_MIB:
+            written = use.cache // mmap.PAGESIZE if last is use else max(0, use.dirtied - last.dirtied)
+            self._unread += READ_BACK_MARGIN * written
+        refaults = max(0, (use.refaults or 0) - (last.refaults or 0))
+        read_back = min(refaults, self._unread)
+        self._unread -= read_back
+        self._rereads += refaults - read_back if streams else refaults
 
 
 class RecentPeaks:
@@ -131,6 +153,7 @@ class RecentPeaks:
     That mark includes page cache, and the cache may be gone by the next observation: a recorder deletes its oldest
     file. A process gets memory by page faults, and cache needs none. So while a run's cache changes, a peak counts
     only as far as faults explain it. After 256 faults, a mark that is 40 MiB above the usage counts as 1 MiB.
+    The same holds for the kernel's cache of file names.
     """
 
     def __init__(self) -> None:
@@ -143,7 +166,7 @@ class RecentPeaks:
     def seen(self, use: MemoryUse, now: float) -> int:
         """Note the usage at `now`, seconds. Returns the recent peak with the swapped pages, bytes."""
         last, needed = self._last, use.used + use.swapped
-        if abs(use.cache - last.cache) >= BYTES_PER_MIB:
+        if abs(use.reclaimable - last.reclaimable) >= BYTES_PER_MIB:
             self._cache_changed_at = now
         self.possible = _possible(last, use) if now - self._cache_changed_at <= REMEMBERED_S else math.inf
         if use.highest > last.highest:

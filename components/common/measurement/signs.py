@@ -19,6 +19,8 @@ REFAULTS_MIN: Final = 64
 """Pages. One stray miss reads 32 with the kernel's default readahead."""
 FULL_PERCENT: Final = 90.0
 """Below this share of its limit the cache still has room, as after a raise. Refaults then end by themselves."""
+REREAD_SHARE: Final = 0.25
+"""If less than this share of a full page cache is read again, files only pass through it."""
 
 
 def cache_is_short(strain: Strain) -> bool:

@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from components.node_agent.cgroup.dirtied import dirtied_pages
 from components.node_agent.cgroup.formats import Format, number, throttling
 from components.node_agent.cgroup.huge_pages import HugeFaults
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
@@ -64,7 +65,7 @@ class RunReader:
     def __init__(self, form: Format, placement: Placement, watches: Watches, proc: str) -> None:
         self.placement = placement
         self.watch = watches.add(_limit_files(form, placement))
-        self._form, self._meminfo = form, f"{proc}/meminfo"
+        self._form, self._proc, self._meminfo = form, proc, f"{proc}/meminfo"
         self._cpu, self._memory = placement.levels["cpu"].own, placement.levels["memory"].own
         self._counting = placement.levels.get("cpuacct", placement.levels["cpu"]).own
         self._measured = bool(self._cpu and self._memory and self._counting)
@@ -127,7 +128,8 @@ class RunReader:
 
     def _memory_use(self) -> MemoryUse:
         use = self._form.memory_use(self._memory[-1], self._meminfo)
-        return replace(use, huge_faults=self._huge_faults.count()) if self._huge_faults else use
+        huge_faults = self._huge_faults.count() if self._huge_faults else use.huge_faults
+        return replace(use, huge_faults=huge_faults, dirtied=dirtied_pages(self._proc))
 
     def _with_use(self, seen: Enforced) -> Enforced:
         form, now, most = self._form, time.monotonic(), seen.limits.memory_limit

@@ -85,3 +85,22 @@ def test_the_mark_of_a_recorder_that_ran_before_the_agent_is_no_peak():
 def test_unwritten_pages_that_the_limit_made_active_are_no_working_set(reached_limit, mib):
     writing = use(60, 64, 1000, reused=44 * MIB, unwritten=48 * MIB)
     assert WorkingSet().measure(writing, 0.0, reached_limit=reached_limit) == mib * MIB
+
+
+def test_file_names_that_the_kernel_has_dropped_are_no_peak():
+    peaks = RecentPeaks()
+    peaks.seen(MemoryUse(2 * MIB, reclaimable=20 * MIB, highest=22 * MIB, faults=500), 0.0)
+    assert peaks.seen(MemoryUse(2 * MIB, highest=64 * MIB, faults=500), 1.0) == 2 * MIB
+
+
+@pytest.mark.parametrize(
+    ("unwritten", "reads", "active", "mib"),
+    [(30, 1, 0, 3), (30, 3, 0, 253), (30, 1, 120, 253), (0, 1, 0, 253)],
+    ids=["read once", "read three times", "a database with cache hits", "a neighbour wrote"],
+)
+def test_the_first_read_of_a_download_is_no_working_set(unwritten, reads, active, mib):
+    meter, pages = WorkingSet(), 600 * MIB // mmap.PAGESIZE
+    meter.measure(use(0, 3, 0), 0.0)
+    meter.measure(use(250, 256, 0, unwritten=unwritten * MIB, dirtied=pages), 1.0)
+    reading = use(250, 256, 0, dirtied=pages, refaults=reads * pages, reused=active * MIB)
+    assert meter.measure(reading, 2.0) == mib * MIB
