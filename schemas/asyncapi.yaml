@@ -6104,6 +6104,11 @@ components:
           description: 'what created it; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Deployment'
+        memory_max:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: its present maximum, MiB, if it needs the label memory-max to keep that with these limits
       type: object
       required:
       - observed_s

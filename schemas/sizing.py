@@ -21,3 +21,7 @@ class Recommendation(Message):
     recommended: Limits = Field(description="the limits to create it with")
     message: Text = Field("", description="why, and whether there is too little data")
     deployment: Deployment | None = Field(None, description="what created it; absent: not known")
+    memory_max: Count | None = Field(
+        None,
+        description="its present maximum, MiB, if it needs the label memory-max to keep that with these limits",
+    )

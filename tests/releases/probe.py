@@ -118,6 +118,15 @@ def _command(parameters):
     }
 
 
+def printed(entry, calls):
+    """The exit code and the standard output of each call."""
+    from typer.testing import CliRunner
+
+    app = importlib.import_module(entry).app
+    results = (CliRunner().invoke(app, words, catch_exceptions=False) for words in calls)
+    return [(one.exit_code, one.stdout) for one in results]
+
+
 def topics():
     """For each topic: how it is carried, and the JSON Schema of its message."""
     from schemas.topics import TOPICS
@@ -184,6 +193,7 @@ def main():
         "defined": lambda: defined(argument),
         "described": lambda: described(argument),
         "commands": lambda: commands(entry),
+        "printed": lambda: printed(entry, argument),
         "topics": topics,
         "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),

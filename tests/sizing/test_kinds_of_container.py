@@ -82,3 +82,17 @@ def test_a_model_is_known_by_its_label_if_the_agent_is_older():
     app = Observed()
     deploy(app, "hud_main", labels={MODEL_LABEL: "hud"})
     assert app.run(10, name="hud_main").deployment == Deployment(tool="pullpiri", name="hud", member="main")
+
+
+@pytest.mark.parametrize(
+    ("labels", "falls"),
+    [({"class": "service"}, True), ({"class": "service", "memory-max": "2Gi"}, False), ({}, False)],
+)
+def test_less_memory_comes_with_the_label_that_keeps_the_maximum(labels, falls):
+    with closing(QueueVehicle()) as car:
+        car.serve("web", 100, labels, threshold_ms=0, load=0.01, cost_s=0.002)
+        car.wait(5)
+        told = car.all(Recommendation, "web")[-1]
+    most = 4 * told.current.memory_limit
+    assert told.recommended.memory_limit < told.current.memory_limit
+    assert (told.memory_max, f"memory-max={most}Mi" in told.message) == (most if falls else None, falls)

@@ -32,6 +32,10 @@ def test_files_that_did_not_fit_give_at_least_until_they_were_seen_to_fit():
     assert "at least" not in told.message
 
 
+def test_refaults_without_a_working_set_are_no_need():
+    assert Observed().run(10, memory=5, memory_refaults=9000, limits=TIGHT).recommended.memory_limit == 16
+
+
 def test_a_recorder_that_once_reads_its_own_code_again_needs_no_cache():
     app = Observed()
     app.run(1, memory=5, memory_refaults=200, memory_fill_percent=100, limits=TIGHT)
@@ -149,7 +153,7 @@ def test_a_file_of_version_1_keeps_every_value(tmp_path):
         assert (told.observed_s, told.recommended) == (7200, Limits(cpu_limit=110, memory_limit=132))
         stored = json.loads(file.execute("SELECT body FROM records").fetchone()[0])
         assert stored == stored | body | {"image_id": "one"}
-        assert file.execute("PRAGMA user_version").fetchone() == (5,)
+        assert file.execute("PRAGMA user_version").fetchone() == (6,)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import NamedTuple
 import pytest
 import yaml
 
-from tests.system.test_readme_example import typed
+from tests.system.test_readme_example import example, typed
 from tests.test_readme import MANUAL, blocks
 
 PAGE = MANUAL / "getting-started.md"
@@ -26,6 +26,7 @@ kernel() {  # waits for a condition, as a reader would
     echo "kernel: $web_cpu $web_weight $web_memory $job_cpu $job_weight $job_memory"
 }
 """
+[PEAK] = (line for line in example()[1].splitlines() if "survived" in line)
 BORROWS = "job_cpu > 100 && job_weight <= 2"
 STEPS = {
     "up": None,
@@ -69,6 +70,8 @@ def test_a_stack_is_raised_gets_the_advised_limits_and_returns_to_them(tmp_path)
     steps = zip(STEPS.items(), blocks(PAGE, "sh"), strict=True)
     script = {name: f"{step}kernel '{awaited}'\n" if awaited else step for (name, awaited), step in steps}
     script["up"] = KERNEL + script["up"]
+    script["remove"] = f"{PEAK}\n{script['remove']}"
+    script["scale"] += "piriscale resume\n"
     script["message"] += "sleep 2\n"  # the action ends while the reader types
     script |= {"file": "cat advice.yaml\n", "afterwards": "command piriscale status || true\n"}
     printed = dict(zip(script, typed(script.values(), tmp_path), strict=True))
@@ -83,6 +86,8 @@ def test_a_stack_is_raised_gets_the_advised_limits_and_returns_to_them(tmp_path)
 
     advice = advised(printed["file"])
     assert advice["web"][0] > 100
+    assert 4 * advice["web"][1] < 120 and "survived" in printed["remove"], "its label keeps its maximum"
+    assert re.findall(r"# (\w+): .*memory-max=256Mi", printed["file"]) == ["job"]
     assert advice["job"][0] == 100
     assert advice["job"][1] < 64
     assert {name: (one["undo"].cpu, one["undo"].memory) for name, one in (("web", web), ("job", job))} == advice

@@ -3,6 +3,8 @@
 import itertools
 import json
 import os
+import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -14,8 +16,9 @@ import pytest
 
 from components.tools.cli.demo.private_podman import IMAGE
 from tests.fixtures.broker import free_port
-from tests.fixtures.programs import python, sqlite
+from tests.fixtures.programs import program, python, sqlite
 from tests.node_agent.updater import wait_for
+from tests.requirements import require
 from tests.system.bench import NODE, running
 
 MIB = 2**20
@@ -196,3 +199,69 @@ def test_a_low_priority_yields_memory_before_a_high_one_is_killed(own_podman, he
         wait_for(lambda: job.memory > 192 * MIB, "the job has its extra", 30)
         grow(application)
         assert job.memory < 138 * MIB
+
+
+DOWNLOAD = """
+import time
+time.sleep(3)
+with open("/data", "wb", 0) as file:
+    for _ in range({mib} * 16):
+        file.write(bytes(64 << 10))
+        time.sleep(0.0002)
+for _ in range({reads}):
+    with open("/data", "rb", 0) as file:
+        while file.read(1 << 20):
+            time.sleep(0.01)
+open("/done", "w").close()
+time.sleep(999)
+"""
+LOOKS_UP = """
+import os, time
+for count in (400_000, 150_000, 150_000, 150_000):
+    os.mkdir("/names")
+    for number in range(count):
+        os.access(f"/names/{number:0100}", os.F_OK)
+    os.rmdir("/names")  # the kernel forgets them all at once
+    time.sleep(0.7)
+open("/done", "w").close()
+time.sleep(999)
+"""
+
+
+def final_advice(bench, box):
+    wait_for(Path(f"/proc/{box.pid}/root/done").exists, "its work is done", 300)
+    [told] = json.loads(recommend(bench, "--json"))["workloads"]
+    return told
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("limit", [32, 256, 1024])
+def test_a_download_that_is_read_once_is_no_need(own_podman, vehicle, limit):
+    box = python(own_podman, "job", DOWNLOAD.format(mib=600, reads=1), memory_mib=limit)
+    assert final_advice(vehicle, box)["recommended"]["memory_limit"] <= 32
+
+
+@pytest.mark.extended
+def test_a_download_that_is_read_again_and_again_is_a_need(own_podman, vehicle):
+    box = python(own_podman, "job", DOWNLOAD.format(mib=100, reads=15), memory_mib=64)
+    assert final_advice(vehicle, box)["recommended"]["memory_limit"] >= 100
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("limit", [48, 256])
+def test_the_names_of_missing_files_are_no_need(own_podman, vehicle, limit):
+    box = python(own_podman, "finder", LOOKS_UP, memory_mib=limit, labels={"piriscale.class": "service"})
+    told = final_advice(vehicle, box)
+    assert told["recommended"]["memory_limit"] <= 24 and "ran out" not in told["message"]
+    assert box.memory == limit * MIB
+
+
+@pytest.mark.extended
+def test_a_node_container_without_limits_gets_the_reason_for_no_advice(own_podman, vehicle):
+    require(shutil.which("node") is not None, "node (apt-get install nodejs)")
+    job = {"piriscale.class": "background"}
+    program(own_podman, "ui", "/usr/bin/node", "-e", "setInterval(() => {}, 100)", labels=job)
+    python(own_podman, "other", "import time; time.sleep(999)")
+    advice(vehicle, "other", lambda told: told["recommended"])
+    advice(vehicle, "ui", lambda told: told["observed_s"] and not told["recommended"])
+    assert re.search("no recommendation for ui .*Node sizes its heap", recommend(vehicle))

@@ -82,7 +82,12 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
     )
     for sample in metrics.containers:
         if workload := state.known(metrics.node, sample.workload_id):
-            state.sizing.classify(workload.node, workload.name, background=workload.policy.background)
+            state.sizing.classify(
+                workload.node,
+                workload.name,
+                background=workload.policy.background,
+                max_memory_factor=_max_memory_factor(state, workload),
+            )
             _note_outgrowth(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
             _note_fast_growth(state, workload, sample, work.at)
@@ -126,6 +131,17 @@ def _note_outgrowth(state: State, workload: Workload, sample: ContainerUse, now:
     if (outgrown_mib := limit if steady else None) != workload.outgrown_mib:
         workload.outgrown_mib = outgrown_mib
         state.mark_changed(workload)
+
+
+def _max_memory_factor(state: State, workload: Workload) -> float | None:
+    """The multiple of its baseline to which its memory may be raised; None: no such multiple applies."""
+    policy, labels, of_models = workload.policy, workload.labels, state.settings.pullpiri.max_factor
+    if not workload.watched or (labels and (labels.untouchable or labels.memory_max)):
+        return None
+    if policy.max.memory_limit is None:
+        return policy.max_memory_factor
+    is_from_model = of_models and policy.max.memory_limit == int((policy.baseline.memory_limit or 0) * of_models)
+    return of_models if is_from_model else None
 
 
 def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: float) -> None:

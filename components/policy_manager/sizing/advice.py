@@ -35,10 +35,11 @@ _HEAP_OPTIONS: Final = {
 def advise(node: str, workload: str, record: Profile) -> Recommendation:
     """The recommendation for the present mode."""
     if record.deployment is not None and record.deployment.tool == "pause":
-        cpu, memory, reasons = 0, 0, ["a pod's pause container needs no limits"]
+        cpu, memory, memory_max, reasons = 0, 0, None, ["a pod's pause container needs no limits"]
     else:
         (cpu, cpu_why), (memory, memory_why) = _cpu_advice(record), _memory_advice(record)
-        reasons = [cpu_why, memory_why, *_doubts(record), f"in mode {record.mode}" if record.mode else ""]
+        memory_max, falls = _falling_maximum(record, memory)
+        reasons = [cpu_why, memory_why, falls, *_doubts(record), f"in mode {record.mode}" if record.mode else ""]
     return Recommendation(
         node=node,
         workload_id=workload,
@@ -48,7 +49,18 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
         recommended=Limits(cpu_limit=cpu or None, memory_limit=memory or None),
         message="; ".join(filter(None, reasons)),
         deployment=record.deployment,
+        memory_max=memory_max,
     )
+
+
+def _falling_maximum(record: Profile, memory: int) -> tuple[int | None, str]:
+    """The present maximum in MiB if the advised limit would lower it, and a remark that says so."""
+    own, factor = record.baseline.memory_limit or 0, record.max_memory_factor
+    if factor is None or not 0 < memory < own:
+        return None, ""
+    now, then = (min(math.floor(limit * factor), LARGEST_QUANTITY) for limit in (own, memory))
+    falls = f"its maximum would fall from {MEMORY.words(now)} to {MEMORY.words(then)}"
+    return now, f"{falls}: keep it with the label piriscale.memory-max={now}Mi"
 
 
 def _cpu_advice(record: Profile) -> tuple[int, str]:

@@ -149,11 +149,13 @@ class Profile:
     heap: Heap | None = None
     deployment: Deployment | None = None
     background: bool = False
+    max_memory_factor: float | None = None
+    """Its maximum is this multiple of its memory baseline; None: its maximum does not depend on the baseline."""
 
     def emptied(self) -> "Profile":
         """A profile of the same container that has learnt nothing yet."""
         of_run = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
-        kept = (*of_run, "heap", "deployment", "background")
+        kept = (*of_run, "heap", "deployment", "background", "max_memory_factor")
         return Profile(self.baseline, **{name: getattr(self, name) for name in kept})
 
     @property

@@ -44,7 +44,7 @@ FORGET_S: Final = (3600.0, 7 * 86_400.0)
 """A workload is forgotten when its node ran without it for 100 times its observed time, within these bounds."""
 
 _PAUSE_NAME: Final = re.compile(r"[0-9a-f]{12}-infra")
-_SUBSTANCE: Final = attrgetter("recommended", "current", "name", "deployment")
+_SUBSTANCE: Final = attrgetter("recommended", "current", "name", "deployment", "memory_max")
 
 
 class Sizing:
@@ -163,11 +163,13 @@ class Sizing:
             record.baseline = baseline
             self._changed((node, workload))
 
-    def classify(self, node: str, workload: str, *, background: bool) -> None:
-        """Note whether a workload is a background job."""
+    def classify(
+        self, node: str, workload: str, *, background: bool, max_memory_factor: float | None = None
+    ) -> None:
+        """Note whether a workload is a background job, and how its maximum follows its memory baseline."""
         record = self._records.get((node, workload))
-        if record is not None and record.background != background:
-            record.background = background
+        if record is not None and (record.background, record.max_memory_factor) != (background, max_memory_factor):
+            record.background, record.max_memory_factor = background, max_memory_factor
             self._changed((node, workload))
 
     def follow(self, plans: Iterable[WorkloadDemand]) -> None:

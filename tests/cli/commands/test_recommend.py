@@ -12,12 +12,14 @@ from components.common.pullpiri.models import read_models
 from components.tools.cli.commands.recommend import Format, lines
 from schemas.codec import encode
 from schemas.limits import Amount, Limits
+from schemas.node import Deployment, Heap
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.sizing import Recommendation
 from tests.cli.system import NODE, configuration, until
 from tests.compose.quadlet import quadlet, units_of
 from tests.fixtures.broker import running_broker
 from tests.fixtures.plain import PlainClient
+from tests.sizing.test_safety import deploy
 from tests.sizing.test_sizing import Observed
 
 ADVISED = Limits(cpu_limit=1250, memory_limit=96)
@@ -139,3 +141,21 @@ def test_a_data_folder_alone_gives_the_advice_and_stays_as_it_is(tmp_path):
     (data / "policy_manager-sizing.sqlite3").write_text("no database")
     broken = settings.cli("recommend", "--data", str(data))
     assert (broken.exit_code, "cannot read" in broken.stderr) == (1, True)
+
+
+@pytest.mark.parametrize(
+    "flags", [[], ["--json"], ["--format=compose", "--bare"], *([f"--format={one}"] for one in Format)]
+)
+def test_every_format_names_a_falling_maximum_and_why_a_container_is_left_out(tmp_path, flags):
+    app, settings = Observed(tmp_path / "copy/policy_manager-sizing.sqlite3"), configuration(tmp_path)
+    deploy(app, "app", deployment=Deployment(tool="compose", name="car", member="app"))
+    app.sizing.classify(NODE, "app", background=False, max_memory_factor=4)
+    app.run(10)
+    deploy(app, "ui", heap=Heap(runtime="node"))
+    app.sizing.baseline(NODE, "ui", Limits())
+    app.run(10, name="ui", limits=Limits(), cpu_pressure_percent=50)
+    app.sizing.close()
+    of_all, of_ui = (settings.cli("recommend", *name, f"--data={tmp_path}/copy", *flags) for name in ([], ["ui"]))
+    assert "piriscale.memory-max=2048Mi" in of_all.output
+    assert "Node sizes its heap" in of_all.output and "Node sizes its heap" in of_ui.output
+    assert (of_all.exit_code, of_ui.exit_code) == (0, 0 if "--json" in flags else 1)

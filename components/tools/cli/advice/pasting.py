@@ -23,7 +23,7 @@ def print_to_paste(form: Format, chosen: Sequence[Recommendation], nodes: Nodes,
     warnings = list(nodes.warnings(shown))
     notes = [*warnings, common]
     if not own:
-        body = _bare_lines(form, shown)
+        body = _plain_lines(form, shown)
         notes.append(f"no container here is known to be from {_SOURCES[form]}" if form in _SOURCES else "")
     else:
         body = override_files(shown, nodes) if form is Format.COMPOSE else model_blocks(shown, models)
@@ -34,11 +34,30 @@ def print_to_paste(form: Format, chosen: Sequence[Recommendation], nodes: Nodes,
     for line in (*map(comment, filter(None, notes)), *body):
         print(line, file=sys.stderr if stands_alone and line.startswith("#") else sys.stdout)
     if not stands_alone and not sys.stdout.isatty():  # nobody may read the file before it is applied
-        for warning in warnings:
+        for warning in (*warnings, *_lost_maxima(shown)):
             print(warning, file=sys.stderr)
 
 
-def _bare_lines(form: Format, chosen: Sequence[Recommendation]) -> Iterator[str]:
+def print_bare(form: Format, chosen: Sequence[Recommendation], nodes: Nodes) -> None:
+    """Print one comment and the limits for every container, whichever tool created it."""
+    for one in chosen:
+        print(
+            comment(f"{one.workload_id} on {one.node}: {one.message}"),
+            file=sys.stdout if chosen[1:] else sys.stderr,
+        )
+        print(lines(form, one.recommended))
+    for warning in nodes.warnings(chosen):
+        print(warning, file=sys.stderr)
+
+
+def _lost_maxima(chosen: Sequence[Recommendation]) -> Iterator[str]:
+    for one in chosen:
+        if one.memory_max:
+            label = f"piriscale.memory-max={one.memory_max}Mi"
+            yield f"{one.workload_id} on {one.node}: its maximum falls too; keep it with the label {label}"
+
+
+def _plain_lines(form: Format, chosen: Sequence[Recommendation]) -> Iterator[str]:
     for one in chosen:
         deployment = one.deployment or UNKNOWN
         unit = f" ({deployment.name})" if deployment.tool in ("quadlet", "systemd") else ""

@@ -16,7 +16,8 @@ from components.common.settings import Settings
 from components.policy_manager.sizing.store import file_beside, read_recommendations
 from components.tools.cli.advice import compose
 from components.tools.cli.advice.fit import Nodes, key_of
-from components.tools.cli.advice.pasting import print_to_paste
+from components.tools.cli.advice.pasting import print_bare, print_to_paste
+from components.tools.cli.advice.spelling import UNKNOWN
 from components.tools.cli.advice.spelling import Format as Format  # noqa: PLC0414 - it was released here
 from components.tools.cli.advice.spelling import lines as lines  # noqa: PLC0414
 from components.tools.cli.advice.tables import print_csv, print_table
@@ -32,7 +33,8 @@ from schemas.sizing import Recommendation
 from schemas.topics import Role
 
 RESET_WITHIN_S: Final = 10.0
-_KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message"}
+_NONE_YET: Final = "no recommendation yet: policy_manager needs a few seconds of a running container"
+_KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message", "memory_max"}
 
 
 def recommend(
@@ -45,6 +47,9 @@ def recommend(
     form: Annotated[
         Format | None, typer.Option("--format", case_sensitive=False, help="Print lines to paste, or CSV.")
     ] = None,
+    bare: Annotated[
+        bool, typer.Option("--bare", help="With --format: only the limits, of every container.")
+    ] = False,
     as_json: Json = False,
     reset: Annotated[
         str | None, typer.Option(metavar="WORKLOAD", help="Forget what was learnt of it, and begin anew.")
@@ -58,31 +63,55 @@ def recommend(
     workload = one_workload(name, workload)
     if as_json and form:
         raise UsageError("choose one of --json and --format")
+    if bare and form in (None, Format.CSV):
+        raise UsageError("--bare needs --format compose, pullpiri, podman or quadlet")
     if reset is not None:
         if workload or project or form or as_json or data:
             raise UsageError("--reset asks the running policy_manager, and takes only --node beside it")
         _reset(settings, node, reset)
         return
     heard = _gather(settings, data)
-    known = [one for one in _choose(heard, None, None) if not one.recommended.empty]
-    chosen = _choose(known, node, workload)
-    if project is not None:
-        chosen = [one for one in chosen if compose.project_of(one) == project]
+    every = _choose(heard, None, None)
+    known = [one for one in every if not one.recommended.empty]
+    chosen = _choose(known, node, workload, project)
+    left_out = [one for one in _choose(every, node, workload, project) if one.recommended.empty]
     nodes = Nodes(heard)
     if as_json:
-        workloads = [one.model_dump(include=_KEYS, exclude_none=True) for one in chosen]
-        print(json.dumps({"workloads": workloads, "nodes": nodes.as_json(chosen)}))
-    elif not known:
-        raise CliError("no recommendation yet: policy_manager needs a few seconds of a running container")
-    elif not chosen:
+        print(
+            json.dumps(
+                {"workloads": _as_json(chosen), "nodes": nodes.as_json(chosen), "left_out": _as_json(left_out)}
+            )
+        )
+        return
+    if not chosen:
         of_project = f" of the compose project {project}" if project else ""
-        raise CliError(f"no recommendation for {workload or 'a workload'}{of_project} on {node or 'any node'}")
+        unknown = f"no recommendation for {workload or 'a workload'}{of_project} on {node or 'any node'}"
+        raise CliError(". ".join(map(_why_left_out, left_out)) or (unknown if known else _NONE_YET))
+    _print(form, chosen, nodes, settings, bare=bare)
+    for one in left_out:
+        if (one.deployment or UNKNOWN).tool != "pause":
+            print(_why_left_out(one), file=sys.stderr if form else sys.stdout)
+
+
+def _print(
+    form: Format | None, chosen: Sequence[Recommendation], nodes: Nodes, settings: Settings, *, bare: bool
+) -> None:
+    if form is None:
+        print_table(chosen, nodes)
     elif form is Format.CSV:
         print_csv(chosen, nodes)
-    elif form:
-        print_to_paste(form, chosen, nodes, settings.pullpiri.models)
+    elif bare:
+        print_bare(form, chosen, nodes)
     else:
-        print_table(chosen, nodes)
+        print_to_paste(form, chosen, nodes, settings.pullpiri.models)
+
+
+def _as_json(chosen: Sequence[Recommendation]) -> list[dict[str, object]]:
+    return [one.model_dump(include=_KEYS, exclude_none=True) for one in chosen]
+
+
+def _why_left_out(one: Recommendation) -> str:
+    return printable(f"no recommendation for {one.workload_id} on {one.node}: {one.message}")
 
 
 def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
@@ -105,13 +134,16 @@ def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
         ) from error
 
 
-def _choose(heard: Sequence[object], node: str | None, workload: str | None) -> list[Recommendation]:
+def _choose(
+    heard: Sequence[object], node: str | None, workload: str | None, project: str | None = None
+) -> list[Recommendation]:
     """The recommendations of a container with this name, else of all with this stable name."""
     on_node = sorted(
         (one for one in heard if isinstance(one, Recommendation) and node in (None, one.node)), key=key_of
     )
     exact = [one for one in on_node if workload in (None, one.workload_id)]
-    return exact or [one for one in on_node if one.name == workload]
+    named = exact or [one for one in on_node if one.name == workload]
+    return [one for one in named if project in (None, compose.project_of(one))]
 
 
 def _reset(settings: Settings, node: str | None, workload: str) -> None:
