@@ -2,8 +2,10 @@
 
 import json
 
+from broker.access import COMPONENTS
 from tests.cli.system import NODE, configuration, get, status, until
-from tests.fixtures.broker import running_broker
+from tests.fixtures.broker import free_port, running_broker
+from tests.security.secured import secured
 
 CONTROL = ("resource_manager", "action_controller", "policy_manager", "monitoring_server", "metrics_adapter")
 
@@ -35,6 +37,26 @@ def test_a_component_that_cannot_start_is_reported_and_joins_the_others_later(tm
             for name in CONTROL:
                 assert f'piriscale_component_up{{component="{name}"}} 1.0' in get(port, "/metrics")[1]
             assert child.end() == 0
+
+
+def test_on_a_locked_broker_each_has_its_own_identity_and_a_missing_key_stops_no_other(tmp_path, monkeypatch):
+    monkeypatch.setenv("PIRISCALE_IDENTITY", "cli/alice")
+    late = {"resource_manager", "monitoring_server", "dashboard"}
+    names = {*CONTROL, "debug_tap", "dashboard"}
+    with secured([*map(str, COMPONENTS), f"metrics_adapter/{NODE}", "cli/alice"]) as broker:
+        files = (f'{one}_file = "{broker.certificates}/{{identity}}/{one}.pem"' for one in ("ca", "cert", "key"))
+        url = f"mqtts://localhost:{broker.port}"
+        settings = configuration(tmp_path, url=url, broker=f"tls = {{ {', '.join(files)} }}")
+        settings.path.write_text(settings.path.read_text().replace("port = 0", f"port = {free_port()}"))
+        for name in late:
+            (broker.certificates / name).rename(broker.certificates / f"{name}.away")
+        with settings.child("run", *names) as child:
+            until(lambda: ready(settings) == names - late, "those with a key work")
+            for name in late:
+                (broker.certificates / f"{name}.away").rename(broker.certificates / name)
+            until(lambda: ready(settings) == names, "all work")
+            assert child.end() == 0
+        assert [name for name in names if f"u'{name}" not in broker.log] == []
 
 
 def test_it_ends_with_every_cause_if_no_component_can_start(tmp_path):
