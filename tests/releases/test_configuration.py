@@ -111,7 +111,7 @@ def test_each_changed_default_is_on_the_upgrade_page(release, tmp_path):
     (file := tmp_path / "piriscale.toml").write_text('[[policy]]\n[[monitoring.thresholds]]\nworkload = "*"\n')
     before = release.probe("settings", [str(file)])
     changed = differences(before, OURS.probe("settings", [str(file), before]))
-    page = (ROOT / "components/docs/upgrading.md").read_text()
+    page = "".join(file.read_text() for file in ROOT.glob("components/docs/upgrading*.md"))
     assert release.name not in (FIRST, SECOND) or ".policy.restore_after_s" in changed
     assert [key for key in changed if f"{key.rpartition('.')[2]} = " not in page] == []
 

@@ -91,5 +91,5 @@ def test_each_kind_of_source_is_compared_with_both_releases(released):
 
 
 def test_each_changed_default_is_on_the_upgrade_page():
-    page = (ROOT / "components/docs/upgrading.md").read_text()
+    page = "".join(file.read_text() for file in ROOT.glob("components/docs/upgrading*.md"))
     assert [one.key for one in ALLOWED if one.key not in page] == []

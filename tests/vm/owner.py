@@ -37,6 +37,7 @@ Environment=XDG_STATE_HOME={state}
 ExecStart=
 ExecStart=/usr/bin/piriscale up --config {state}/piriscale.toml
 MemoryHigh=infinity
+TimeoutStartSec=infinity
 """
 """Eight emulated processes take ten minutes to start. So one runs all; for root, in the sandbox of the agent."""
 KERNEL = """

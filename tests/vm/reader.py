@@ -14,6 +14,10 @@ SUDO: Final = 'sudo() { "$@"; }'
 """The machine has none, and root needs none."""
 PATIENT: Final = r"sed -i '/^\[node_agent\]/a metrics_interval_s = 5'"
 """For a file of configuration: an emulated machine is slow to measure."""
+SLOW_STARTS: Final = (
+    r"printf '[Service]\nTimeoutStartSec=20min\n' | install -Dm644 /dev/stdin /etc/systemd/system/service.d/t.conf"
+)
+"""Beside seven other emulated components, the agent may need more time to start than its unit allows."""
 BUSY_PID: Final = "$(pgrep -nf '^busybox sh -c while')"
 """Of the one busy container."""
 QUOTA: Final = f"cat /sys/fs/cgroup$(cut -d: -f3 /proc/{BUSY_PID}/cgroup)/cpu.max"

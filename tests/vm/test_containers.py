@@ -19,7 +19,7 @@ from tests.vm import checkout
 from tests.vm.columns import DEBIAN_13
 from tests.vm.fleet import CHECKOUT, IMAGE, IMPORT_IMAGE, can_build
 from tests.vm.machine import Machine, build_image
-from tests.vm.reader import PATIENT, blocks, do, get, until, until_enforced
+from tests.vm.reader import PATIENT, SLOW_STARTS, blocks, do, get, until, until_enforced
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800), pytest.mark.usefixtures("in_order")]
 
@@ -151,7 +151,7 @@ def test_compose_is_taken_down_and_no_service_had_to_restart(machine: Machine) -
 
 
 def test_an_application_beside_the_quadlets_gets_more_cpu_in_the_kernel(machine: Machine) -> None:
-    do(machine, f"systemctl set-environment {NO_TIMERS}")
+    do(machine, f"systemctl set-environment {NO_TIMERS}; {SLOW_STARTS}")
     do(machine, blocks("compose/README.md", "## As quadlets")[0])
     do(machine, BUSY)
     until_enforced(machine, 100, SLOW)

@@ -15,7 +15,7 @@ from tests.vm import checkout
 from tests.vm.columns import DEBIAN_13, USER
 from tests.vm.fleet import CHECKOUT, can_build
 from tests.vm.machine import Machine, build_image
-from tests.vm.reader import BUSY_PID, PATIENT, blocks, do, get, until, until_enforced
+from tests.vm.reader import BUSY_PID, PATIENT, SLOW_STARTS, blocks, do, get, until, until_enforced
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800), pytest.mark.usefixtures("in_order")]
 
@@ -74,6 +74,7 @@ UNITS: Final = (
 )
 ALL: Final = " ".join(UNITS)
 PORTS: Final = range(9471, 9479)
+SMALL_PORTS: Final = (9470, 9477)
 NEXT_VERSION: Final = f"""
 dpkg-deb --raw-extract piriscale_{__version__}_all.deb next
 sed -i 's/^Version: .*/Version: {__version__}.1/' next/DEBIAN/control
@@ -99,16 +100,16 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
         yield machine
 
 
-def until_healthy(machine: Machine) -> None:
-    for port in PORTS:
+def until_healthy(machine: Machine, ports=PORTS) -> None:
+    for port in ports:
         until(machine, get(port, "healthz"))
 
 
-def until_confirmed(machine: Machine) -> None:
+def until_confirmed(machine: Machine, ports=PORTS) -> None:
     """The kernel enforces the higher limit, and ResourceManager desires it and knows that it is in force."""
-    until_healthy(machine)
+    until_healthy(machine, ports)
     until_enforced(machine, 100)
-    metrics = get(PORTS[0], "metrics")
+    metrics = get(ports[0], "metrics")
     until(machine, f"{metrics} | grep '^piriscale_desired_cpu_cores.*navigation'", "} 0.1\n")
     until(machine, f"{metrics} | grep '^piriscale_sync_state.*\"SYNCHRONIZED'", "} 1.0\n")
 
@@ -145,10 +146,15 @@ def test_a_container_of_ones_own_is_scaled_and_up_leaves_nothing(machine: Machin
 
 def test_started_as_services_all_is_well(machine: Machine) -> None:
     _build, _install, *start = blocks(DOCUMENT, "On Debian 13")[0].splitlines()
-    do(machine, f"systemctl unmask mosquitto; {PATIENT} {CONFIGURATION}")
+    do(machine, f"{SLOW_STARTS}; systemctl unmask mosquitto; {PATIENT} {CONFIGURATION}")
     do(machine, "\n".join(start))
-    until_healthy(machine)
+    until_healthy(machine, SMALL_PORTS)
     until(machine, blocks(DOCUMENT, "check that it runs")[0], "all is well")
+
+
+def test_the_separate_units_take_over(machine: Machine) -> None:
+    do(machine, "systemctl disable --now piriscale-small.target; systemctl enable --now piriscale.target")
+    until_healthy(machine)
 
 
 def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -> None:
@@ -216,6 +222,15 @@ def test_an_upgrade_keeps_what_is_desired_and_runs_the_new_version(machine: Mach
 def test_after_a_reboot_limits_and_states_are_as_before(machine: Machine) -> None:
     machine.reboot()
     until_confirmed(machine)
+
+
+def test_the_small_target_ends_the_separate_units_and_keeps_their_state(machine: Machine) -> None:
+    """The broker is locked. A start of the agent pulls in the separate adapter, which must not run."""
+    for command in ("start piriscale-small.target", "restart piriscale-agent"):
+        do(machine, f"systemctl {command}")
+        until_confirmed(machine, SMALL_PORTS)
+        assert "active" not in of_units(machine, "ActiveState")[: len(UNITS) - 1]
+    assert [each["state"] for each in status(machine)["components"]] == ["ready"] * len(UNITS)
 
 
 def test_a_purge_leaves_nothing(machine: Machine) -> None:
