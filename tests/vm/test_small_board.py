@@ -29,7 +29,7 @@ class TestIdle:
 
     def test_the_watcher_has_priority_and_is_protected_from_reclaim(self, found):
         assert found["niceness"] < 0
-        assert found["weight"] > DEFAULT_WEIGHT
+        assert found["weights"]["piriscale-agent.service"] > DEFAULT_WEIGHT
         assert found["protected_mib"] >= found["anonymous_mib"]["piriscale-agent"]
 
 

@@ -33,7 +33,7 @@ def _watcher():
     protected = (max(int((one / f"memory.{kind}").read_text()) for kind in ("min", "low")) for one in levels)
     return {
         "niceness": os.getpriority(os.PRIO_PROCESS, pid),
-        "weight": min(int((one / "cpu.weight").read_text()) for one in levels),
+        "weights": {one.name: int((one / "cpu.weight").read_text()) for one in levels},
         "protected_mib": min(protected) >> 20,
     }
 

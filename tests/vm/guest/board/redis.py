@@ -28,6 +28,19 @@ Restart={{restart}}
 [Install]
 WantedBy=multi-user.target
 """
+AWAKE = Path("/etc/systemd/system/awake.service")
+AWAKE_TEXT = """
+[Unit]
+DefaultDependencies=no
+[Service]
+ExecStart=sha256sum /dev/zero
+Slice=-.slice
+CPUWeight=idle
+[Install]
+WantedBy=sysinit.target
+"""
+"""While the processor is idle, the board's clock jumps to the next timer. Each read from the disk would then take
+a random time, and a boot would seem three times as long. This unit uses up the idle time until Redis answers."""
 
 
 def define(_stage, mib, ordered):
@@ -40,8 +53,9 @@ def define(_stage, mib, ordered):
 def fill(stage):
     DATA.mkdir()
     (DATA / "redis.conf").write_text('port 0\nunixsocket /data/socket\ndir /data\nsave ""\n')
+    AWAKE.write_text(AWAKE_TEXT)
+    run("systemctl", "enable", AWAKE.name)  # this also reloads the quadlets
     run("sync")
-    run("systemctl", "daemon-reload")
     run("systemctl", "start", "cache")
     stage.await_watched("cache")
     until(lambda: _ask("PING") == "PONG", "Redis answers")
@@ -60,6 +74,7 @@ def after_boot(stage):
     """All times are seconds since the kernel started."""
     stage.began -= time.monotonic()
     until(lambda: time.sleep(1) or _ask("DBSIZE").isdigit() or _has_failed(), "Redis answers or fails", 120)
+    run("systemctl", "stop", AWAKE.name)
     log = run("journalctl", "-b", "-o", "short-monotonic", "-u", "cache")
     ready = re.findall(r"\[ *([\d.]+)\].*Ready to accept", log)
     time.sleep(RUNS_ON_S)  # the control plane starts meanwhile, and must not take the memory away
@@ -76,7 +91,7 @@ def remove(_stage):
     run("systemctl", "stop", "cache", check=False)
     QUADLET.unlink()
     shutil.rmtree(DATA)
-    run("systemctl", "daemon-reload")
+    run("systemctl", "disable", AWAKE.name)
     return {}
 
 
