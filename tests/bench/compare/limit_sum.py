@@ -1,6 +1,7 @@
 """The highest sum of memory limits in a run. The emulated board uses this too."""
 
 import threading
+import time
 
 LOOK_S = 0.01
 
@@ -9,7 +10,7 @@ class LimitSum:
     """A context manager that follows the sum of the containers' memory limits in the kernel's files."""
 
     def __init__(self, boxes):
-        self.highest_mib = 0
+        self.highest_mib, self.highest_at, self.highest_limits = 0, time.monotonic(), []
         self._boxes, self._ended = boxes, threading.Event()
         self._thread = threading.Thread(target=self._follow)
 
@@ -26,7 +27,7 @@ class LimitSum:
             limits = list(map(_limit_mib, self._boxes))
             # One limit may fall and another rise while they are read, so a new record must be read twice.
             if sum(limits) > self.highest_mib and limits == list(map(_limit_mib, self._boxes)):
-                self.highest_mib = sum(limits)
+                self.highest_mib, self.highest_at, self.highest_limits = sum(limits), time.monotonic(), limits
 
 
 def _limit_mib(box):

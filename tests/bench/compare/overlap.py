@@ -69,7 +69,8 @@ def play(contender, seed, plan):
                 result.wrong.append("Podman did not log its requests")
             if limits.highest_mib > load.NODE_MIB:
                 result.wrong.append(f"the limits added up to {limits.highest_mib:g} of {load.NODE_MIB} MiB")
-        result.events = sorted([*messages.events(began), *played.events])
+        highest = (limits.highest_at - began, f"highest sum: {limits.highest_limits}")
+        result.events = sorted([*messages.events(began), *played.events, highest])
     return result
 
 
@@ -78,7 +79,7 @@ COMPARISON = Comparison(
     in_turns(play),
     (KILLS, TOO_SLOW, LIMITS, CALLS, SCALINGS, INSTANT),
     full=Plan(
-        (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS),
+        (Contender.PIRISCALE, Contender.V060, Contender.FIT, Contender.WEIGHTS),
         variants=("plain", "writers"),
         percent=load.PERCENT,
     ),

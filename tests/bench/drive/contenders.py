@@ -46,6 +46,8 @@ class Contender(StrEnum):
     """That release, with xz as background."""
     V050 = "0.5.0"
     """That release, with xz as background."""
+    V060 = "0.6.0"
+    """That release, with xz as background."""
     FIT = "fit"
     """Fixed limits with equal shares of the node's free capacity. xz has the lowest weight, and no limit."""
     WEIGHTS = "weights"
@@ -66,8 +68,8 @@ class Contender(StrEnum):
     @property
     def has_background(self) -> bool:
         """Whether piriscale runs, and xz has the class background."""
-        others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT, Contender.V040, Contender.V050)
-        return self.preallocates or self in others
+        others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT)
+        return self.preallocates or self in (*others, Contender.V040, Contender.V050, Contender.V060)
 
     @property
     def preallocates(self) -> bool:

@@ -15,11 +15,11 @@ from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up, up_on
 from tests.bench.drive.contenders import Contender
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import FIFTH, FOURTH, OURS, SIXTH, Release, install
+from tests.releases.release import FIFTH, FOURTH, OURS, SEVENTH, SIXTH, Release, install
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient, read
 
-RELEASES = {Contender.V030: FOURTH, Contender.V040: FIFTH, Contender.V050: SIXTH}
+RELEASES = {Contender.V030: FOURTH, Contender.V040: FIFTH, Contender.V050: SIXTH, Contender.V060: SEVENTH}
 PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0
 """Preallocation counts as complete when no limit has changed for this long."""
@@ -79,7 +79,7 @@ def node_under(contender: Contender, **sections: Any) -> Iterator[tuple[PrivateP
 
 def await_permit(contender: Contender, up: Up) -> None:
     """Wait until the agent watches containers, if the contender makes instant raises."""
-    if contender not in (*RELEASES, Contender.NO_INSTANT):
+    if contender not in (Contender.V030, Contender.V040, Contender.V050, Contender.NO_INSTANT):
         with ForeignClient(up.port, subscribe=(topic := f"node/{NODE}/permit/status",)) as client:
             client.await_message(topic, lambda one: one.get("workloads") and "problem" not in one, timeout_s=60)
 

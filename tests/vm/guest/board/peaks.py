@@ -31,6 +31,7 @@ def overlap(stage, seed, writers):
         played = load.play(peaks, services)
         time.sleep(load.AFTER_S)
     cpu_s, idle_s = system.cpu_s_since(before), idle_cpus * (time.time() - began)
+    stage.note(f"highest sum: {limits.highest_limits}", time.time() - time.monotonic() + limits.highest_at)
     for at, text in played.events:
         stage.note(text, began + at)
     return {

@@ -18,7 +18,7 @@ SHARED = tuple(f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64
 SERVICE = "piriscale.class=service"
 PERMIT, PERMIT_STATUS = "node/piriscale/permit", "node/piriscale/permit/status"
 TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", "resources/capacity/#")
-_NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "timestamp", "message_id"}
+_NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "id", "source"}
 
 
 class Service(Pipes):
