@@ -46,10 +46,10 @@ class Release:
 
     def run(self, *words):
         return subprocess.run(
-            self.command(*words), env=self.environment, capture_output=True, text=True, timeout=60, check=False
+            self.command(*words), env=self.environment, capture_output=True, text=True, timeout=300, check=False
         )
 
-    def probe(self, question, argument=None, timeout_s=60):
+    def probe(self, question, argument=None, timeout_s=300):
         """Ask `probe.py`, which runs with this release's code."""
         command = [sys.executable, "-P", str(Path(__file__).with_name("probe.py")), question]
         given = json.dumps([str(self.folder), self.entry, argument])

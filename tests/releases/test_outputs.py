@@ -22,8 +22,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 BY_HAND = "by-hand"
 RECOMMENDATIONS = "scaling/recommendation/"
 AN_ID = re.compile(r"[0-9a-f]{16}|^act-|^[0-9]+$")
-NOW_TEXT = "./api/events.put.workloads.*.desired.*"
-"""The second release made text of this map of the first. Both cannot be kept; the upgrade page says so."""
+RETYPED = ("./api/events.put.workloads.*.desired[.:]*", "./api/events.*simulated[:[]*")
+"""The second release gave these keys of the first another type. Both cannot be kept; the upgrade page says so."""
+TYPES = {dict: "map", list: "list", str: "text", bool: "boolean", int: "number", float: "number"}
 
 
 def play(vehicle, release):
@@ -38,6 +39,16 @@ def play(vehicle, release):
         "scale": vehicle.ask(release, "scale", "sim-3", "--node", NODE, "--cpu", "1"),
         "scale, refused": vehicle.ask(release, "scale", "sim-3", "--node", NODE, "--cpu", "999"),
     }
+
+
+def inspections(vehicle, release):
+    """The JSON of the other commands that change nothing."""
+    got = {name: vehicle.ask(release, name) for name in ("check", "doctor", "sources")}
+    got["offers"] = vehicle.ask(release, "sources", f"http://127.0.0.1:{vehicle.metrics}/metrics")
+    got["tail"] = vehicle.first_line(release, "tail", f"node/{NODE}/info")
+    got["watch"] = vehicle.first_line(release, "watch", "--workload", "sim-9")
+    got["restore"] = vehicle.ask(release, "restore", "--all", "--dry-run")
+    return got
 
 
 def outputs(vehicle, release):
@@ -65,13 +76,14 @@ def outputs(vehicle, release):
 
 
 def keys(value, path=""):
-    """The paths of all keys, such as `.steps[].at`."""
+    """The paths of all keys, such as `.steps[].at`, and the type of each value, such as `.steps: list`."""
+    found = set() if value is None else {f"{path}: {TYPES[type(value)]}"}
     if isinstance(value, list):
-        return {key for item in value for key in keys(item, f"{path}[]")}
+        return found | {key for item in value for key in keys(item, f"{path}[]")}
     if isinstance(value, dict):
         paths = [(f"{path}.{'*' if AN_ID.search(name) else name}", item) for name, item in value.items()]
-        return {key for inner, item in paths for key in (inner, *keys(item, inner))}
-    return set()
+        return found | {key for inner, item in paths for key in (inner, *keys(item, inner))}
+    return found
 
 
 @dataclass
@@ -98,15 +110,32 @@ def theirs(release, tmp_path_factory):
         yield Played(vehicle, given)
 
 
-def test_no_key_of_a_command_or_route_and_no_metric_or_label_is_lost(theirs, ours):
+def test_no_key_or_type_of_a_command_or_route_and_no_metric_or_label_is_lost(release, theirs, ours):
+    excused = RETYPED if release.name == FIRST else ()
     assert {".status.workloads[].desired.cpu_limit", "./metrics[].piriscale_sync_state.state"} <= theirs.keys
-    lost = {key for key in theirs.keys - ours.keys if not fnmatchcase(key, NOW_TEXT)}
+    lost = {key for key in theirs.keys - ours.keys if not any(fnmatchcase(key, one) for one in excused)}
     end = time.monotonic() + WITHIN_S
     while lost and time.monotonic() < end:  # some keys come late, such as those of a measured effect
         # Samples that come in a burst show no interval, and a silent sender is forgotten.
         ours.vehicle.publish(f"metrics/{NODE}/app/sim-2", latency_ms=FAST_MS)
         lost -= keys(outputs(ours.vehicle, OURS))
     assert not lost, "\n".join(sorted(lost))
+
+
+@pytest.mark.parametrize("fixture", [pytest.param("sixth", marks=pytest.mark.extended), "seventh"])
+def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
+    """Both ask the same system. It may change meanwhile, so ours asks before, and if need be also afterwards."""
+    before = keys(inspections(ours.vehicle, OURS))
+    theirs = keys(inspections(ours.vehicle, request.getfixturevalue(fixture)))
+    assert {".check.containers[].watched: boolean", ".doctor[].level: text", ".watch.at_ms: number"} <= theirs
+    if lost := theirs - before:
+        assert lost <= keys(inspections(ours.vehicle, OURS))
+
+
+@pytest.mark.extended
+def test_the_demo_loses_no_key_or_type(seventh):
+    theirs, now = (keys(json.loads(one.run("demo", "--simulated", "--json").stdout)) for one in (seventh, OURS))
+    assert ".sync_state: text" in theirs and theirs <= now
 
 
 def assert_recommendations_survive(vehicle):

@@ -202,6 +202,15 @@ class Vehicle:
         except ValueError:
             return [json.loads(line) for line in done.stdout.splitlines()]
 
+    def first_line(self, release, *words):
+        """The first line of JSON from a command that never ends."""
+        command = release.command(*words, "--json", "-c", self.file)
+        with subprocess.Popen(command, env=release.environment, stdout=subprocess.PIPE) as process:
+            try:
+                return json.loads(process.stdout.readline())
+            finally:
+                process.kill()
+
     def open(self, port, path, body=None):
         headers = {"Content-Type": "application/json", "Origin": f"http://127.0.0.1:{port}"}
         request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", body, headers)
