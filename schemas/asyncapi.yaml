@@ -4015,6 +4015,11 @@ components:
             $ref: '#/components/schemas/ContainerUse'
           type: array
           description: one entry for each container
+        repeated_kills:
+          items:
+            $ref: '#/components/schemas/ContainerUse'
+          type: array
+          description: earlier reports of OOM kills that may have been lost; count each oom_id once
         highest_memory:
           patternProperties:
             ^[A-Za-z0-9._-]{1,128}$:
@@ -4245,6 +4250,11 @@ components:
           minimum: 0
           type: integer
           description: 'when the last of them happened, UTC epoch ms; absent: not known'
+        oom_id:
+          maxLength: 256
+          minLength: 1
+          type: string
+          description: identifies this report of oom_kills, and its repetitions
         age_ms:
           maximum: 9007199254740992
           minimum: 0
@@ -7642,6 +7652,13 @@ components:
         oom_likely:
           type: boolean
           description: 'true: the kills are likely, but none of them is proven'
+        oom_ids:
+          items:
+            maxLength: 256
+            minLength: 1
+            type: string
+          type: array
+          description: the oom_id of the newest reports that were counted
         attention:
           maxLength: 4096
           type: string

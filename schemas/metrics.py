@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final, Self
 from pydantic import Field, model_validator
 
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, RepeatedLimits, Shares
-from schemas.message import Count, Frozen, Message, Name
+from schemas.message import Count, Frozen, Id, Message, Name
 
 VALUES_MAX: Final = 64
 NAMED: Final = ("latency_ms", "throughput", "fps")
@@ -20,6 +20,8 @@ FULL_DEFAULT_SHM_MIB: Final = range(60, 67)
 The agent has no capabilities, so it cannot look at the file system itself. It only sees what the cgroup counts.
 """
 _OF_PULLPIRI: Final = frozenset(("process_name", "pid", "core_masking", "core_count", "latency", "cpu_loads"))
+KILL_REPORTS_MAX: Final = 64
+"""The most reports of one workload's OOM kills that are repeated, and whose ids a receiver must remember."""
 
 Measure = Annotated[float, Field(allow_inf_nan=False, ge=0)]
 
@@ -86,6 +88,7 @@ class ContainerUse(Strain):
     oom_at: Count | None = Field(
         None, description="when the last of them happened, UTC epoch ms; absent: not known"
     )
+    oom_id: Id | None = Field(None, description="identifies this report of oom_kills, and its repetitions")
     age_ms: Count | None = Field(None, description="time since its start, ms")
     cpu_time_ms: Count | None = Field(None, description="CPU time since its start, ms")
     cpu_shares_default: Shares | None = Field(
@@ -118,6 +121,9 @@ class ContainerMetrics(Message):
 
     node: Name
     containers: tuple[ContainerUse, ...]
+    repeated_kills: tuple[ContainerUse, ...] | None = Field(
+        None, description="earlier reports of OOM kills that may have been lost; count each oom_id once"
+    )
     highest_memory: dict[Name, Count] | None = Field(
         None,
         description="by workload, the highest usage.memory that the watcher has seen since its last report, MiB;"

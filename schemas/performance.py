@@ -233,6 +233,7 @@ class WorkloadHealth(Message):
         None, description="the memory limit at the last kill, MiB; the parent's, if that was the cause"
     )
     oom_likely: bool | None = Field(None, description="true: the kills are likely, but none of them is proven")
+    oom_ids: tuple[Id, ...] | None = Field(None, description="the oom_id of the newest reports that were counted")
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
     watched_by: Name | None = Field(
         None, description="what judges it without a metric: kernel (a service), use, or caller; absent: nothing"

@@ -2,7 +2,7 @@
 
 import logging
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
@@ -13,13 +13,15 @@ from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
 from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
-from schemas.metrics import ContainerUse, OomCause
+from schemas.metrics import KILL_REPORTS_MAX, ContainerUse, OomCause
 from schemas.performance import Watched, WatchedBy, WorkloadHealth
 
 _log = logging.getLogger(__name__)
 
 KILLS_SHOWN_S: Final = 600.0
 """Kills need attention for this long after the last one, also if the container is gone."""
+LATE_MS: Final = 5000
+"""A kill that is reported sooner counts as happening now, so that it lies within the episode that it begins."""
 ROUND_S: Final = 1.0
 """All workloads are looked at in rounds, at most one in this time."""
 STEP_S: Final = 0.2
@@ -49,6 +51,8 @@ class _Kills:
     """Of the last kill. `limit` is the parent's if that is the cause."""
     likely: bool = False
     """Whether all of them are only likely."""
+    ids: tuple[str, ...] = ()
+    """The newest reports that were counted. They are retained, so that a restart does not count them again."""
 
 
 class _Facts(NamedTuple):
@@ -78,15 +82,20 @@ class Health:
         self._kills: dict[Key, _Kills] = {}
         self.kill_totals: dict[Key, int] = {}
         """For Prometheus. A total outlives its container while the kills need attention: a kill often ends it."""
+        self._counted: dict[Key, tuple[str, ...]] = {}
+        """The same ids. They outlast the kills, which may be dismissed, or expire while their agent is away."""
         self._published: dict[Key, _Published] = {}
         self._round: list[Key] = []
         self._called: dict[str, set[str]] = {}
         """By node, as of this round's beginning."""
         self._round_at = self._step_at = NEVER
 
-    def killed(self, node: str, use: ContainerUse, now: Instant) -> None:
-        """Count the kills of a sample."""
+    def killed(self, node: str, use: ContainerUse, now: Instant, sent_ms: int | None = None) -> bool:
+        """Count the kills of a sample. Returns whether they are news. `sent_ms` is by the agent's clock."""
         key = (node, use.workload_id)
+        if use.oom_id in self._counted.get(key, ()):
+            return False
+        ids = self._remember(key, (use.oom_id,) if use.oom_id else ())
         earlier = self._kills.get(key)
         if earlier is None:
             _log.warning("a process of %s on %s was killed for lack of memory", use.workload_id, node)
@@ -96,7 +105,20 @@ class Health:
             number = min((earlier.number if earlier else 0) + (use.oom_kills or 0), 2**32)
             limit = use.oom_parent_limit if use.oom_cause is OomCause.PARENT else use.limits.memory_limit
             likely = bool(use.oom_likely) and (earlier is None or earlier.likely)
-            self._kills[key] = _Kills(number, now.monotonic, now.epoch_ms, limit, use.oom_cause, likely)
+            age_ms = sent_ms - use.oom_at if sent_ms and use.oom_at else 0
+            killed_at = max(1, now.epoch_ms - age_ms) if age_ms > LATE_MS else now.epoch_ms
+            last = _Kills(number, now.monotonic, killed_at, limit, use.oom_cause)
+            if earlier is not None and age_ms > LATE_MS and earlier.epoch_ms > killed_at:
+                last = earlier
+            self._kills[key] = replace(last, number=number, at=now.monotonic, likely=likely, ids=ids)
+        return True
+
+    def _remember(self, key: Key, ids: tuple[str, ...]) -> tuple[str, ...]:
+        """Reports can arrive out of order, so twice as many ids are kept as an agent repeats."""
+        self._counted[key] = known = (*self._counted.pop(key, ()), *ids)[-2 * KILL_REPORTS_MAX :]
+        if len(self._counted) > WORKLOADS_MAX:
+            del self._counted[next(iter(self._counted))]
+        return known
 
     def on_retained(self, health: WorkloadHealth, now: Instant) -> list[Output]:
         """Take over what an earlier process run left: its kills still count, the rest is replaced or cleared."""
@@ -108,7 +130,7 @@ class Health:
                 at = now.monotonic - age_s
                 likely = bool(health.oom_likely)
                 kills = _Kills(health.oom_kills, at, health.killed_at, health.oom_limit, health.oom_cause, likely)
-                self._kills.setdefault(key, kills)
+                self._kills.setdefault(key, replace(kills, ids=self._remember(key, health.oom_ids or ())))
         return []
 
     def forget(self, key: Key) -> None:
@@ -225,6 +247,7 @@ def _message(
         oom_cause=kills.cause if kills else None,
         oom_limit=kills.limit if kills else None,
         oom_likely=(kills.likely or None) if kills else None,
+        oom_ids=(kills.ids or None) if kills else None,
         attention="; ".join(needs)[:2048] or None,
         watched_by=facts.watched_by,
         starving=facts.starving or None,

@@ -49,6 +49,8 @@ UNKNOWN_PAUSE_SHARE: Final = 0.25
 
 That is after 0.25 s at first, and after 2 s when the episode is 8 s old.
 """
+RETAINED_WITHIN_S: Final = 2.0
+"""Repeated OOM kills count only this long after the first connection. By then it is known which were counted."""
 SWEEP_S: Final = 10.0
 _WITHOUT_CAUSE: Final = frozenset({Reason.NO_BOTTLENECK, Reason.NO_DATA, Reason.NO_EFFECT})
 """After these outcomes, better evidence is worth an event. An event just after an undone raise has none."""
@@ -85,7 +87,7 @@ class MonitoringServer(Component):
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
         self._order = itertools.count()
         self._sweep_at = 0.0
-        self._settled_at = math.inf
+        self._settled_at = self._retained_known_at = math.inf
         self.handlers = {
             ContainerMetrics: self._on_containers,
             AppMetrics: self._on_app,
@@ -126,6 +128,7 @@ class MonitoringServer(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Republish open episodes and events without outcome: they may have been lost with the connection."""
         self._health.publish_again()
+        self._retained_known_at = min(self._retained_known_at, now.monotonic + RETAINED_WITHIN_S)
         return [*self._repeater.repeat_all(now.monotonic), *self._open.all()]
 
     def tick(self, now: Instant) -> list[Output]:
@@ -162,9 +165,12 @@ class MonitoringServer(Component):
         at = now.monotonic
         workloads = node.workloads
         out: list[Output] = []
-        for use in message.containers:
-            if use.oom_kills:
-                self._health.killed(node.name, use, now)
+        uses = message.containers
+        if message.repeated_kills and at >= self._retained_known_at:
+            uses += tuple(use for use in message.repeated_kills if use.oom_kills and use.oom_id)
+        for use in uses:
+            if use.oom_kills and not self._health.killed(node.name, use, now, message.ts):
+                continue
             workload = workloads.get(use.workload_id) or self.fleet.admit(node, use.workload_id, at)
             if workload is None:
                 continue

@@ -13,11 +13,13 @@ from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.common.settings.policy import PolicySettings
 from components.node_agent.identity import labelled_policy
+from components.node_agent.observing.kill_reports import KillReports
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter
 from components.node_agent.observing.sampling import Bursts, Sampler
 from components.node_agent.observing.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
 from components.node_agent.observing.telemetry import Info
+from components.node_agent.oom.store import KillStore
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
 from components.node_agent.permit.pool import SharedPool
@@ -38,8 +40,8 @@ from schemas.topics import Role, topic_of
 
 RESTART_AFTER_S: Final = 10.0
 """The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
-OTHER_CALLS: Final = 8
-"""Concurrent calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, permit, status."""
+OTHER_CALLS: Final = 9
+"""Calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, permit, status, kills."""
 
 
 class NodeAgent(Component):
@@ -63,6 +65,7 @@ class NodeAgent(Component):
         release: Callable[[], None] = lambda: None,
         store_boot: Callable[[int], bool] = lambda _boot_id: False,
         machine: str | None = None,
+        kill_store: KillStore | None = None,
         check_store: Callable[[], str | None] = lambda: None,
         pool: SharedPool | None = None,
     ) -> None:
@@ -98,8 +101,13 @@ class NodeAgent(Component):
             mine.node, boot_id, procedure, settling, changed=self._changed, settled=self._settled
         )
         self._bursts = Bursts(observer, lambda one: self._policy(one).lend)
+        self._kills = KillReports(mine.node, boot_id, kill_store, runtime.counted_kills)
         self._reporter = Reporter(
-            self._commands.fence_of, self._commands.turns.was_busy, settings.broker.wire, self._bursts.most
+            self._commands.fence_of,
+            self._commands.turns.was_busy,
+            settings.broker.wire,
+            self._bursts.most,
+            self._kills.add,
         )
         here = {"node": mine.node, "boot_id": boot_id, "machine": machine}
         self._snapshots = Snapshots(
@@ -152,7 +160,7 @@ class NodeAgent(Component):
         """When the next sample or snapshot is due; None while updates are under way."""
         if not self._commands.turns.idle:
             return None
-        parts = (self._sampler, self._bursts, self._snapshots, self._permits)
+        parts = (self._sampler, self._bursts, self._snapshots, self._permits, self._kills)
         return min(part.due_at for part in parts if part is not None)
 
     def start(self, now: Instant) -> list[Output]:
@@ -164,8 +172,13 @@ class NodeAgent(Component):
 
     def connected(self, now: Instant) -> list[Output]:
         """Publish the retained messages again."""
+        self._kills.connected = True
         retained = (self._info.last, self._snapshots.last, self._permits.status if self._permits else None)
         return [message for message in retained if message is not None]
+
+    def disconnected(self, now: Instant) -> None:
+        """Keep the reports of OOM kills until the broker is back."""
+        self._kills.connected = False
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to a request, to the result of a call, or to news from the runtime."""
@@ -175,7 +188,15 @@ class NodeAgent(Component):
 
     def tick(self, now: Instant) -> list[Output]:
         """Handle deadlines, settling, and periodic reports."""
-        parts = (self._commands, self._snapshots, self._info, self._sampler, self._bursts, self._permits)
+        parts = (
+            self._commands,
+            self._snapshots,
+            self._info,
+            self._sampler,
+            self._bursts,
+            self._permits,
+            self._kills,
+        )
         return [output for part in parts if part is not None for output in part.tick(now)]
 
     def samples(self) -> Iterable[Metric]:

@@ -202,6 +202,22 @@ class OomKills(NamedTuple):
     """MiB, if a parent's limit is the cause."""
     likely: bool = False
     """Whether it is only likely that the kill hit this container."""
+    at: float | None = None
+    """When it happened, epoch seconds; None: not known."""
+
+
+@dataclass(frozen=True, slots=True)
+class CountedKills:
+    """The OOM kills of the machine's present boot that are accounted for. The next agent reports the others."""
+
+    runs_since: float
+    """Epoch seconds. The kills that an older run shows when it is first read are no news."""
+    deaths_until: float
+    """Epoch seconds. The ends of runs are judged up to this time."""
+    machine: int | None = None
+    """The machine's counter at that time; None: no agent has read it."""
+    runs: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    """By container id, the pid and the kills of each living run that has had any."""
 
 
 class MachineMemory(NamedTuple):
@@ -374,6 +390,10 @@ class ContainerRuntime(Protocol):
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills that `read` and `ended` have found since the last call."""
         return ()
+
+    def counted_kills(self) -> CountedKills | None:
+        """What was accounted for at the last call of `oom_kills`; None: that is not kept. Does not block."""
+        return None
 
     def ended(self) -> Sequence[Container]:
         """The runs that ended since the last call, removed containers too. Read all living containers first."""

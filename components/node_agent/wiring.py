@@ -12,7 +12,8 @@ from components.node_agent import permit
 from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import runs_in_foreground, scales_unit
 from components.node_agent.observing.telemetry import MachineUse
-from components.node_agent.runtime import ContainerRuntime
+from components.node_agent.oom.store import KillStore
+from components.node_agent.runtime import ContainerRuntime, CountedKills
 from components.node_agent.updating.store import FileStore, machine_id
 from schemas.metrics import NodeMetrics
 
@@ -29,7 +30,8 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     mine = settings.node_agent
     state_dir = mine.state_dir or state_directory() / f"agent-{mine.node}"
     store = FileStore(state_dir)
-    runtime, node_use = _runtime(with_model_labels(settings), state_dir)
+    kills = KillStore(state_dir, is_first_agent=not store.has_booted)
+    runtime, node_use = _runtime(with_model_labels(settings), state_dir, kills.counted)
     pool = permit.build(state_dir, post) if mine.runtime != "simulated" else None
 
     def release() -> None:
@@ -48,13 +50,16 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         watch=partial(runtime.watch, post),
         release=release,
         store_boot=store.store_boot,
+        kill_store=kills,
         check_store=store.check,
         machine=machine_id(),
         pool=pool,
     )
 
 
-def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
+def _runtime(
+    settings: Settings, state_dir: Path, counted: CountedKills
+) -> tuple[ContainerRuntime, Callable[[str], NodeMetrics]]:
     """Loads only the runtime that is used: Podman's library takes megabytes."""
     mine = settings.node_agent
     if mine.runtime == "simulated":
@@ -74,6 +79,7 @@ def _runtime(settings: Settings, state_dir: Path) -> tuple[ContainerRuntime, Cal
         scales_unit=partial(scales_unit, settings),
         is_foreground=partial(runs_in_foreground, settings),
         state_dir=state_dir,
+        counted_kills=counted,
         model_files=model_files(settings),
     )
     return runtime, MachineUse()

@@ -35,11 +35,14 @@ class Reporter:
         was_busy: Callable[[str, str, float], bool],
         wire: Wire,
         most_cpu: Callable[[Container], int | None],
+        keep_kill: Callable[[ContainerUse], ContainerUse] = lambda report: report,
     ) -> None:
         """`was_busy(name, id, since)` returns whether a write may have disturbed an observation.
 
         `most_cpu` returns a container's recent peak in millicores; None: not known.
+        `keep_kill` keeps a report of OOM kills for repetition, and gives it an id.
         """
+        self._keep_kill = keep_kill
         self._most_cpu = most_cpu
         self._fence_of = fence_of
         self._was_busy = was_busy
@@ -130,7 +133,7 @@ class Reporter:
     def kills(self, node: str, kills: Sequence[OomKills]) -> list[ContainerMetrics]:
         """A message for each report of OOM kills: with the limits at which they happened, and the last usage."""
         messages = []
-        for container, number, limits, cause, parent_limit, likely in kills:
+        for container, number, limits, cause, parent_limit, likely, at in kills:
             usage = last.usage if (last := self._last.get(container.id)) else Amount()
             use = ContainerUse(
                 workload_id=container.name,
@@ -141,8 +144,9 @@ class Reporter:
                 oom_cause=cause,
                 oom_parent_limit=parent_limit,
                 oom_likely=likely or None,
+                oom_at=None if at is None else round(at * 1000),
             )
-            messages.append(ContainerMetrics(node=node, containers=(use,)))
+            messages.append(ContainerMetrics(node=node, containers=(self._keep_kill(use),)))
         return messages
 
     def _use(

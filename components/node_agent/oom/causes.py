@@ -107,10 +107,27 @@ class Witness:
         self._watch = machine.watch(f"{self._own}/memory.events") if version == 2 else None
         self._kills = _counter(f"{self._own}/memory.{'oom_control' if version == 1 else 'events'}", "oom_kill")
         self._began = time.time()
+        # The outermost slice counts the events of all cgroups inside it, and outlives them.
+        self._slice = f"{levels.above[-2]}/memory.events" if version == 2 and len(levels.above) > 1 else None
+        self._in_slice, self._machine_kills = self._read_slice(), machine.kills
+
+    def _read_slice(self) -> tuple[int | None, int | None]:
+        """How often a limit in the slice ran out, and how many processes in it were killed."""
+        return (_counter(self._slice, "oom"), _counter(self._slice, "oom_kill")) if self._slice else (None, None)
+
+    def _killed_below_all_limits(self) -> bool:
+        """Whether a process in the slice was killed although no limit in it ran out."""
+        (ooms_before, kills_before), (ooms, kills) = self._in_slice, self._read_slice()
+        return ooms is not None and ooms == ooms_before and (kills or 0) > (kills_before or 0)
 
     def refresh(self) -> None:
         """Date what has happened while the run lived, so that it does not explain a much later death."""
-        if len(self._levels) > 1:
+        if self._slice and self._machine_kills != self._machine.kills:
+            in_slice, self._machine_kills = self._read_slice(), self._machine.kills
+            self._count(0)
+            if self._levels[-1].count is not None:
+                self._in_slice = in_slice  # the run's own events among these were just read
+        elif len(self._levels) > 1:
             self._count(0)
         if self._watch is not None and self._machine.has_fired(self._watch):
             self._watch, self._began = self._machine.watch(f"{self._own}/memory.events"), time.time()
@@ -132,6 +149,8 @@ class Witness:
         if in_time and self._watch is not None and not self._machine.has_fired(self._watch):
             return []
         node = [Suspect(OomCause.NODE)] if self._machine.stalled_at >= at - TOGETHER_S else []
+        if node and in_time and self._killed_below_all_limits():
+            return node
         return node + [one.suspect for one in self._levels if one.count is None or not in_time]
 
     def close(self) -> None:
@@ -147,6 +166,8 @@ class Machine:
     def __init__(self, cgroups: Cgroups, root: Path) -> None:
         self._cgroups, self._vmstat = cgroups, str(root / "proc/vmstat")
         self._stalls: int | None = None
+        self.kills: int | None = None
+        """The last result of `oom_kills`."""
         self.stalled_at = -math.inf
         """When an allocation last had to wait because the node had no free memory, epoch seconds."""
         self._inotify: Any = None
@@ -163,7 +184,8 @@ class Machine:
         before, self._stalls = self._stalls, sum(int(value) for name, value in counters if name == "allocstall")
         if before not in (None, self._stalls):
             self.stalled_at = time.time()
-        return next((int(value) for name, value in counters if name == "oom_kill"), None)
+        self.kills = next((int(value) for name, value in counters if name == "oom_kill"), None)
+        return self.kills
 
     def witness(self, container: Container) -> Witness | None:
         """A witness of the container's present run; None: it is over, or has no cgroup."""

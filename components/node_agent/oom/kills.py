@@ -7,6 +7,9 @@ sent it a signal, or no limit over it ran out.
 
 A script whose child is killed ends with an ordinary error instead. If the machine counted such a kill during its
 run, and nothing clears it, the kill is reported as likely.
+
+The same goes for a death by SIGKILL that nobody watched, such as one before the agent's start. It is reported only
+if the machine has counted enough unexplained kills for all such deaths.
 """
 
 import threading
@@ -18,7 +21,7 @@ from typing import Final
 
 from components.node_agent.meters import YOUNG_MS
 from components.node_agent.oom.causes import TOGETHER_S, Suspect, Witness
-from components.node_agent.runtime import NO_LIMITS, Container, ContainerState, Enforced, OomKills
+from components.node_agent.runtime import NO_LIMITS, Container, ContainerState, CountedKills, Enforced, OomKills
 from schemas.limits import Limits
 from schemas.node import Parent
 
@@ -137,16 +140,27 @@ class OomDeaths:
         machine: Callable[[], int | None],
         clock: Callable[[], float] = time.time,
         witness: Callable[[Container], Witness | None] = lambda _container: None,
+        earlier: CountedKills | None = None,
     ) -> None:
         """`machine` returns how many processes were killed on the whole machine; None: nobody knows.
 
-        `clock` is the wall clock, as in Podman's events.
+        `clock` is the wall clock, as in Podman's events. `earlier` is what the last agent has accounted for.
         """
         self._machine = machine
         self._clock = clock
         self._witness = witness
         self._began = clock()
         self._counted = machine()
+        self._earlier = earlier or CountedKills(self._began - YOUNG_MS / 1000, self._began, self._counted)
+        self.counted = self._earlier
+        """What was accounted for when `kills` was last called."""
+        self._runs_counted, self._judged_until = dict(self._earlier.runs), self._began
+        self._missed = max(0, (self._counted or 0) - (self._earlier.machine or 0))
+        """The kills that the machine counted while no agent ran, and that are not explained yet."""
+        self.missed_since = self._earlier.deaths_until if self._missed else None
+        """The time from which `recall` needs the deaths; None: it needs none."""
+        self._unwatched: list[OomKills] = []
+        """The deaths by SIGKILL that nobody watched, and that are not judged yet."""
         self._unclaimed: list[float] = []
         """When kills were seen that no living container showed."""
         self._shown = 0
@@ -168,21 +182,37 @@ class OomDeaths:
             runs = self._history(container).runs
             run = next((run for run in runs if run.container.pid == container.pid), None)
             if run is None:
-                old = container.started_at < self._began * 1000 - YOUNG_MS
                 if len(runs) == RUNS_KEPT:
                     runs[0].dismiss_witness()
-                runs.append(run := _Run(container, reading.limits, kills if old else 0))
+                runs.append(run := _Run(container, reading.limits, self._known_kills(container, kills)))
                 self._watch(run, reading)
             if kills > run.kills:
-                raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
-                limits = run.limits if raised and run.limits.memory_limit else reading.limits
-                self._kills.append(_attributed(container, kills - run.kills, limits, run.suspects(self._clock())))
-                self._shown += kills - run.kills
-                run.kills = kills
-                run.killed_at = self._history(container).killed_at = self._clock()
+                self._note_kills(run, container, kills - run.kills, reading)
+            if kills and not run.ended and len(self._runs_counted) < CONTAINERS_MAX:
+                self._runs_counted[container.id] = (container.pid, kills)
             run.limits, run.read_at = reading.limits, self._clock()
             run.spared_under = run.spared_under if kills else reading.limits.memory_limit
             self._watch(run, reading)
+
+    def _known_kills(self, container: Container, kills: int) -> int:
+        """How many of the `kills` in the first reading of a run are no news."""
+        pid, known = self._earlier.runs.get(container.id, (None, 0))
+        if pid == container.pid:
+            return known
+        return kills if container.started_at < self._earlier.runs_since * 1000 else 0
+
+    def _note_kills(self, run: _Run, container: Container, number: int, reading: Enforced) -> None:
+        raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
+        limits, now = run.limits if raised and run.limits.memory_limit else reading.limits, self._clock()
+        missed = min(number, self._missed) if not run.read_at and container.started_at < self._began * 1000 else 0
+        if missed:  # the counter shows neither their time nor their cause
+            self._kills.append(OomKills(container, number, limits))
+        else:
+            self._kills.append(_attributed(container, number, limits, run.suspects(now), now))
+        self._missed -= missed
+        self._shown += number - missed
+        run.kills += number
+        run.killed_at = self._history(container).killed_at = now
 
     def _watch(self, run: _Run, reading: Enforced) -> None:
         if run.parents != reading.groups and not run.ended:
@@ -214,12 +244,28 @@ class OomDeaths:
         with self._lock:
             self._deaths.append(_Death(container, at, at - self._history(container).signalled_at < SIGNAL_S))
 
+    def recall(self, deaths: Sequence[tuple[Container, float]]) -> None:
+        """Note the runs that died since `missed_since` of a SIGKILL that Podman had not sent, and when."""
+        with self._lock:
+            self.missed_since = None
+            for container, at in deaths:
+                if self._earlier.deaths_until < at < self._began:
+                    self._note_unwatched(container, container.starts_with or NO_LIMITS, at)
+
+    def _note_unwatched(self, container: Container, limits: Limits, at: float) -> None:
+        """To the first agent, the machine's kills may be weeks old. So it suspects only a run with a limit."""
+        if self._earlier.machine is not None or limits.memory_limit or container.oom_killed:
+            self._unwatched.append(OomKills(container, 1, limits, likely=not container.oom_killed, at=at))
+
     def kills(self) -> Sequence[OomKills]:
         """The kills since the last call."""
         with self._lock:
             self._count()
             kills = list(self._kills)
             self._kills.clear()
+            self.counted = replace(self.counted, runs=dict(self._runs_counted))
+            if self.missed_since is None and not self._unwatched:
+                self.counted = replace(self.counted, deaths_until=self._judged_until, machine=self._counted)
             return kills
 
     def ended(self) -> Sequence[Container]:
@@ -228,7 +274,23 @@ class OomDeaths:
             self._count()
             ended = [self._judge(death) for death in self._deaths]
             self._deaths.clear()
+            self._judge_unwatched()
             return ended
+
+    def _judge_unwatched(self) -> None:
+        """If there are more deaths than kills, some were forced stops. Only Podman 6 says which were not."""
+        if not self._unwatched:
+            return
+        first_at = min(one.at or 0 for one in self._unwatched)
+        missed = self._missed if first_at < self._began + TOGETHER_S else 0
+        unclaimed = [moment for moment in self._unclaimed if moment >= first_at - TOGETHER_S]
+        enough = missed + len(unclaimed) >= len(self._unwatched)
+        kills = [one for one in self._unwatched if enough or not one.likely]
+        self._missed -= min(missed, len(kills))
+        for moment in unclaimed[: max(0, len(kills) - missed)]:
+            self._unclaimed.remove(moment)
+        self._kills.extend(kills)
+        self._unwatched.clear()
 
     def _history(self, container: Container) -> _History:
         history = self._histories.get(container.id) or self._histories.setdefault(
@@ -267,16 +329,31 @@ class OomDeaths:
             exit_code=event.exit_code,
             oom_killed=evidence.oom_killed,
         )
+        if self._runs_counted.get(event.id, (None,))[0] == last.container.pid and runs:
+            del self._runs_counted[event.id]
+        if death.at < self._began and not runs:  # `recall` has it
+            return container
+        if event.exit_code == KILLED:
+            self._judged_until = max(self._judged_until, death.at)
         if evidence.uncounted_kill:
             if evidence.unclaimed:
                 self._unclaimed.remove(evidence.unclaimed[0])
             history.killed_at = death.at
-            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects))
+            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects, death.at))
         elif evidence.likely_killed_child and not any(_by_sigkill(other) for other in self._deaths):
             # The kill stays unclaimed, because Podman may yet report a death by SIGKILL that explains it better.
             history.killed_at = evidence.unclaimed[-1]
-            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects)._replace(likely=True))
+            kill = _attributed(container, 1, last.limits, evidence.suspects, death.at)
+            self._kills.append(kill._replace(likely=True))
+        elif _by_sigkill(death) and not evidence.run_killed_lately and self._was_missed(last, evidence):
+            self._note_unwatched(container, last.limits, death.at)
         return container
+
+    def _was_missed(self, run: _Run, evidence: _Evidence) -> bool:
+        """Whether a death was reported late, or its kill may have come just before the agent began."""
+        began_later = run.container.starts_with is not None and run.container.started_at >= self._began * 1000
+        at_the_start = evidence.death.at < self._began + TOGETHER_S and not (run.read_at or began_later)
+        return at_the_start or not evidence.watched
 
     def _evidence(self, death: _Death, last: _Run, history: _History) -> _Evidence:
         """Collect what is known about the end of the run `last`. Its witness must still be open."""
@@ -304,7 +381,9 @@ class OomDeaths:
         )
 
 
-def _attributed(container: Container, number: int, limits: Limits, suspects: list[Suspect] | None) -> OomKills:
+def _attributed(
+    container: Container, number: int, limits: Limits, suspects: list[Suspect] | None, at: float
+) -> OomKills:
     """Kills with their cause, if only one is possible."""
     cause, parent_limit = suspects[0] if suspects and len(suspects) == 1 else (None, None)
-    return OomKills(container, number, limits, cause, parent_limit)
+    return OomKills(container, number, limits, cause, parent_limit, at=at)

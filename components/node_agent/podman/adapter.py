@@ -44,6 +44,7 @@ from components.node_agent.runtime import (
     ContainerRuntime,
     ContainerRuntimeError,
     ContainersChanged,
+    CountedKills,
     Enforced,
     Host,
     MachineMemory,
@@ -87,6 +88,7 @@ class PodmanRuntime(ContainerRuntime):
         is_foreground: Callable[[Container], bool] = lambda _container: False,
         state_dir: Path | None = None,
         model_files: Mapping[str, str] | None = None,
+        counted_kills: CountedKills | None = None,
     ) -> None:
         """Raises ValueError for an unusable URL, QueryFailedError when no cgroups are mounted below `root`."""
         self._rest = PodmanRest(url, timeout_s)
@@ -95,7 +97,7 @@ class PodmanRuntime(ContainerRuntime):
         self._kernel = Kernel(root, capacity=capacity, scales_unit=scales_unit)
         self._units = UnitUpdates(self._kernel, timeout_s, scales_unit)
         self._machine = Machine(self._kernel.cgroups, root)
-        self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness)
+        self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness, earlier=counted_kills)
         self._catalog = Catalog(self._rest, model_labels, model_files)
         self._preserver = Preserver(self._rest, self._catalog, root, timeout_s)
         listed = partial(self._catalog.listed, fresh=False)
@@ -340,6 +342,10 @@ class PodmanRuntime(ContainerRuntime):
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills since the last call."""
         return self._deaths.kills()
+
+    def counted_kills(self) -> CountedKills | None:
+        """What was accounted for at the last call of `oom_kills`."""
+        return self._deaths.counted
 
     def ended(self) -> Sequence[Container]:
         """The runs that ended since the last call."""

@@ -155,6 +155,11 @@ class FileStore:
         with self._lock:
             return {container_id: slot.origin for container_id, slot in self._slots.items()}
 
+    @property
+    def has_booted(self) -> bool:
+        """Whether an agent has stored its boot id here."""
+        return os.access(self._directory / "boot", os.F_OK)
+
     def next_boot(self, epoch_s: int) -> int:
         """Choose and store the id of this boot. If the file is unusable, that is logged and the clock decides."""
         path = self._directory / "boot"

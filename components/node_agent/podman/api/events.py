@@ -10,9 +10,10 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final
 
-from components.node_agent.oom.kills import OomDeaths
+from components.node_agent.oom.kills import KILLED, SIGNAL_S, OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.runtime import (
@@ -35,6 +36,8 @@ STEADY_S: Final = 10.0
 """A stream that stayed open this long resets the back-off."""
 EVENTS_REMEMBERED: Final = 1024
 """Each new stream repeats the last events. A death must count once, or it is blamed on a later OOM kill."""
+RECALLED_MAX: Final = 64
+"""The most deaths from before the agent's start that are looked at. Each costs a call to Podman."""
 LIMITS_CHANGED: Final = "update"
 """The action of an event that reports changed limits, ours or others' (since Podman 5.1)."""
 SIGNALS: Final = ("kill", "stop")
@@ -67,6 +70,11 @@ def from_event(event: Mapping[str, Any]) -> Container:
     )
 
 
+def _caused(signal: Container, death: Container) -> bool:
+    """Whether two events belong together. Podman may record a stop just after the death that it has caused."""
+    return signal.id == death.id and abs(death.started_at - signal.started_at) < 1000 * SIGNAL_S
+
+
 class EventWatcher:
     """Keeps a stream of events open, with back-off, until it is stopped."""
 
@@ -97,6 +105,7 @@ class EventWatcher:
             opened = math.inf
             try:
                 self._require_events()
+                self._recall_deaths()
                 opened = time.monotonic()
                 self._watch()
             except ContainerRuntimeError as error:
@@ -117,6 +126,30 @@ class EventWatcher:
     def _require_events(self) -> None:
         if not keeps_events(self._rest.info()[1]):
             raise RuntimeUnavailableError(f"{NO_EVENTS}; {NO_EVENTS_REMEDY}")
+
+    def _recall_deaths(self) -> None:
+        """Ask once which runs died before the agent began, if the machine has had OOM kills that nobody saw."""
+        if (since := self._deaths.missed_since) is None:
+            return
+        try:
+            events = self._rest.past_events(("died", *SIGNALS), since)
+        except ContainerRuntimeError as error:
+            _log.warning("cannot tell which containers were OOM-killed before this start: %s", error)
+            events = []
+        found = [(event["Action"], from_event(event)) for event in events[-EVENTS_REMEMBERED:]]
+        signals = [one for action, one in found if action in SIGNALS]
+        killed = [
+            one
+            for action, one in found
+            if action == "died" and one.exit_code == KILLED and not any(_caused(signal, one) for signal in signals)
+        ]
+        self._deaths.recall([(self._with_limits(one), one.started_at / 1000) for one in killed[-RECALLED_MAX:]])
+
+    def _with_limits(self, dead: Container) -> Container:
+        """Add the limits that its runs start with, unless the container was removed."""
+        with suppress(ContainerRuntimeError):
+            return replace(dead, starts_with=self._catalog.inspect(dead.id).starts_with)
+        return dead
 
     def _watch(self) -> None:
         """Follow the events until stopped. Raises ContainerRuntimeError when Podman is lost."""
