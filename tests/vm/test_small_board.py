@@ -47,9 +47,12 @@ def test_a_reload_of_systemd_does_not_undo_a_raise(board, broker):
     assert found["survived"] == [True] * 3, found["log"]
 
 
-def test_a_locked_file_counts_as_used_memory(board):
-    found = board.play("peaks.locked_file")
-    assert found["locked_mib"] >= 19
+@pytest.mark.parametrize(
+    ("order", "line"), [("lock_file", "unevictable"), ("fill_pipes", "kernel"), ("reuse_freed", "inactive_file")]
+)
+def test_all_memory_that_cannot_be_reclaimed_counts_as_usage(board, order, line):
+    found = board.play("peaks.hidden_usage", order=order, line=line)
+    assert found["held_mib"] >= 19
     assert found["survived"], found["log"]
 
 

@@ -65,6 +65,15 @@ def lock_file(mib):
         file.truncate(int(mib * 2**20))
         kept.append(mmap.mmap(file.fileno(), 0, mmap.MAP_SHARED | 0x2000, mmap.PROT_READ))  # MAP_LOCKED
 
+def fill_pipes(mib):
+    for _ in range(int(16 * mib)):
+        os.write(os.pipe()[1], bytes(2**16))
+
+def reuse_freed(mib):
+    take(mib)
+    kept[-1].madvise(mmap.MADV_FREE)
+    kept[-1][::mmap.PAGESIZE] = b"x" * (len(kept[-1]) // mmap.PAGESIZE)
+
 def approach(limit_mib):
     """Each step takes a fiftieth of the room, so the limit is always a tenth of a second away."""
     while (room := limit_mib - used_mib()) > 3 and not select.select([go], [], [], 0.002)[0]:

@@ -55,7 +55,8 @@ def reload(stage, broker):
         run("systemctl", "stop", "mosquitto")
         stage.callback(run, "systemctl", "start", "mosquitto")
     survived = []
-    for service, delay_s in zip(services, (0.6, 1.2, 2.2), strict=True):
+    for service, delay_s in zip(services, (1.2, 0.6, 2.2), strict=True):
+        time.sleep(load.AFTER_S)  # an update of the last service would make systemd write too early
         run("systemctl", "daemon-reload")
         stage.note(f"{service.name} grows")
         service.begin("peak", 60, 220, time.monotonic() + 6)
@@ -65,11 +66,13 @@ def reload(stage, broker):
     return {"survived": survived}
 
 
-def locked_file(stage):
-    service = stage.service("locker", 64, restarting("lock_file 20"), options=["--cap-add=IPC_LOCK"])
+def hidden_usage(stage, order, line):
+    """A service holds 20 MiB that the list of anonymous pages lacks, but this line of memory.stat has."""
+    options = ["--cap-add=IPC_LOCK", "--cap-add=SYS_RESOURCE"]
+    service = stage.service("holder", 64, restarting(f"{order} 20"), options=options)
     stage.await_watched(service.name)
-    locked_mib = field(service.cgroup / "memory.stat", "unevictable") >> 20
-    return {"locked_mib": locked_mib, "survived": service.survives("grow", 100, 150)}
+    held_mib = field(service.cgroup / "memory.stat", line) >> 20
+    return {"held_mib": held_mib, "survived": service.survives("grow", 100, 150)}
 
 
 def swap(stage):

@@ -52,7 +52,7 @@ def define(_stage, mib, ordered):
 
 def fill(stage):
     DATA.mkdir()
-    (DATA / "redis.conf").write_text('port 0\nunixsocket /data/socket\ndir /data\nsave ""\n')
+    (DATA / "redis.conf").write_text('port 0\nunixsocket /data/socket\ndir /data\nsave ""\nrdbcompression no\n')
     AWAKE.write_text(AWAKE_TEXT)
     run("systemctl", "enable", AWAKE.name)  # this also reloads the quadlets
     run("sync")
@@ -71,16 +71,17 @@ def fill(stage):
 
 
 def after_boot(stage):
-    """All times are seconds since the kernel started."""
-    stage.began -= time.monotonic()
+    """All times are seconds since systemd started its first units."""
+    booted_s = _active_at_s(AWAKE.name)
+    stage.began -= time.monotonic() - booted_s
     until(lambda: time.sleep(1) or _ask("DBSIZE").isdigit() or _has_failed(), "Redis answers or fails", 120)
     run("systemctl", "stop", AWAKE.name)
     log = run("journalctl", "-b", "-o", "short-monotonic", "-u", "cache")
     ready = re.findall(r"\[ *([\d.]+)\].*Ready to accept", log)
     time.sleep(RUNS_ON_S)  # the control plane starts meanwhile, and must not take the memory away
     return {
-        "answers_at_s": round(float(ready[0]), 1) if ready else None,
-        "agent_ready_at_s": round(int(property_of(AGENT, "ActiveEnterTimestampMonotonic")) / 1e6, 1),
+        "answers_at_s": round(float(ready[0]) - booted_s, 1) if ready else None,
+        "agent_ready_at_s": round(_active_at_s(AGENT) - booted_s, 1),
         "kills": system.kills(),
         "has_its_data": _ask("DBSIZE") == str(VALUES),
         "broker": property_of("mosquitto", "ActiveState"),
@@ -93,6 +94,10 @@ def remove(_stage):
     shutil.rmtree(DATA)
     run("systemctl", "disable", AWAKE.name)
     return {}
+
+
+def _active_at_s(unit):
+    return int(property_of(unit, "ActiveEnterTimestampMonotonic")) / 1e6
 
 
 def _has_failed():
