@@ -64,9 +64,9 @@ def margin(node: NodeCapacity) -> Amount:
     return node.grantable.less(node.unlimited_usage or Amount()).less(node.ceiling)
 
 
-def reclaimable(preallocated: Amount | None, unused_cpu: int | None) -> Amount:
-    """What a workload gives up on request. Its unused CPU may be its preallocation, so the larger one counts."""
-    return (preallocated or Amount()).larger(Amount(cpu=unused_cpu or 0))
+def reclaimable(preallocated: Amount | None, unused_cpu: int | None, unused_memory: int | None = None) -> Amount:
+    """What a workload gives up on request. What is unused may be its preallocation, so the larger one counts."""
+    return (preallocated or Amount()).larger(Amount(cpu=unused_cpu or 0, memory=unused_memory or 0))
 
 
 def allocation(kind: Kind, limits: Iterable[int], cpu_baseline: int | None, granted: Iterable[int] = ()) -> int:

@@ -44,6 +44,9 @@ class WorkloadDemand(Message):
         None,
         description="a service's unused extra CPU, which yields to a person's action, millicores",
     )
+    reclaimable_memory: Count | None = Field(
+        None, description="the unused part of a memory raise, which yields to anybody at once, MiB"
+    )
     borrowed: Count | None = Field(
         None, description="its CPU limit that is not allocated, millicores; absent: it asks for no loan"
     )

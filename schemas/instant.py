@@ -11,6 +11,15 @@ PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
 
 
+class MemoryBounds(Frozen):
+    """How far the agent may lower a memory limit by itself."""
+
+    floor: MiB | None = Field(None, description="unused memory above this may go to others; absent: none does")
+    restore_after_s: float | None = Field(
+        None, gt=0, allow_inf_nan=False, description="an unused raise steps back after this long; absent: never"
+    )
+
+
 class InstantBounds(Frozen):
     """How far the agent may change the limits of one container by itself."""
 
@@ -21,10 +30,20 @@ class InstantBounds(Frozen):
         None, description="it may lower unused CPU to this for another container; absent: not at all"
     )
     factor: float = Field(2.0, ge=1, le=100, description="one raise multiplies a limit by this")
+    memory: MemoryBounds | None = Field(
+        None, description="set if the agent alone moves the memory limit; absent: it only raises that limit"
+    )
+    priority: Count | None = Field(None, description="who is served first when several need the last memory")
 
 
 _Workloads = Annotated[
     tuple[InstantBounds, ...], Field(max_length=PERMITTED_MAX, description="each workload with its bounds")
+]
+_Owed = Annotated[
+    dict[Name, Limits] | None,
+    Field(
+        max_length=PERMITTED_MAX, description="limits that workloads are about to get; nobody else gets that room"
+    ),
 ]
 
 
@@ -33,6 +52,7 @@ class PermitRequest(Message):
 
     node: Name
     workloads: _Workloads = ()
+    owed: _Owed = None
 
 
 class Permit(Message):
@@ -42,7 +62,7 @@ class Permit(Message):
     boot_id: Count = Field(description="the boot of the agent for which it is valid")
     generation: Count = Field(description="grows with each change; a renewal keeps it")
     valid_ms: Annotated[int, Field(strict=True, ge=0, le=3_600_000)] = Field(
-        description="it expires this long after its arrival"
+        description="it expires this long after its arrival, unless the control plane is away"
     )
     seq: Count = Field(description="the agent's newest snapshot that `ceiling` takes into account")
     ceiling: Amount = Field(description="an instant raise keeps the sum of the running containers' limits below")
@@ -51,6 +71,10 @@ class Permit(Message):
         {}, description="background jobs whose CPU limit counts only up to these millicores"
     )
     workloads: _Workloads = ()
+    owed: _Owed = None
+    host_margin: Count | None = Field(
+        None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
+    )
 
 
 class PermitStatus(Message):
@@ -68,14 +92,14 @@ class PermitStatus(Message):
 
 
 class InstantChange(Message):
-    """A limit that the agent has changed within its permit. A reconcile then records and verifies it."""
+    """A limit that the agent has changed within its permit. If it lasts, a reconcile reports it to Podman."""
 
     node: Name
     workload_id: Name
     runtime_id: str = Field("", max_length=256)
     before: Limits = Field(description="the limit before the change")
     after: Limits = Field(description="the limit that was written")
-    for_workload: Name | None = Field(None, description="set if unused CPU was taken for this workload")
+    for_workload: Name | None = Field(None, description="set if unused capacity was taken for this workload")
     used_memory: MiB | None = Field(None, description="the memory that could not be reclaimed, MiB")
     growth_mib_s: Count | None = Field(None, description="how fast that memory grew, MiB per second")
     used_cpu: Count | None = Field(None, description="the recent usage of a lowered container, millicores")

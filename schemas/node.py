@@ -43,6 +43,9 @@ class UpdateRequest(Request, Order, Limits):
         None,
         description="CPU or memory limits to remove in the kernel after they are set; absent: none",
     )
+    replaces: Limits | None = Field(
+        None, description="the limits that the sender saw in force; an instant change since then is not undone"
+    )
 
     @property
     def limits(self) -> Limits:
@@ -166,6 +169,7 @@ class ContainerReport(Frozen):
     paused: bool | None = Field(None, description="its processes are frozen, as by `podman pause`")
     actual: RepeatedLimits | None = None
     instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")
+    instant_waits: bool | None = Field(None, description="true: `instant` is too young to be reported to Podman")
     usage: Amount = Amount()
     peak: Amount | None = Field(
         None, description="its peak use in the last minute, CPU per 0.1 s; only for containers that may lend"

@@ -105,6 +105,7 @@ class DesiredReply(Reply):
     success: bool
     generation: Count = 0
     desired: Limits | None = None
+    replaces: Limits | None = Field(None, description="the CPU and memory limits before this action, if known")
     runtime_id: str = ""
     boot_id: Count = 0
     reason: Reason | None = None

@@ -5,7 +5,7 @@ from typing import Final
 
 from components.common.component import Instant
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
-from schemas.limits import Limits
+from schemas.limits import ROOMS, Limits
 from schemas.resources import DesiredRequest, Reconcile
 from schemas.scaling import AGEING_S, PRIORITY_DEFAULT, Cause, ScalingAction, ScalingStatus
 
@@ -57,6 +57,8 @@ class Task:
     """The container's name, as ResourceManager reported it."""
     generation: int | None = None
     desired: Limits | None = None
+    replaces: Limits | None = None
+    """The limits that ResourceManager saw in force when it decided on `desired`."""
     actual: Limits | None = None
     runtime_id: str = ""
     boot_id: int = 0
@@ -176,6 +178,12 @@ def task_resumed(action: ScalingAction, accepted_ms: int, now: Instant) -> Task:
     return Task(action, accepted, resumed_ms=now.epoch_ms, entered=now.monotonic)
 
 
+def _in_force_already(reconcile: Reconcile) -> Limits | None:
+    if reconcile.actual is None:
+        return None
+    return reconcile.desired.only(ROOMS.keys() - reconcile.desired.unlike(reconcile.actual).by_name.keys())
+
+
 def task_of_reconcile(reconcile: Reconcile, now: Instant) -> Task:
     """A task that restores a desired state; it begins at `updating`."""
     action = ScalingAction(
@@ -193,6 +201,7 @@ def task_of_reconcile(reconcile: Reconcile, now: Instant) -> Task:
         attempt=reconcile.attempt,
         generation=reconcile.generation,
         desired=reconcile.desired,
+        replaces=_in_force_already(reconcile),
         runtime_id=reconcile.runtime_id,
         boot_id=reconcile.boot_id,
         entered=now.monotonic,

@@ -117,7 +117,11 @@ class Workflow:
         if free is not None:
             text += f"; available now: {free}"
         if task.awaits_headroom:
-            text += "; services would give up unused CPU for it"
+            text += (
+                "; services would give up unused "
+                + ("capacity" if task.action.target.memory_limit else "CPU")
+                + " for it"
+            )
         elif reply.takes_preallocated:
             text += "; preallocated capacity would be taken back for it"
         task.desired, task.generation = task.action.target, reply.generation
@@ -197,7 +201,7 @@ class Workflow:
             return task.final(ActionOutcome.REJECTED, task.reason, task.message, now)
         if reply.success and reply.desired is not None:
             task.refusals = 0
-            task.generation, task.desired = reply.generation, reply.desired
+            task.generation, task.desired, task.replaces = reply.generation, reply.desired, reply.replaces
             task.runtime_id, task.boot_id = reply.runtime_id, reply.boot_id
             return self._update(task, now)
         if reply.verdict is not None:
@@ -220,6 +224,7 @@ class Workflow:
             boot_id=task.boot_id,
             deadline_ms=self._settings.deadline_ms,
             unlimited=task.reconcile.unlimited if task.reconcile else None,
+            replaces=task.replaces,
             **desired.by_name,
         )
         out = self._send_request(task, Phase.UPDATING, request, now)

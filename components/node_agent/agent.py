@@ -20,10 +20,11 @@ from components.node_agent.observing.sampling import Bursts, Sampler
 from components.node_agent.observing.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
 from components.node_agent.observing.telemetry import Info
 from components.node_agent.oom.store import KillStore
+from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
-from components.node_agent.permit.pool import SharedPool
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
+from components.node_agent.permit.validity import RENEWERS
 from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
 from components.node_agent.updating.commands import Commands
 from components.node_agent.updating.store import IntentStore
@@ -35,13 +36,14 @@ from schemas.enums import SnapshotTrigger
 from schemas.instant import InstantChange, Permit
 from schemas.metrics import NodeMetrics
 from schemas.node import StatusRequest, UpdateRequest
+from schemas.operations import ComponentStatus
 from schemas.resources import credible
 from schemas.topics import Role, topic_of
 
 RESTART_AFTER_S: Final = 10.0
 """The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
-OTHER_CALLS: Final = 9
-"""Calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, permit, status, kills."""
+OTHER_CALLS: Final = 10
+"""Calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, permit, scopes, status, kills."""
 
 
 class NodeAgent(Component):
@@ -98,7 +100,7 @@ class NodeAgent(Component):
         )
         settling = Settling(runtime, intents, mine.settle_s)
         self._commands = Commands(
-            mine.node, boot_id, procedure, settling, changed=self._changed, settled=self._settled
+            mine.node, boot_id, procedure, settling, changed=self._updated, settled=self._settled
         )
         self._bursts = Bursts(observer, lambda one: self._policy(one).lend)
         self._kills = KillReports(mine.node, boot_id, kill_store, runtime.counted_kills)
@@ -132,18 +134,22 @@ class NodeAgent(Component):
             RuntimeLost: self._runtime_lost,
         }
         self._metrics = InstantMetrics(mine.node)
-        self._permits = Permits(mine.node, boot_id, runtime, pool, self._changed_instantly) if pool else None
+        self._permits = (
+            Permits(mine.node, boot_id, runtime, pool, self._changed_instantly, self._changed) if pool else None
+        )
         if self._permits is not None:
             self.handlers[Permit] = self._permits.on_permit
+            self._sampler.watched = self._permits.moves_memory
+            self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
             self.handlers[WatcherHealth] = self._permits.on_health
 
     def subscriptions(self) -> Sequence[Subscription]:
-        """The permit is optional, because the access rules of releases before 0.6.0 deny it."""
-        permit = topic_of(Permit).filter(**self.only)
-        return [
-            Subscription(one.filter, one.qos, optional=one.filter == permit) for one in super().subscriptions()
-        ]
+        """What the permit needs is optional, because the access rules of earlier releases may deny it."""
+        required = [topic_of(kind).filter(**self.only) for kind in (UpdateRequest, StatusRequest)]
+        statuses = (topic_of(ComponentStatus).filter(component=role) for role in RENEWERS)
+        optional = [topic_of(Permit).filter(**self.only), *statuses] if self._permits else []
+        return [Subscription(one, 1, optional=one in optional) for one in required + optional]
 
     @property
     def problem(self) -> str | None:
@@ -179,6 +185,8 @@ class NodeAgent(Component):
     def disconnected(self, now: Instant) -> None:
         """Keep the reports of OOM kills until the broker is back."""
         self._kills.connected = False
+        if self._permits is not None:
+            self._permits.disconnected()
 
     def handle(self, item: Any, now: Instant) -> list[Output]:
         """React to a request, to the result of a call, or to news from the runtime."""
@@ -240,9 +248,10 @@ class NodeAgent(Component):
     # News from the runtime.
 
     def _containers_changed(self, notice: ContainersChanged, now: Instant) -> list[Output]:
-        trigger = SnapshotTrigger.UPDATE if notice.limits_only else SnapshotTrigger.CONTAINER
         after_s = 0.0 if notice.urgent else DEBOUNCE_S
-        return self._snapshots.want(trigger, now, after_s=after_s, fresh=not notice.limits_only)
+        if notice.limits_only:
+            return self._snapshots.limits_changed(now, after_s=after_s)
+        return self._snapshots.want(SnapshotTrigger.CONTAINER, now, after_s=after_s)
 
     def _runtime_found(self, _notice: RuntimeFound, now: Instant) -> list[Output]:
         self._lost = None
@@ -254,14 +263,21 @@ class NodeAgent(Component):
 
     # Callbacks of the parts: they request an observation, or pass one on.
 
-    def _changed(self, now: Instant) -> list[Output]:
+    def _updated(self, container_id: str, now: Instant) -> list[Output]:
         """An update has written."""
+        return [*(self._permits.updated(container_id, now) if self._permits else ()), *self._changed(now)]
+
+    def _changed(self, now: Instant) -> list[Output]:
         return self._snapshots.want(SnapshotTrigger.UPDATE, now, fresh=False)
 
     def _changed_instantly(self, change: InstantChange, now: Instant) -> list[Output]:
         """The watcher has written."""
         self._metrics.count(change)
-        return self._changed(now)
+        return (
+            self._snapshots.limits_changed(now, by_watcher=True)
+            if change.after.memory_limit
+            else self._changed(now)
+        )
 
     def _settled(self, now: Instant) -> list[Output]:
         """A call that lost its caller has ended. A fresh snapshot also shows whether the runtime answers."""

@@ -411,6 +411,17 @@ class ContainerRuntime(Protocol):
         """Why the watcher must not raise this limit, or no update could follow. Raises ContainerRuntimeError."""
         return None
 
+    def widen_scope(self, container: Container, most: Limits) -> bool:
+        """Keep systemd from undoing raises up to `most`, until the next update. Raises ContainerRuntimeError.
+
+        False: that is not possible, so each raise needs `set_scope`.
+        """
+        return True
+
+    def set_scope(self, container: Container, limits: Limits) -> None:
+        """Give systemd these limits, which it also writes to the kernel. Raises ContainerRuntimeError."""
+        return
+
     def update(self, container: Container, changes: Limits) -> None:
         """Give a running container these limits, in one call, and leave the others as they are.
 

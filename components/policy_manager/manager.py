@@ -137,13 +137,14 @@ class PolicyManager(Durable):
             plans = settle(self.state, node, work, informed=informed) if node else []
         if node is None or (informed and is_at_rest(node, plans, work.at)):
             self._active.discard(name)
+        # The permit goes first, so that the agent does not give away the capacity which an action frees.
+        asked = [*permits.update(self.state, node, plans, work.at, now.monotonic)] if node and informed else []
         if event is not None and work.change.begins:  # send the action now, and the plan at the next tick
             self.state.changed.add(name)
-            return work.out
+            return [*asked, *work.out]
         published = [*retained(node, plans, now.epoch_ms)] if node and informed else []
         self.state.sizing.follow(node.demands.values() if node else ())
-        asked = permits.update(self.state, node, work.at, now.monotonic) if node and informed else ()
-        return [*work.out, *published, *asked]
+        return [*asked, *work.out, *published]
 
     def due(self, now: Instant) -> Iterator[Output]:
         """Reconcile the nodes whose inputs changed.

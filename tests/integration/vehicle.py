@@ -75,7 +75,7 @@ class Vehicle:
         clock: dict[str, Any] = {"clock": lambda: self.seconds, "epoch_ms": lambda: self.now.epoch_ms}
         self.runtime = self.runtime_class(total, sleep=self._sleep, **clock)
         agent: dict[str, Any] = {"node_use": self.runtime.node_use, "clock": lambda: self.seconds}
-        self.watcher = InlineWatcher(self.runtime, clock["clock"], self._sleep)
+        self.watcher = InlineWatcher(self.runtime, clock["clock"])
         agent["pool"] = self.watcher.pool
         self.components = [
             ResourceManager(Ledger(None, EPOCH_S), settings, self.now),

@@ -1,10 +1,10 @@
 """What the agent's pool must still know at its first permit."""
 
 import pytest
+from components.node_agent.permit.pool import SharedPool
 
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.planning import Planner
-from components.node_agent.permit.pool import SharedPool
 from components.node_agent.runtime import Container, ContainerState
 from components.node_agent.watcher.plan import MEMORY, Plan
 from components.node_agent.watcher.pool import Pool

@@ -1,6 +1,7 @@
 """A node's real watcher and pool on the simulated kernel, and the peaks that make it act."""
 
 from components.node_agent.permit.pool import SharedPool
+
 from components.node_agent.permit.supervisor import WatcherChanged
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
 from components.node_agent.watcher.pool import Pool

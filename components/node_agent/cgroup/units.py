@@ -33,7 +33,7 @@ Properties = dict[str, int]
 
 @dataclass(frozen=True, slots=True)
 class Unit:
-    """A service of systemd, or the slice of a pod."""
+    """A service or scope of systemd, or the slice of a pod."""
 
     cgroup: str
     """The unit's path from the top of the hierarchy."""

@@ -23,14 +23,26 @@ from schemas.node import Heap, UnitReport
 
 
 @dataclass(frozen=True, slots=True)
+class InstantPart:
+    """The limits that the watcher has set, and that Podman does not know yet."""
+
+    limits: Limits
+    waits_s: float
+    """For how much longer they must stand before they are reported to Podman."""
+
+    def into(self, reading: Enforced) -> Enforced:
+        """An earlier reading, with these limits."""
+        return replace(reading, limits=reading.limits.merged(self.limits.at_most(reading.parents)))
+
+
+@dataclass(frozen=True, slots=True)
 class ContainerSample:
     """One container and its kernel reading. A stopped or unreadable container has no reading."""
 
     container: Container
     reading: Enforced | None = None
     unit: UnitReport | None = None
-    instant: Limits | None = None
-    """The limits in `reading` that are unrecorded instant changes."""
+    instant: InstantPart | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +81,7 @@ class Observer:
     stamp: Callable[[], int]
     """Numbers observations. It is called right before the kernel is read, and always increases."""
     clock: Callable[[], float]
-    instant_parts: Callable[[Mapping[str, Limits]], Mapping[str, Limits]] = lambda _read: {}
+    instant_parts: Callable[[Mapping[str, Limits]], Mapping[str, InstantPart]] = lambda _read: {}
     """Finds the unrecorded instant changes among the limits that were just read, by container id."""
 
     def __post_init__(self) -> None:
@@ -139,6 +151,11 @@ class Observer:
             samples.append(sample)
         read_limits = {one.container.id: one.reading.limits for one in samples if units and one.reading}
         if instant := self.instant_parts(read_limits):
-            samples = [replace(one, instant=instant.get(one.container.id)) for one in samples]
+            samples = [
+                replace(one, reading=part.into(one.reading), instant=part)
+                if one.reading and (part := instant.get(one.container.id))
+                else one
+                for one in samples
+            ]
         total, labels, heaps = self.runtime.host().total, self._members.policies, self._heaps.found
         return Observation(seq, at, tuple(samples), total, problem, member_labels=labels, heaps=heaps), stale

@@ -116,7 +116,10 @@ class Reporter:
         memory = max(reading.memory_needed, reading.working_set_bytes // BYTES_PER_MIB)
         peak = None if most is None else Amount(cpu=most, memory=memory)
         read = {"actual": reading.limits, "usage": usage, "peak": peak, "parents": reading.groups or None}
-        return report.model_copy(update=read | {"cpu_place": reading.cpu_place, "instant": sample.instant})
+        instant = (
+            {"instant": part.limits, "instant_waits": part.waits_s > 0 or None} if (part := sample.instant) else {}
+        )
+        return report.model_copy(update={**read, **instant, "cpu_place": reading.cpu_place})
 
     def uses(
         self, seen: Observation, epoch_ms: int, cpu_peaks: Mapping[str, int]

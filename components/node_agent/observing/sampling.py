@@ -120,6 +120,8 @@ class Sampler:
     ) -> None:
         """`seen` receives each regular observation. `observed` containers are checked even without a limit."""
         self._observed = observed
+        self.watched: Callable[[str], bool] = lambda _container_id: False
+        """Whether the watcher alone moves a container's memory limit. Fast samples would then decide nothing."""
         self._node, self._interval_s = settings.node, settings.metrics_interval_s
         self._observer = observer
         self._reporter = reporter
@@ -198,7 +200,7 @@ class Sampler:
         self._memory = {
             one.id: _Memory(kernel.memory_bytes, kernel.limits.memory_limit * BYTES_PER_MIB)
             for one, kernel in read
-            if kernel.limits.memory_limit
+            if kernel.limits.memory_limit and not self.watched(one.id)
         }
         self._limited = tuple(
             one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory or self._observed(one)
@@ -287,7 +289,7 @@ class Sampler:
         for use in uses:
             if cpu_is_short(use):
                 self._for_cpu.note_shortage(use.runtime_id, at)
-            if memory_is_short(use):
+            if memory_is_short(use) and not self.watched(use.runtime_id):
                 self._for_memory.note_shortage(use.runtime_id, at)
 
 

@@ -20,6 +20,8 @@ _log = logging.getLogger(__name__)
 
 DEBOUNCE_S: Final = 0.05
 """Events of a restart come in a row; one snapshot serves them all."""
+SPACING_S: Final = 0.8
+"""While the watcher moves memory, changed limits cause at most one snapshot in this time. Each costs a commit."""
 RETRY_S: Final = 2.0
 """The delay after a failed observation."""
 OPEN_MAX: Final = 16
@@ -55,6 +57,8 @@ class Snapshots:
         self._wanted: SnapshotTrigger | None = None
         self._wanted_fresh = False
         self._periodic_at = math.inf
+        self._began_at = self._moved_at = -math.inf
+        """When the last snapshot began, and when the watcher last moved a memory limit."""
         self._poller = Poller("snapshot")
 
     def start(self, now: Instant) -> list[Output]:
@@ -74,6 +78,13 @@ class Snapshots:
         self._wanted = max(self._wanted or trigger, trigger, key=_RANK.index)
         self._wanted_fresh = self._wanted_fresh or fresh
         return self._begin(now)
+
+    def limits_changed(self, now: Instant, *, after_s: float = 0.0, by_watcher: bool = False) -> list[Output]:
+        """Request a snapshot for a changed limit. `by_watcher`: it is known to be an instant change of memory."""
+        self._moved_at = now.monotonic if by_watcher else self._moved_at
+        if now.monotonic - self._moved_at < SPACING_S:
+            after_s = max(after_s, self._began_at + SPACING_S - now.monotonic)
+        return self.want(SnapshotTrigger.UPDATE, now, after_s=after_s, fresh=False)
 
     @property
     def due_at(self) -> float:
@@ -97,13 +108,13 @@ class Snapshots:
         if whole and living != {key for key, actual in reported.items() if actual is not None}:
             return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
         outdated = _is_outdated(self.last, seen) or self.last.host_memory != self._observer.host.steady
-        return self.want(SnapshotTrigger.UPDATE, now, fresh=False) if outdated else []
+        return self.limits_changed(now) if outdated else []
 
     def _begin(self, now: Instant) -> list[Output]:
         if not self._started or self._wanted is None or not self._poller.due(now):
             return []
         trigger, read = self._wanted, partial(self._observer.for_snapshot, fresh=self._wanted_fresh)
-        self._wanted, self._wanted_fresh = None, False
+        self._wanted, self._wanted_fresh, self._began_at = None, False, now.monotonic
         return self._poller.poll(read, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
 
     def _read(self, trigger: SnapshotTrigger, began_at: float, seen: Observation, now: Instant) -> list[Output]:
@@ -128,6 +139,8 @@ class Snapshots:
         )
         consequences = self._seen(seen, now)
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)
+        if waits := [one.instant.waits_s for one in seen.samples if one.instant and one.instant.waits_s]:
+            again += self.limits_changed(now, after_s=min(waits) + DEBOUNCE_S)
         return [self.last, *kills, *again, *consequences]
 
     def _failed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:

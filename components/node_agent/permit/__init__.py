@@ -1,14 +1,16 @@
-"""The agent's side of instant raises. The package `components.node_agent.watcher` makes them.
+"""The agent's side of instant changes. The package `watcher` makes them.
 
-`permits` answers a permit and publishes what was done within it, and `planning` turns it into the watcher's plan.
-`pool` is the agent's access to the state that it shares with the watcher. `supervisor` keeps the watcher running.
+`permits` answers a permit, `validity` says how long it counts, and `planning` turns it into the watcher's plan.
+`supervisor` keeps the watcher running. `changes` makes messages of what it did, and `scopes` keeps systemd from
+undoing that. `claims` is the agent's access to the state that it shares with the watcher, which is in `directory`.
 """
 
 import time
 from collections.abc import Callable
 from pathlib import Path
 
-from components.node_agent.permit.pool import SharedPool
+from components.node_agent.permit.claims import SharedPool
+from components.node_agent.permit.directory import migrate, shared_directory
 from components.node_agent.permit.supervisor import Supervisor
 from components.node_agent.watcher.cgroup import CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
@@ -17,6 +19,8 @@ from components.node_agent.watcher.pool import Pool
 
 def build(state_dir: Path, post: Callable[[object], None]) -> SharedPool:
     """Wire the pool to its files and to the watcher's process; `post` takes news from the watcher."""
-    files = SharedFiles(str(state_dir))
+    directory = shared_directory(state_dir)
+    files = SharedFiles(str(directory))
+    migrate(state_dir, files)
     pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]))
-    return SharedPool(pool, Supervisor(state_dir, post), time.monotonic, in_use=files.exists)
+    return SharedPool(pool, Supervisor(directory, post), time.monotonic, in_use=files.exists)

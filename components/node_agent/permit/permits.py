@@ -1,5 +1,6 @@
 """Keeps the watcher's plan in line with the permit and the containers, and publishes what comes of it."""
 
+import logging
 import math
 from collections.abc import Callable
 from functools import partial
@@ -7,12 +8,19 @@ from typing import Final
 
 from components.common.component import Instant, Output
 from components.node_agent.observing.observe import Observation
+from components.node_agent.permit.changes import Changes, is_raise
+from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.planning import Planned, Planner
-from components.node_agent.permit.pool import SharedPool
+from components.node_agent.permit.scopes import Scopes
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
+from components.node_agent.permit.validity import Validity
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.work import Poller, explain
 from schemas.instant import InstantChange, Permit, PermitStatus
+from schemas.operations import ComponentStatus
+from schemas.resources import credible
+
+_log = logging.getLogger(__name__)
 
 RETRY_S: Final = 2.0
 
@@ -27,16 +35,17 @@ class Permits:
         runtime: ContainerRuntime,
         pool: SharedPool,
         changed: Callable[[InstantChange, Instant], list[Output]],
+        withdrawn: Callable[[Instant], list[Output]],
     ) -> None:
-        """`changed` is called when the watcher has written a limit."""
+        """`changed` is called when the watcher has written a limit, `withdrawn` when it has left a container."""
+        self._withdrawn = withdrawn
         self.status: PermitStatus | None = None
         self._node, self._boot_id = node, boot_id
-        self._pool, self._planner, self._changed = pool, Planner(runtime, pool.members), changed
+        self._pool, self._planner, self._changed = pool, Planner(runtime, pool), changed
         self._permit: Permit | None = None
-        self._expires_at = math.inf
-        """Infinite while there is no permit, or it has expired."""
-        self._lapsed = False
-        """Whether the permit that expired last had workloads. An empty permit is not renewed."""
+        self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
+        self._expired = False
+        self._moved: set[str] = set()
         self._seen: tuple[Observation, int] | None = None
         """The newest snapshot's observation, and its wall time."""
         self._installed: tuple[Permit, Planned] | None = None
@@ -52,34 +61,60 @@ class Permits:
 
     @property
     def due_at(self) -> float:
-        """When the permit expires, or a failed plan is tried again."""
-        return min(self._expires_at, self._poller.due_at if self._install_problem else math.inf)
+        """When the permit expires, held changes are published, or a failed plan is tried again."""
+        retry_at = self._poller.due_at if self._install_problem else math.inf
+        return min(self._expires_at, self._changes.due_at, retry_at)
+
+    @property
+    def _expires_at(self) -> float:
+        """An empty permit is not renewed, so it does not expire either."""
+        return self._validity.expires_at if self._permit and self._permit.workloads else math.inf
+
+    def moves_memory(self, container_id: str) -> bool:
+        """Whether the watcher alone moves a container's memory limit."""
+        return container_id in self._moved and not self.problem
 
     def on_permit(self, permit: Permit, now: Instant) -> list[Output]:
-        """Accept a permit, unless it is older than a valid one. A renewal only moves the expiry."""
-        valid = self._permit if self._expires_at < math.inf else None
-        if permit.boot_id != self._boot_id or (valid is not None and permit.generation < valid.generation):
+        """Accept a permit for this boot of the agent, unless it is older than a valid one."""
+        if not credible(permit.generation, now.epoch_ms):
+            _log.warning("refused a permit: no ResourceManager has reached its generation, %d", permit.generation)
             return []
-        self._permit, self._expires_at = permit, now.monotonic + permit.valid_ms / 1000
+        if permit.boot_id != self._boot_id or not self._validity.accept(permit, now.monotonic):
+            return []
+        self._permit, self._expired = permit, False
         return self._plan_again(now)
+
+    def on_status(self, status: ComponentStatus, now: Instant) -> list[Output]:
+        """Learn whether the control plane is there."""
+        self._validity.on_status(status, now.monotonic)
+        return []
+
+    def disconnected(self) -> None:
+        """The permit stays in force while the broker is away."""
+        self._validity.disconnected()
 
     def seen(self, seen: Observation, now: Instant) -> list[Output]:
         """Learn the containers of a snapshot."""
         self._seen = (seen, now.epoch_ms)
         return self._plan_again(now)
 
+    def updated(self, container_id: str, now: Instant) -> list[Output]:
+        """An update has ended. Podman has given systemd its own values, which a raise may have passed since."""
+        return self._scopes.protect({container_id} & self._pool.most.keys(), now)
+
     def tick(self, now: Instant) -> list[Output]:
-        """End an expired permit. The watcher has the same deadline, and has already stopped."""
+        """End an expired permit, and publish the changes that were held."""
         if self._permit is not None and now.monotonic >= self._expires_at:
-            self._lapsed = bool(self._permit.workloads)
-            self._permit, self._expires_at = self._permit.model_copy(update={"workloads": ()}), math.inf
-            self._outdated = True
-        return self._begin(now)
+            self._permit = self._permit.model_copy(update={"workloads": ()})
+            self._expired = self._outdated = True
+        held = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
+        return [*held, *self._begin(now)]
 
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
-        """Publish what the watcher did. The snapshot that follows has it recorded."""
+        """Publish what the watcher did."""
         message = InstantChange(node=self._node, **change.fields)
-        return [message, *self._changed(message, now)]
+        protection = self._scopes.protect({message.runtime_id}, now) if is_raise(message) else ()
+        return [*protection, *self._changes.add(message, now.monotonic), *self._changed(message, now)]
 
     def on_health(self, health: WatcherHealth, _now: Instant) -> list[Output]:
         """Publish that the watcher has failed, or works again."""
@@ -94,19 +129,21 @@ class Permits:
         if not self._outdated or self._permit is None or self._seen is None or not self._poller.due(now):
             return []
         self._outdated = False
-        install = partial(self._install, self._permit, *self._seen, self._expires_at)
+        install = partial(self._install, self._permit, *self._seen)
         return self._poller.poll(install, partial(self._done, self._permit), self._failed)
 
-    def _install(self, permit: Permit, seen: Observation, epoch_ms: int, expires_at: float) -> Planned:
+    def _install(self, permit: Permit, seen: Observation, epoch_ms: int) -> Planned:
         """Blocks."""
         planned = self._planner.plan(permit, seen, epoch_ms)
         self._pool.install(planned.plan)
-        self._pool.permit_until(expires_at if expires_at < math.inf else 0.0)
         return planned
 
     def _done(self, permit: Permit, planned: Planned, now: Instant) -> list[Output]:
+        before = {one.runtime_id for one in self._installed[1].watched} if self._installed else set()
         self._installed, self._install_problem = (permit, planned), None
-        return [*self._publish(), *self._begin(now)]
+        self._moved = {one.runtime_id for one in planned.watched if one.memory and one.most.memory_limit}
+        withdrawn = self._withdrawn(now) if before - self._pool.most.keys() else ()
+        return [*self._publish(), *withdrawn, *self._begin(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
         self._install_problem, self._outdated = explain(error), True
@@ -120,9 +157,9 @@ class Permits:
             node=self._node,
             boot_id=self._boot_id,
             generation=permit.generation if permit else 0,
-            workloads=planned.watched if planned else (),
+            workloads=planned.watched if planned and self._pool.most else (),
             unwatched=planned.unwatched if planned else {},
-            expired=self._lapsed and self._expires_at == math.inf and permit is self._permit,
+            expired=self._expired and permit is self._permit,
             problem=self.problem and self.problem[:4096],
         )
         before, self.status = self.status, status

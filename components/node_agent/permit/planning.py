@@ -1,13 +1,20 @@
 """Joins a permit with the containers that run. The result is the watcher's plan."""
 
-from collections.abc import Callable, Mapping
-from typing import NamedTuple
+from collections.abc import Mapping
+from typing import Final, NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
-from components.node_agent.runtime import ContainerRuntime, ContainerRuntimeError, Enforced
-from components.node_agent.watcher.plan import CPU, Member, Plan
+from components.node_agent.permit.claims import SharedPool
+from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
+from components.node_agent.watcher.plan import CPU, MEMORY, Member, Plan
 from schemas.instant import InstantBounds, Permit
 from schemas.limits import ROOMS, rooms
+
+OBSTACLES_S: Final = 10.0
+"""Finding a run's obstacles takes many reads, and a peak causes many plans.
+
+So a result is reused for this long.
+"""
 
 
 class Planned(NamedTuple):
@@ -23,13 +30,16 @@ class Planned(NamedTuple):
 class Planner:
     """Remembers the members of the last plan. Its method blocks, and must not run twice at once."""
 
-    def __init__(self, runtime: ContainerRuntime, inherited: Callable[[], Mapping[str, Member]]) -> None:
-        """`inherited` returns the members of an earlier agent's plan. They count while they cannot be read."""
-        self._runtime, self._inherited = runtime, inherited
+    def __init__(self, runtime: ContainerRuntime, pool: SharedPool) -> None:
+        self._runtime, self._pool = runtime, pool
         self._members: Mapping[str, Member] | None = None
         self._ended: dict[str, int] = {}
         """The first snapshot that showed each member as no longer running."""
         self._started_at: dict[tuple[str, int], float] = {}
+        self._bases: dict[str, tuple[int | None, int]] = {}
+        """Each member's last memory limit that the watcher has not set, and the first snapshot that showed it."""
+        self._writable_at: dict[tuple[str, int, str], float] = {}
+        """When a limit of a run was last found to have no obstacle."""
 
     def plan(self, permit: Permit, seen: Observation, epoch_ms: int) -> Planned:
         """The plan for the containers in `seen`. `epoch_ms` is the wall time of that observation."""
@@ -37,20 +47,35 @@ class Planner:
         members, watched, unwatched = {}, [], {}
         runs = {(one.id, one.pid): seen.at - max(0, epoch_ms - one.started_at) / 1000 for one in seen.containers}
         self._started_at = {run: self._started_at.get(run, at) for run, at in runs.items()}
+        self._writable_at = {key: at for key, at in self._writable_at.items() if seen.at - at < OBSTACLES_S}
+        self._follow_bases(seen)
         for sample in seen.samples:
             if sample.reading is None or (member := self._member(sample, sample.reading, permit)) is None:
                 continue
             members[sample.container.id] = member
             if (bounds := permitted.get(sample.container.id)) and bounds.workload_id == sample.container.name:
-                obstacles = self._obstacles(sample, sample.reading, bounds)
+                obstacles = self._obstacles(sample, sample.reading, bounds, seen.at)
                 if obstacles:
                     unwatched[bounds.workload_id] = "; ".join(dict.fromkeys(obstacles.values()))[:1000]
                 if not (most := bounds.most.only(ROOMS.keys() - obstacles.keys())).empty:
                     watched.append(bounds.model_copy(update={"most": most}))
                     _permit(member, watched[-1])
         self._members = members = self._still_counted(members, permit, seen) | members
-        plan = Plan(ceiling=rooms(permit.ceiling), grantable=rooms(permit.grantable), members=members)
+        plan = Plan(
+            ceiling=rooms(permit.ceiling),
+            grantable=rooms(permit.grantable),
+            host_margin=permit.host_margin,
+            members=members,
+        )
         return Planned(plan, tuple(watched), unwatched)
+
+    def _follow_bases(self, seen: Observation) -> None:
+        read = {one.container.id: one.reading.limits.memory_limit for one in seen.samples if one.reading}
+        known = self._bases
+        self._bases = {
+            key: known[key] if key in known and known[key][0] == base else (base, seen.seq)
+            for key, base in (read | self._pool.bases()).items()
+        }
 
     def _member(self, sample: ContainerSample, reading: Enforced, permit: Permit) -> Member | None:
         """None: the container has just ended."""
@@ -60,6 +85,7 @@ class Planner:
         except ContainerRuntimeError:
             return None
         borrows = permit.borrowers.get(container.name)
+        base, base_seq = self._bases[container.id]
         return Member(
             name=container.name,
             place=place,
@@ -68,20 +94,31 @@ class Planner:
             counts_up_to={} if borrows is None else {CPU: borrows},
             most={},
             least={},
+            owed=(permit.owed or {}).get(container.name, NO_LIMITS).only(ROOMS).numbers,
+            base=base if base_seq <= permit.seq else None,
+            restore_after_s=None,
+            priority=0,
             factor=1.0,
+            ended=False,
             started_at=self._started_at[container.id, container.pid],
         )
 
-    def _obstacles(self, sample: ContainerSample, reading: Enforced, bounds: InstantBounds) -> Mapping[str, str]:
+    def _obstacles(
+        self, sample: ContainerSample, reading: Enforced, bounds: InstantBounds, at: float
+    ) -> Mapping[str, str]:
         """Why the watcher must not write a limit, by the limit's name. An update must be able to follow it."""
         found = {}
         for name, most in bounds.most.only(ROOMS).numbers.items():
+            if (key := (sample.container.id, sample.container.pid, name)) in self._writable_at:
+                continue
             try:
                 why = reading.unchangeable.get(name) or self._runtime.why_not_instant(sample.container, name, most)
             except ContainerRuntimeError as error:
                 why = str(error)
             if why:
                 found[name] = why
+            else:
+                self._writable_at[key] = at
         return found
 
     def _still_counted(
@@ -89,20 +126,29 @@ class Planner:
     ) -> dict[str, Member]:
         """The earlier members that have no reading now.
 
-        One that restarts keeps its capacity. One that has ended keeps it until ResourceManager knows of the end,
-        because ResourceManager may hold that capacity, and then lowers the ceiling.
+        One that restarts keeps its capacity. One that has ended keeps all but its memory raise until
+        ResourceManager knows of the end, because ResourceManager may hold that capacity, and then lowers the
+        ceiling.
         """
         alive = {one.id for one in seen.containers if one.alive or one.restarting}
-        earlier = self._inherited() if self._members is None else self._members
+        earlier = self._pool.members() if self._members is None else self._members
         unread = earlier.keys() - running.keys()
         ended = {key: self._ended.get(key, seen.seq) for key in unread - alive}
         self._ended = {key: at for key, at in ended.items() if at > permit.seq}
-        return {
-            key: earlier[key] | {"most": {}, "least": {}} for key in sorted(self._ended.keys() | unread & alive)
-        }
+        counted = sorted(self._ended.keys() | unread & alive)
+        return {key: _unwatched(earlier[key], ended=key in self._ended) for key in counted}
+
+
+def _unwatched(member: Member, *, ended: bool) -> Member:
+    limits = dict(member["limits"])
+    if ended and MEMORY in limits:
+        limits[MEMORY] = min(limits[MEMORY], member["least"].get(MEMORY, limits[MEMORY]))
+    return member | {"limits": limits, "most": {}, "least": {}, "owed": {}, "ended": ended}
 
 
 def _permit(member: Member, bounds: InstantBounds) -> None:
     member["most"] = bounds.most.numbers
-    member["least"] = {CPU: bounds.least_cpu} if bounds.least_cpu and CPU in member["most"] else {}
-    member["factor"] = bounds.factor
+    floors = {CPU: bounds.least_cpu, MEMORY: bounds.memory.floor if bounds.memory else None}
+    member["least"] = {name: floor for name, floor in floors.items() if floor and name in member["most"]}
+    member["restore_after_s"] = bounds.memory.restore_after_s if bounds.memory else None
+    member["factor"], member["priority"] = bounds.factor, bounds.priority or 0

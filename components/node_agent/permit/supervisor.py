@@ -36,6 +36,13 @@ class WatcherChanged:
 
 
 @dataclass(frozen=True)
+class WatcherMeasured:
+    """By container id, the highest memory usage in MiB that the watcher has read since its last such report."""
+
+    highest: dict[str, int]
+
+
+@dataclass(frozen=True)
 class WatcherHealth:
     """Why the watcher does not work; None: it works again."""
 
@@ -45,8 +52,8 @@ class WatcherHealth:
 class WatcherHandle(Protocol):
     """What the agent needs of a watcher. Thread-safe."""
 
-    def permit_until(self, expires_at: float) -> None:
-        """Let the watcher act until this monotonic time, and start it if it does not run yet."""
+    def start(self) -> None:
+        """Start the watcher, if it does not run yet."""
 
     def wake(self) -> None:
         """Tell the watcher that the plan or a limit has changed."""
@@ -58,31 +65,28 @@ class WatcherHandle(Protocol):
 class Supervisor:
     """Implements `WatcherHandle` with a process. A thread passes the watcher's output to `post`."""
 
-    def __init__(self, state_dir: Path, post: Callable[[object], None]) -> None:
+    def __init__(self, directory: Path, post: Callable[[object], None]) -> None:
         packages = Path(components.__file__).parents[1]
-        self._command = [sys.executable, "-I", "-S", "-B", "-c", _PROGRAM, str(state_dir), str(packages)]
+        self._command = [sys.executable, "-I", "-S", "-B", "-c", _PROGRAM, str(directory), str(packages)]
         self._post = post
-        self._expires_at = 0.0
         self._problem: str | None = None
         self._process: subprocess.Popen[bytes] | None = None
         self._thread = threading.Thread(target=self._supervise, name="watcher", daemon=True)
         self._closed, self._has_reported = threading.Event(), threading.Event()
         self._lock = threading.Lock()
 
-    def permit_until(self, expires_at: float) -> None:
+    def start(self) -> None:
         """The first call starts the watcher and waits for it, so that the permit is not confirmed too early."""
         with self._lock:
-            self._expires_at = expires_at
             if self._thread.ident is None and not self._closed.is_set():
                 self._thread.start()
-        self.wake()
         self._has_reported.wait(START_S)
 
     def wake(self) -> None:
-        """A watcher that cannot take the line has died or hangs. Its successor gets the line at its start."""
+        """A watcher that cannot take the line has died or hangs. Its successor reads the plan at its start."""
         with self._lock, suppress(OSError):
             if self._process is not None and self._process.stdin is not None:
-                os.write(self._process.stdin.fileno(), f"{self._expires_at}\n".encode())
+                os.write(self._process.stdin.fileno(), b"\n")
 
     def close(self) -> None:
         """End the watcher, and wait for that."""
@@ -136,6 +140,8 @@ class Supervisor:
             for fields in map(json.loads, lines):
                 if "problem" in fields:
                     self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
+                elif "highest" in fields:
+                    self._post(WatcherMeasured(fields["highest"]))
                 else:
                     self._post(WatcherChanged(fields))
         return patience_s

@@ -37,6 +37,7 @@ from components.node_agent.podman.api.rest import (
     version_in,
 )
 from components.node_agent.podman.pods.weights import PodWeights
+from components.node_agent.podman.quadlet.scopes import ScopeLimits
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
     NO_LIMITS,
@@ -96,6 +97,7 @@ class PodmanRuntime(ContainerRuntime):
         self.origin = self._orphans.origin
         self._kernel = Kernel(root, capacity=capacity, scales_unit=scales_unit)
         self._units = UnitUpdates(self._kernel, timeout_s, scales_unit)
+        self._scopes = ScopeLimits(self._kernel, timeout_s)
         self._machine = Machine(self._kernel.cgroups, root)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness, earlier=counted_kills)
         self._catalog = Catalog(self._rest, model_labels, model_files)
@@ -147,10 +149,19 @@ class PodmanRuntime(ContainerRuntime):
         refusal = self.refuse_changes(container, Limits.model_validate({name: most}))
         return refusal.message if refusal else None
 
+    def widen_scope(self, container: Container, most: Limits) -> bool:
+        """Give the container's scope the maximum, if a cgroup inside it carries the limits."""
+        return self._scopes.widen(container, most)
+
+    def set_scope(self, container: Container, limits: Limits) -> None:
+        """Give the container's scope these limits."""
+        self._scopes.set(container, limits)
+
     def update(self, container: Container, changes: Limits) -> None:
         """Raise the CPU limit in the kernel, make one REST call, then write the limits that Podman lacks."""
         with (
             self._kernel.updating(container),
+            self._scopes.replaced(container),
             self._pods.following(container, changes),
             self._units.applying(container, changes) as own,
         ):
@@ -284,6 +295,7 @@ class PodmanRuntime(ContainerRuntime):
         self._pods.review(containers, fresh=fresh)
         if fresh:
             self._kernel.watch_starts()
+            self._scopes.keep_only({one.id for one in containers})
             self._units.keep_only({one.id for one in containers})
         return containers
 

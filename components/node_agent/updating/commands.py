@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final
 
 from components.common.component import Instant, Output
-from components.node_agent.runtime import Container
+from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from components.node_agent.updating.write_queue import Settling, Turns, Write
 from components.node_agent.work import call, explain
@@ -55,7 +55,7 @@ class Commands:
         boot_id: int,
         procedure: UpdateProcedure,
         settling: Settling,
-        changed: Callable[[Instant], list[Output]],
+        changed: Callable[[str, Instant], list[Output]],
         settled: Callable[[Instant], list[Output]],
     ) -> None:
         """`changed` is called when an update has written, `settled` when a container is no longer busy."""
@@ -96,8 +96,11 @@ class Commands:
         deadline_s = DEADLINE_DEFAULT_S if request.deadline_ms is None else request.deadline_ms / 1000
         deadline, lifted = now.monotonic + deadline_s, frozenset(ROOMS).intersection(request.unlimited or ())
         is_reconcile = (request.action_id or "").startswith(RECONCILE_PREFIX)
+        replaces = request.replaces or NO_LIMITS
+        if is_reconcile:  # it has no new decision, so it does not give back the CPU that the watcher has taken
+            replaces = replaces.merged(request.limits.only(["cpu_limit"]))
         order = UpdateOrder(
-            request.workload_id, request.limits, deadline, request.runtime_id, lifted, is_reconcile
+            request.workload_id, request.limits, deadline, request.runtime_id, lifted, is_reconcile, replaces
         )
         write = Write(name, request, order)
         known = self._answer_manual_repeat(write) if write.by_hand else self._check_fence(write)
@@ -170,6 +173,9 @@ class Commands:
 
     def _on_write_done(self, write: Write, result: Updated, now: Instant) -> list[Output]:
         """Answer a write that ended, and begin those that waited for it."""
+        if result.postponed:
+            self.turns.postpone(write, now.monotonic, wrote=result.wrote)
+            return self._start_writes()
         write = self.turns.finished(write, now.monotonic)
         if result.wrote and not write.by_hand:
             self._mark_written(write)
@@ -178,7 +184,11 @@ class Commands:
             if result.broken:
                 self._settling.begin(result.container.id, now.monotonic)
         outputs = [self._answer(write, result), *self._start_writes(), *self._settling.poll(now, self.tick)]
-        return [*outputs, *self._changed(now)] if result.wrote else outputs
+        return (
+            [*outputs, *self._changed(result.container.id if result.container else "", now)]
+            if result.wrote
+            else outputs
+        )
 
     def _on_write_crashed(self, write: Write, error: Exception, now: Instant) -> list[Output]:
         """A bug ended a write. Its progress is unknown, so its container stays busy for a while."""
@@ -197,6 +207,7 @@ class Commands:
     def tick(self, now: Instant) -> list[Output]:
         """Refuse expired writes, begin waiting ones, and observe containers that have just settled."""
         self.turns.forget_before(now.monotonic - OBSERVATION_S)
+        self.turns.resume(now.monotonic)
         settled = self.turns.settled(now.monotonic)
         outputs: list[Output] = []
         for write in self.turns.expired(now.monotonic):

@@ -6,12 +6,11 @@ clock that it is given. So a simulation can run it step by step.
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from typing import Final
 
 from components.common.component import Refusal
-from components.node_agent.cgroup.kinds import CGROUP_KINDS, SCALE_UNIT
 from components.node_agent.cgroup.units import WEIGHT
-from components.node_agent.identity import labelled_policy
-from components.node_agent.permit.pool import Claim, SharedPool
+from components.node_agent.permit.claims import Claim, SharedPool
 from components.node_agent.runtime import (
     NO_LIMITS,
     Container,
@@ -19,15 +18,17 @@ from components.node_agent.runtime import (
     ContainerRuntimeError,
     ContainerState,
     Enforced,
-    Host,
     NotRunningError,
     RuntimeTimeoutError,
 )
+from components.node_agent.updating.refusals import refuse_container, refuse_target, refuse_unreadable_bound
 from components.node_agent.updating.store import IntentStore, StoreError
 from schemas.enums import Reason
-from schemas.kinds import Value
 from schemas.limits import KINDS, ROOMS, Limits, mismatches
 from schemas.wording import difference
+
+FIRST_CALL_S: Final = 0.25
+"""How long a call to the runtime is assumed to take until one was measured."""
 
 
 @dataclass(frozen=True)
@@ -45,6 +46,10 @@ class UpdateOrder:
     """Limits of `target` that mean "unlimited", and are lifted once they are in force."""
     is_reconcile: bool = False
     """Whether `target` is a desired state to restore. A refused CPU weight then holds back no other limit."""
+    replaces: Limits = NO_LIMITS
+    """The limits that were known to be in force when `target` was decided."""
+    wrote: bool = False
+    """Whether an earlier try of this order, which was postponed, has written to the kernel."""
 
 
 @dataclass(frozen=True)
@@ -70,6 +75,8 @@ class Updated:
     """Whether a call may still take effect in the runtime: the container stays busy."""
     restarted: bool = False
     """Whether the container restarted by itself during the write. `container` is then its new run."""
+    postponed: bool = False
+    """Whether the call must wait until the container's memory is steady. The order is then to be run again."""
 
     def failed(self, why: Refusal) -> "Updated":
         """A copy that reports a failure."""
@@ -98,24 +105,25 @@ class UpdateProcedure:
         self._clock = clock
         self._writing: dict[str, UpdateOrder] = {}
         """By container id. A last safeguard: the agent already keeps writers of one name apart."""
-        self._call_s = 0.0
+        self._call_s = FIRST_CALL_S
         """How long the last successful call to the runtime took, for any container."""
         self._interrupted = set(intents.pending())
         """The ids of containers whose last call broke: the kernel may have limits that the runtime never got."""
 
     def run(self, order: UpdateOrder) -> Updated:
         """Check, write, read back, compare. Errors of the runtime become part of the result."""
+        unfinished = Updated(wrote=order.wrote)
         if self._clock() > order.deadline:
-            return Updated().failed(_deadline_passed(order))
+            return unfinished.failed(_deadline_passed(order))
         try:
             container = self._runtime.resolve(order.workload)
         except ContainerRuntimeError as error:
-            return Updated().failed(error.refusal)
+            return unfinished.failed(error.refusal)
         if refusal := refuse_container(container, order.runtime_id):
-            return Updated(container=container).failed(refusal)
+            return replace(unfinished, container=container).failed(refusal)
         if self._writing.setdefault(container.id, order) is not order:
             text = f"{container.name} is being written to under another name; try again"
-            return Updated(container=container).failed(Refusal(Reason.OVERLOADED, text))
+            return replace(unfinished, container=container).failed(Refusal(Reason.OVERLOADED, text))
         try:
             return self._update_across_restarts(order, container)
         finally:
@@ -123,13 +131,13 @@ class UpdateProcedure:
 
     def _update_across_restarts(self, order: UpdateOrder, container: Container) -> Updated:
         """Update the container. If it restarts by itself, try again at each start until that was in time."""
-        wrote = False
+        wrote = order.wrote
         while True:
             result = self._update_one_run(order, container, wrote=wrote)
             wrote, ran = result.wrote, result.container or container
             if result.success:
                 self._runtime.lift(ran, order.lifted)
-            if result.success or result.broken:
+            if result.success or result.broken or result.postponed:
                 return result
             try:
                 now = self._runtime.resolve(order.workload)
@@ -154,9 +162,6 @@ class UpdateProcedure:
         try:
             if container.restarting:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
-            if self._pool is not None:
-                halfway = (self._clock() + order.deadline) / 2  # the other half is left for the update itself
-                self._pool.await_steady_memory(container, order.target, call_s=self._call_s, until=halfway)
             result = self._update(order, container, wrote=wrote)
             if not result.success or result.broken or self._runtime.keeps_running(container):
                 return result
@@ -177,7 +182,7 @@ class UpdateProcedure:
         # The claim comes after the reading, so it knows of each instant change that the reading shows.
         claim = Claim(order.target)
         if self._pool is not None:
-            claim = self._pool.claim(container, order.target, is_reconcile=order.is_reconcile)
+            claim = self._pool.claim(container, order.target, order.replaces)
         if claim.refusal is not None:
             return seen.failed(claim.refusal)
         changes = self._changes(container, claim, present)
@@ -187,9 +192,9 @@ class UpdateProcedure:
                 f"{container.name} already has {_describe_in_force(order.target, present.limits)}; nothing to do"
             )
             return replace(seen, success=True, message=message)
-        if refusal := self._prepare(replace(order, target=claim.target), container, changes, present):
+        if held_back := self._hold_back(replace(order, target=claim.target), container, changes, present, seen):
             self._release(container)
-            return seen.failed(refusal)
+            return held_back
         failure = self._write(container, steps(changes, present.limits))
         broken = isinstance(failure, RuntimeTimeoutError)
         self._release(container, NO_LIMITS if failure else claim.recorded, ended=not broken)
@@ -208,9 +213,8 @@ class UpdateProcedure:
     def _read(self, result: Updated, container: Container) -> tuple[Updated, Enforced]:
         """Read the kernel, and put what is in force into a result. Raises ContainerRuntimeError."""
         seq, present = self._stamp(), self._runtime.read(container)
-        instant = (
-            self._pool.instant_parts({container.id: present.limits}).get(container.id) if self._pool else None
-        )
+        part = self._pool.instant_parts({container.id: present.limits}).get(container.id) if self._pool else None
+        present, instant = (part.into(present), part.limits) if part else (present, None)
         return replace(result, container=container, actual=present.limits, instant=instant, seq=seq), present
 
     def _changes(self, container: Container, claim: Claim, present: Enforced) -> Limits:
@@ -223,30 +227,44 @@ class UpdateProcedure:
         if self._pool is not None:
             self._pool.release(container, recorded, ended=ended)
 
-    def _prepare(
+    def _hold_back(
+        self, order: UpdateOrder, container: Container, changes: Limits, present: Enforced, seen: Updated
+    ) -> Updated | None:
+        """Why the runtime must not be called now; None: it may, and the disk has a note that a write begins.
+
+        The call waits while the container could outgrow its memory limit in it. More CPU is given at once.
+        """
+        memory = order.target.memory_limit or present.limits.memory_limit
+        try:
+            if refusal := self._refuse(order, container, changes, present):
+                return seen.failed(refusal)
+            if self._pool is not None and self._pool.could_outgrow(container, memory, self._call_s):
+                if self._pool.write_cpu_ahead(container):
+                    self._interrupted.add(container.id)
+                    seen = replace(seen, wrote=True)
+                return replace(seen, postponed=True)
+            self._intents.begin(container.id, self._runtime.origin)
+        except ContainerRuntimeError as error:
+            return seen.failed(error.refusal)
+        except StoreError as error:
+            return seen.failed(Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
+        if self._clock() > order.deadline:
+            self._intents.end(container.id)
+            return seen.failed(_deadline_passed(order))
+        return None
+
+    def _refuse(
         self, order: UpdateOrder, container: Container, changes: Limits, present: Enforced
     ) -> Refusal | None:
-        """Check the changes, and note on disk that a write begins. After a refusal, nothing may be written."""
         margin_mib = 0 if _keeps_initial_memory(container, order.target) else self._margin_mib
         if self._pool is not None and self._pool.is_watched(container, "memory_limit"):
             # If the peak returns, the watcher raises the limit again. So only the present usage must fit.
             present = replace(present, peak_bytes=0)
-        try:
-            refusal = (
-                _refuse_unreadable_bound(container, changes)
-                or refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
-                or self._runtime.refuse_changes(container, changes)
-            )
-            if refusal is None:
-                self._intents.begin(container.id, self._runtime.origin)
-        except ContainerRuntimeError as error:
-            return error.refusal
-        except StoreError as error:
-            return Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}")
-        if refusal is None and self._clock() > order.deadline:
-            self._intents.end(container.id)
-            return _deadline_passed(order)
-        return refusal
+        return (
+            refuse_unreadable_bound(container, changes)
+            or refuse_target(order.target, changes, present, self._runtime.host(), margin_mib)
+            or self._runtime.refuse_changes(container, changes)
+        )
 
     def _update_without_weight(
         self, order: UpdateOrder, container: Container, refusal: Refusal, *, wrote: bool
@@ -287,9 +305,11 @@ class UpdateProcedure:
             if refusal := refuse_container(now, ran.id):
                 return done.failed(_limits_unknown(refusal, failure))
             done, present = self._read(replace(done, restarted=now.restarts and now.pid != ran.pid), now)
-        # An instant raise beyond the target is no failure of the write.
+        # An instant change that has followed the write is no failure of it. After an error, only a raise is proof.
         instant = (done.instant or NO_LIMITS).numbers
-        beyond = {name: value for name, value in instant.items() if value > (target.number(name) or 0)}
+        beyond = {
+            name: value for name, value in instant.items() if not failure or value > (target.number(name) or 0)
+        }
         return judge(target.merged(Limits.model_validate(beyond)), changes, failure, done, present.limits)
 
 
@@ -366,60 +386,3 @@ def _limits_unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusa
 def _deadline_passed(order: UpdateOrder) -> Refusal:
     text = f"the deadline passed before {order.workload} could be written to"
     return Refusal(Reason.RUNTIME_TIMEOUT, text)
-
-
-def refuse_container(container: Container, runtime_id: str | None) -> Refusal | None:
-    """Refuse a container that cannot be changed, or that is not the intended one."""
-    if runtime_id is not None and runtime_id != container.id:
-        text = f"{container.name} was re-created: meant {runtime_id[:12]}, present {container.id[:12]}"
-        return Refusal(Reason.UNKNOWN_WORKLOAD, text)
-    if container.infra:
-        text = f"{container.name} is the infra container of pod {container.pod[:12]}; scale the containers in it"
-        return Refusal(Reason.UNSUPPORTED, text)
-    labels = labelled_policy(container)
-    if labels is not None and labels.untouchable:
-        return Refusal(Reason.UNSUPPORTED, labels.refusal(container.name))
-    if not (container.alive or container.restarting):
-        text = f"{container.name} does not run; start it first, limits of stopped containers cannot be changed"
-        return Refusal(Reason.NOT_RUNNING, text)
-    return None
-
-
-def _refuse_unreadable_bound(container: Container, changes: Limits) -> Refusal | None:
-    """Refuse to change a limit whose bound cannot be read from the container's labels."""
-    labels = labelled_policy(container)
-    if held := sorted(labels.held & changes.by_name.keys() if labels else ()):
-        text = f"{held[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
-        return Refusal(Reason.UNSUPPORTED, text)
-    return None
-
-
-def refuse_target(
-    target: Limits, changes: Limits, present: Enforced, host: Host, margin_mib: int
-) -> Refusal | None:
-    """Refuse a target that cannot come into force. `changes` is the part of it that is not in force yet."""
-    for limit, why in present.unchangeable.items():
-        if limit in changes.by_name:
-            return Refusal(Reason.UNSUPPORTED, f"{limit} cannot be changed: {why}")
-    for name, wanted in target.by_name.items():
-        if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
-            refuse = CGROUP_KINDS[name].refuse
-            if refusal := refuse(target, present, margin_mib) or _refuse_above_ceiling(
-                name, wanted, present, host
-            ):
-                return refusal
-    return None
-
-
-def _refuse_above_ceiling(name: str, wanted: Value, present: Enforced, host: Host) -> Refusal | None:
-    """Refuse more than the node has, or than the container's pod, unit or slice allows."""
-    kind, whole, allowed = KINDS[name], getattr(host.limits, name), getattr(present.parents, name)
-    text = f"{name} {kind.show(wanted)} is more than the"
-    if whole is not None and kind.exceeds(wanted, whole):
-        return Refusal(Reason.INFEASIBLE, f"{text} node's {kind.show(whole)}")
-    if allowed is not None and kind.exceeds(wanted, allowed):
-        text = f"{text} {kind.show(allowed)} of the container's"
-        if getattr(present.unit_ceiling, name) == allowed:
-            return Refusal(Reason.PARENT_LIMIT, f"{text} unit {present.unit}; raise that first, or {SCALE_UNIT}")
-        return Refusal(Reason.PARENT_LIMIT, f"{text} pod or slice; raise that first")
-    return None

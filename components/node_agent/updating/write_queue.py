@@ -15,6 +15,8 @@ from schemas.node import UpdateRequest
 ACTIVE_MAX: Final = 8
 """Writes at once, over all containers."""
 WAITING_MAX: Final = 256
+POSTPONED_S: Final = 0.1
+"""How often a postponed write is tried again."""
 POLL_S: Final = 0.1
 """How often the runtime is asked whether a call that lost its caller has ended."""
 
@@ -49,6 +51,8 @@ class Turns:
         self._active: dict[str, Write] = {}
         self._active_ids: dict[str, str] = {}
         """The container id of each active write, by name: a container may be renamed meanwhile."""
+        self._postponed: dict[str, float | None] = {}
+        """The active writes that take no slot, each with the time of its next try; None: that has come."""
         self._ended: dict[str, float] = {}
         """When containers, by name or id, were busy last."""
 
@@ -85,13 +89,25 @@ class Turns:
 
     def begin(self, id_of: Callable[[str], str | None]) -> list[Write]:
         """Make the waiting writes active whose turn has come, and return them."""
-        free = ACTIVE_MAX - len(self._active)
+        free = ACTIVE_MAX - len(self._active) + len(self._postponed)
         ready = [write for write in self._waiting.values() if not self._must_wait(write, id_of)][:free]
         for write in ready:
             del self._waiting[write.name]
             self._active[write.name] = write
             self._active_ids[write.name] = write.order.runtime_id or id_of(write.name) or write.name
-        return ready
+        resumed = [name for name, at in self._postponed.items() if at is None][: free - len(ready)]
+        for name in resumed:
+            del self._postponed[name]
+        return [*ready, *(self._active[name] for name in resumed)]
+
+    def postpone(self, write: Write, now: float, *, wrote: bool) -> None:
+        """Free the slot of an active write. It keeps its container's turn, and begins again a little later."""
+        self._active[write.name] = replace(self._active[write.name], order=replace(write.order, wrote=wrote))
+        self._postponed[write.name] = now + POSTPONED_S
+
+    def resume(self, now: float) -> None:
+        """Let the postponed writes whose time has come begin again."""
+        self._postponed = {name: at if at and at > now else None for name, at in self._postponed.items()}
 
     def _must_wait(self, write: Write, id_of: Callable[[str], str | None]) -> bool:
         if write.name in self._active:

@@ -1,18 +1,16 @@
 """The few cgroup files that the watcher needs, for v1 and v2. Those that it reads often stay open."""
 
+import errno
 import os
+from functools import partial
 from typing import Final
 
-from components.node_agent.watcher.plan import CPU, CpuCounters, Place
+from components.node_agent.watcher import reclaiming
+from components.node_agent.watcher.memory_usage import field, swapped, unreclaimable
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
 
 MIB: Final = 1024 * 1024
 UNLIMITED_BYTES: Final = 2**60
-_UNRECLAIMABLE: Final = {
-    1: (b"total_rss", b"total_shmem"),
-    2: (b"anon", b"shmem", b"kernel_stack", b"pagetables", b"sock", b"slab_unreclaimable"),
-}
-"""These lines of `memory.stat` are added up. The total less the page cache would be wrong while a cache grows,
-because the kernel updates the total first."""
 
 
 class CgroupFiles:
@@ -42,43 +40,61 @@ class CgroupFiles:
         return f"{directory}/{'memory.limit_in_bytes' if self._v1 else 'memory.max'}"
 
     def set_limit(self, name: str, value: int) -> None:
-        """Under cgroup v1 no cgroup may have more than the one above it, so a raise begins at the outermost."""
+        """A decrease needs only the innermost cgroup. A raise begins at the outermost, as cgroup v1 demands."""
         limits, period_us = self._limits(name), self._place["period_us"]
-        rises = value > min(limits.values(), default=0)
-        for directory in reversed(limits) if rises else limits:
+        innermost = next(iter(limits), None)
+        for directory in (one for one in reversed(limits) if limits[one] < value or one == innermost):
             if name == CPU:
                 quota_us = value * period_us // 1000
                 _write(self._file(name, directory), f"{quota_us}" if self._v1 else f"{quota_us} {period_us}")
-                continue
-            if self._v1:
-                _raise_swap(directory, (value - limits[directory]) * MIB)
-            _write(self._file(name, directory), str(value * MIB))
+            else:
+                self._set_memory(directory, limits[directory], value)
+
+    def _set_memory(self, directory: str, before: int, after: int) -> None:
+        file = self._file(MEMORY, directory)
+        if self._v1 and after > before:
+            _move_swap(directory, (after - before) * MIB)
+        reclaims = after < before and self.memory_total() + 1 > after
+        (reclaiming.write if reclaims else _write)(file, str(after * MIB))
+        if reclaims and int(_read(file)) != after * MIB:
+            raise OSError(errno.EBUSY, "the page cache was not reclaimed in time", file)
+        if self._v1 and after < before:
+            _move_swap(directory, (after - before) * MIB)
 
     def memory_total(self) -> float:
         """Its memory with the page cache, in MiB."""
         file = "memory.usage_in_bytes" if self._v1 else "memory.current"
         return int(self._poll(self._place["memory"][0], file)) / MIB
 
-    def memory_used(self) -> float:
-        """Its memory that the kernel cannot reclaim, in MiB."""
-        stat = self._poll(self._place["memory"][0], "memory.stat")
-        return sum(_field(stat, key) for key in _UNRECLAIMABLE[self._place["version"]]) / MIB
+    def memory(self) -> Memory:
+        """Its memory that the kernel cannot reclaim, in MiB. Cgroup v1 refuses a limit instead of killing."""
+        read, version = partial(self._poll, self._place["memory"][0]), self._place["version"]
+        stat = read("memory.stat")
+        unwritten = 0 if self._v1 else field(stat, b"file_dirty") + field(stat, b"file_writeback")
+        return Memory(
+            unreclaimable(version, stat, read) / MIB, swapped(version, stat, read) / MIB, unwritten / MIB
+        )
 
     def cpu(self) -> CpuCounters:
         """With crun, two cgroups have the same quota, and either of them may do the throttling."""
         stats = [self._poll(directory, "cpu.stat") for directory in self._place["cpu"]]
         if self._v1:
-            used_us = int(self._poll(self._place["cpu_time"], "cpuacct.usage")) // 1000
-            return CpuCounters(used_us, max(_field(stat, b"throttled_time") for stat in stats) // 1000)
-        return CpuCounters(_field(stats[0], b"usage_usec"), max(_field(stat, b"throttled_usec") for stat in stats))
+            used_us = self.cpu_time_us()
+            return CpuCounters(used_us, max(field(stat, b"throttled_time") for stat in stats) // 1000)
+        return CpuCounters(field(stats[0], b"usage_usec"), max(field(stat, b"throttled_usec") for stat in stats))
 
-    def activity(self) -> bytes:
-        """Its CPU time, as text."""
-        return self._poll(self._place["cpu_time"], "cpuacct.usage" if self._v1 else "cpu.stat")
+    def cpu_time_us(self) -> int:
+        """Its CPU time."""
+        return self._cpu_time_us(self._place["cpu_time"])
 
-    def group_activity(self) -> bytes:
-        """The CPU time of the parent cgroup, as text."""
-        return self._poll(self.group, "cpuacct.usage" if self._v1 else "cpu.stat")
+    def group_cpu_time_us(self) -> int:
+        """The CPU time of the parent cgroup."""
+        return self._cpu_time_us(self.group)
+
+    def _cpu_time_us(self, directory: str) -> int:
+        if self._v1:
+            return int(self._poll(directory, "cpuacct.usage")) // 1000
+        return field(self._poll(directory, "cpu.stat"), b"usage_usec")
 
     def _poll(self, directory: str, file: str) -> bytes:
         path = f"{directory}/{file}"
@@ -92,8 +108,8 @@ class CgroupFiles:
             os.close(self._open.popitem()[1])
 
 
-def _raise_swap(directory: str, more: int) -> None:
-    """Cgroup v1 limits memory and swap together. That limit rises first, so the swap allowance stays the same."""
+def _move_swap(directory: str, more: int) -> None:
+    """Cgroup v1 limits memory and swap together. That limit moves too, so the swap allowance stays the same."""
     file = f"{directory}/memory.memsw.limit_in_bytes"
     try:
         together = int(_read(file))
@@ -101,12 +117,6 @@ def _raise_swap(directory: str, more: int) -> None:
         return
     if together < UNLIMITED_BYTES:
         _write(file, str(together + more))
-
-
-def _field(text: bytes, key: bytes) -> int:
-    """The number in the line "key number"; 0: there is no such line."""
-    rest = (b"\n" + text).partition(b"\n" + key + b" ")[2]
-    return int(rest.partition(b"\n")[0] or 0)
 
 
 def _read(path: str) -> bytes:

@@ -1,7 +1,7 @@
-"""The shared state and the plan, as two files in the agent's state directory.
+"""The shared state and the plan, as two files in a directory that is kept in memory.
 
-Neither file is synced. They must outlive only the two processes, because limits that Podman was not told of end
-with the machine. The files of an earlier boot of the machine are ignored for the same reason.
+They must outlive only the two processes, because limits that Podman does not know end with the machine. The files
+of an earlier boot of the machine are ignored for the same reason.
 """
 
 import errno
@@ -15,12 +15,18 @@ from typing import Final
 
 from components.node_agent.watcher.plan import Plan, State, empty_state
 
-VERSION: Final = 1
+VERSION: Final = 2
 STATE_BYTES: Final = 4096
-"""The state is padded to this size, so that overwriting it needs no new block on a full disk."""
+"""The state is padded to this size, so that overwriting it needs no new page in a full file system."""
 LOCK_WITHIN_S: Final = 2.0
 LOCK_RETRY_S: Final = 0.0002
 _MACHINE_BOOT: Final = "/proc/sys/kernel/random/boot_id"
+
+
+def machine_boot() -> str:
+    """A text that differs after each boot of the machine."""
+    with open(_MACHINE_BOOT, encoding="ascii") as boot:
+        return boot.read().strip()
 
 
 class SharedFiles:
@@ -41,8 +47,8 @@ class SharedFiles:
     def locked(self) -> Iterator[State]:
         """Raises TimeoutError if the other process hangs while it has the lock."""
         if self._file < 0:
-            with open(_MACHINE_BOOT, encoding="ascii") as boot:
-                self._origin = f"{VERSION} {boot.read().strip()}"
+            self._origin = f"{VERSION} {machine_boot()}"
+            os.makedirs(os.path.dirname(self._state_path), 0o700, exist_ok=True)
             self._file = os.open(self._state_path, os.O_RDWR | os.O_CREAT, 0o600)
         self._lock()
         try:
@@ -65,14 +71,14 @@ class SharedFiles:
         try:
             stored = json.loads(os.pread(self._file, self._size, 0))
             state: State = stored["state"] if stored["origin"] == self._origin else empty_state()
-        except (ValueError, KeyError, TypeError):  # it is new, or a power cut has left it unfinished
+        except (ValueError, KeyError, TypeError):  # it is new
             return empty_state()
         return state
 
     def save(self, state: State) -> None:
         """Overwrite the file in one call."""
         body = json.dumps({"origin": self._origin, "state": state}).encode().ljust(max(self._size, STATE_BYTES))
-        if len(body) > self._size:  # a full disk must not take only the first part of the new text
+        if len(body) > self._size:  # a full file system must not take only the first part of the new text
             os.posix_fallocate(self._file, 0, len(body))
         self._size = len(body)
         os.pwrite(self._file, body, 0)
@@ -87,7 +93,7 @@ class SharedFiles:
         return plan
 
     def save_plan(self, plan: Plan) -> None:
-        """Overwrite the plan. Replacing the file would make ext4 write it to disk, while the lock is held."""
+        """Overwrite the plan."""
         descriptor = os.open(self._plan_path, os.O_WRONLY | os.O_CREAT, 0o600)
         with open(descriptor, "wb") as file:
             file.write(json.dumps(plan).encode().ljust(os.fstat(descriptor).st_size))

@@ -36,8 +36,17 @@ class Member(TypedDict):
     """The limits that may be raised, each with its bound."""
     least: Amounts
     """The limits that may be lowered for another container, each with its bound."""
+    owed: Amounts
+    """The limits that the chain is about to give it. Nobody else gets that capacity."""
+    base: int | None
+    """The memory limit from somebody else than the watcher that `least` takes into account."""
+    restore_after_s: float | None
+    """None: its memory limit does not step back."""
+    priority: int
     factor: float
     started_at: float
+    ended: bool
+    """Whether it has stopped, and does not restart by itself."""
 
 
 class Plan(TypedDict):
@@ -45,34 +54,71 @@ class Plan(TypedDict):
 
     ceiling: Amounts
     grantable: Amounts
+    host_margin: int | None
+    """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
     members: dict[str, Member]
     """By container id."""
 
 
 class Claim(TypedDict):
-    """The limits that an ordinary update is writing. They count until it has ended."""
+    """The limits that a call to Podman or systemd is writing. They count until the call has ended."""
 
+    container_id: str
     limits: Amounts
+    found: Amounts
+    """The watcher's values that were in force when the call began."""
     until: float
 
 
+class Note(TypedDict):
+    """A limit that the watcher has set. The note is valid while the kernel shows one of its values."""
+
+    values: list[int]
+    """The newest is last. An earlier one may be in force before a write, or if a call has written it again."""
+    base: int
+    """The limit before the watcher first changed it."""
+    at: float
+    recorded: bool
+    """Whether Podman has accepted the newest value as the desired one."""
+
+
+class Growth(TypedDict):
+    """A container's newest high of memory usage, and the rate at which it got there."""
+
+    at: float
+    used: float
+    mib_s: float
+
+
 class State(TypedDict):
-    """What both processes change, under one lock. The keys of the tables are container ids."""
+    """What both processes change, under one lock."""
 
     plan: int
     """The number of the plan in force; 0: there is none."""
+    plans: int
+    """The highest number that a plan has had."""
     changed_at: float | None
     """When the watcher last changed a limit."""
-    grew_at: dict[str, float]
-    """When the watcher last saw a container's memory grow."""
     claims: dict[str, Claim]
-    unrecorded: dict[str, dict[str, list[int]]]
-    """By limit, the values that the watcher has written since Podman was last told, the newest last."""
+    growth: dict[str, Growth]
+    notes: dict[str, dict[str, Note]]
+    """By container id and limit."""
 
 
 def empty_state() -> State:
     """The state before the first permit."""
-    return State(plan=0, changed_at=None, grew_at={}, claims={}, unrecorded={})
+    return State(plan=0, plans=0, changed_at=None, claims={}, growth={}, notes={})
+
+
+class Need(NamedTuple):
+    """The limit that a container should get, and the measurements behind that."""
+
+    wanted: int
+    needed: int
+    """The part of `wanted` for which neighbours are lowered."""
+    evidence: dict[str, int]
+    queued_under: int | None = None
+    """The present CPU limit, if the container has a queue."""
 
 
 class Store(Protocol):
@@ -101,6 +147,15 @@ class CpuCounters(NamedTuple):
     throttled_us: int
 
 
+class Memory(NamedTuple):
+    """The parts of a container's memory that the kernel cannot simply drop."""
+
+    resident: float
+    swapped: float = 0.0
+    unwritten: float = 0.0
+    """Page cache that is not on disk yet, where a lower limit could kill for it."""
+
+
 class Cgroup(Protocol):
     """The kernel's files of one container. Its methods raise OSError when the container is gone."""
 
@@ -113,21 +168,21 @@ class Cgroup(Protocol):
     def memory_total(self) -> float:
         """Its memory with the page cache. This is cheap to read."""
 
-    def memory_used(self) -> float:
+    def memory(self) -> Memory:
         """Its memory that the kernel cannot reclaim."""
 
     def cpu(self) -> CpuCounters:
         """Its CPU counters."""
 
-    def activity(self) -> object:
-        """A value that changes whenever the container has run."""
+    def cpu_time_us(self) -> int:
+        """Its CPU time. This is cheap to read."""
 
-    def group_activity(self) -> object:
-        """A value that changes whenever the container, or one with the same `group`, has run."""
+    def group_cpu_time_us(self) -> int:
+        """The CPU time of its parent cgroup."""
 
     @property
     def group(self) -> str:
-        """The parent cgroup, whose counter `group_activity` reads."""
+        """Its parent cgroup."""
 
     def close(self) -> None:
         """Close the files."""

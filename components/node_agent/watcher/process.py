@@ -1,8 +1,8 @@
-"""The watcher's main loop. Its only argument is the agent's state directory.
+"""The watcher's main loop. Its only argument is the directory of the shared files.
 
-Each line on its input has the monotonic time at which the permit expires, and has it read the plan again.
-It ends with its input, so it never outlives the agent. Each line of its output is a JSON object: a change, or a
-heartbeat, which has the key `problem`.
+Each line on its input has it read the plan again. It ends with its input, so it never outlives the agent. Each
+line of its output is a JSON object: a change, the highest memory usages under the key `highest`, or a heartbeat,
+which has the key `problem`.
 """
 
 import json
@@ -15,23 +15,29 @@ import time
 from contextlib import suppress
 from typing import Any, Final
 
-from components.node_agent.watcher.cgroup import CgroupFiles
+from components.node_agent.watcher import memory_usage, reclaiming
+from components.node_agent.watcher.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
 
 HEARTBEAT_S: Final = 1.0
+HIGHEST_S: Final = 0.25
+HIGHEST_IN_LINE: Final = 40
+"""More containers would not fit into the 4096 bytes that a pipe takes whole or not at all."""
 NICENESS: Final = -10
 """On a busy node the watcher should get a processor at once. Without the right to ask for that, it still works."""
 RETRY_S: Final = 0.1
 _INPUT, _OUTPUT = 0, 1
+_MCL_CURRENT, _MCL_ONFAULT = 1, 4
 
 
 def main() -> None:
     """Watch until the input ends."""
     _prepare()
-    watcher = Watcher(Pool(SharedFiles(sys.argv[1]), lambda _id, member: CgroupFiles(member["place"])))
-    expires_at = beat_at = retry_at = 0.0
+    files = SharedFiles(sys.argv[1])
+    watcher = Watcher(Pool(files, lambda _id, member: CgroupFiles(member["place"]), _available_mib))
+    beat_at = retry_at = highest_at = 0.0
     outdated, problem = True, None
     while True:
         now = time.monotonic()
@@ -39,7 +45,7 @@ def main() -> None:
             if outdated:
                 watcher.refresh()
                 outdated, problem = False, None
-            for report in watcher.look(now) if now < expires_at else ():
+            for report in watcher.look(now):
                 _say(report)
         except OSError as error:
             outdated, problem, retry_at = True, str(error), now + RETRY_S
@@ -47,23 +53,44 @@ def main() -> None:
         if now >= beat_at:
             beat_at = now + HEARTBEAT_S
             _say({"problem": problem})
-        wake_at = min(beat_at, max(watcher.due_at, retry_at)) if now < expires_at else beat_at
+        if now >= highest_at and watcher.highest:
+            highest_at = now + HIGHEST_S
+            _say_highest(watcher.highest)
+        wake_at = min(beat_at, max(watcher.due_at, retry_at))
         if select.select([_INPUT], [], [], max(0.0, wake_at - time.monotonic()))[0]:
-            if not (lines := os.read(_INPUT, 65_536)):
+            if not os.read(_INPUT, 65_536):
                 return
-            expires_at, outdated = float(lines.split()[-1]), True
+            outdated = True
+
+
+def _available_mib(enough: int) -> float:
+    return memory_usage.available(enough=enough * MIB) / MIB
 
 
 def _prepare() -> None:
-    signal.signal(
-        signal.SIGINT, signal.SIG_IGN
-    )  # Ctrl-C in a terminal is for the agent, which then ends the input
+    # Ctrl-C in a terminal is for the agent, which then ends the input.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    reclaiming.allow_interrupts()
+    _lock_memory()
     os.set_blocking(_OUTPUT, False)
     with suppress(OSError):
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     with suppress(OSError, ValueError):  # it keeps about five files open for each container
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+def _lock_memory() -> None:
+    """Keep the pages that the watcher uses in RAM, if its unit allows that. It is needed when memory is short."""
+    with suppress(ImportError, OSError, AttributeError):
+        import ctypes  # noqa: PLC0415 - small distributions package it separately
+
+        ctypes.CDLL(None).mlockall(_MCL_CURRENT | _MCL_ONFAULT)
+
+
+def _say_highest(highest: dict[str, int]) -> None:
+    while highest:
+        _say({"highest": dict(highest.popitem() for _ in range(min(len(highest), HIGHEST_IN_LINE)))})
 
 
 def _say(line: dict[str, Any]) -> None:

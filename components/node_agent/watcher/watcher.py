@@ -1,49 +1,23 @@
-"""Reads the permitted containers when that is due, and raises a limit when a rule calls for it."""
+"""Reads the permitted containers when that is due, and moves a limit when a rule calls for it."""
 
 import math
-from collections.abc import Callable, Iterator
-from contextlib import suppress
+from collections.abc import Iterator
+from functools import partial
 from typing import Any, Final
 
-from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member, Plan
+from components.node_agent.watcher.activity import Activity, Siblings
+from components.node_agent.watcher.cpu_rule import CPU_PERIOD_S, CpuRule
+from components.node_agent.watcher.memory_rule import PERIOD_S, MemoryRule
+from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Growth, Member, Need, Plan
 from components.node_agent.watcher.pool import Change, Pool
-from components.node_agent.watcher.rules import (
-    CPU_PERIOD_S,
-    MEMORY_PERIOD_S,
-    CpuRule,
-    MemoryRule,
-    Need,
-    Usage,
-)
 
 ENDED_RETRY_S: Final = 0.05
 """A container whose files are gone is tried again after this long, because a restart brings them back."""
+REVIEW_S: Final = 0.5
+"""How often the raises of all containers are reviewed, including those of the sleeping ones."""
 
 Report = dict[str, Any]
 """One change, as the fields of the message `InstantChange`."""
-
-
-class _Rest:
-    """Follows the CPU time of a cgroup. While that stands still, nothing in the cgroup needs to be read."""
-
-    def __init__(self, activity: Callable[[], object]) -> None:
-        self._read = activity
-        self._activity: object = None
-        self._active_until = math.inf
-        self.still_at = -math.inf
-        """When it was last found that nothing had run."""
-
-    def is_still(self, now: float) -> bool:
-        try:
-            activity = self._read()
-        except OSError:
-            activity = now
-        if activity != self._activity:
-            # Each limit is looked at once more, even one that has the longest period.
-            self._activity, self._active_until = activity, now + 2 * MEMORY_PERIOD_S[1]
-        elif now > self._active_until:
-            self.still_at = now
-        return now > self._active_until
 
 
 class _Watched:
@@ -53,154 +27,192 @@ class _Watched:
         self.key, self.member, self.cgroup = key, member, cgroup
         self.memory = MemoryRule()
         self.cpu = CpuRule(member["place"]["period_us"] / 1e6, member["started_at"])
-        self.rest = _Rest(cgroup.activity)
-        self.due_at = 0.0
-        self.limit_due_at = {MEMORY: 0.0, CPU: 0.0}
-        self.memory_limit: int | None = None
-        """The limit at the last reading; None: it must be read again."""
-        self.memory_period_s = MEMORY_PERIOD_S[1]
-        self.has_grown = False
-        """Whether its memory has grown, and the agent has not been told yet."""
+        self.due_at = {MEMORY: 0.0, CPU: 0.0}
+        self.activity = Activity(cgroup.cpu_time_us)
+        self.looked_at = -math.inf
+        self.is_outdated = True
+        """Whether its usage must be read even if its total is unchanged."""
 
+    @property
+    def period_s(self) -> float:
+        is_raisable = self.memory.limit < self.member["most"].get(MEMORY, 0)
+        return self.memory.period_s if is_raisable else PERIOD_S[1]
 
-class _Group:
-    """The watched containers below one parent cgroup. While nothing runs below it, only the parent is read."""
+    @property
+    def has_raise(self) -> bool:
+        return self.memory.limit > self.member["least"].get(MEMORY, math.inf)
 
-    def __init__(self, watched: list[_Watched]) -> None:
-        self.watched = watched
-        self.rest = _Rest(watched[0].cgroup.group_activity)
-        self.rest_s = 0.0
-        """The time between two readings of the parent while nothing runs; 0: something runs."""
-        self.due_at = 0.0
+    def slept_until(self, moment: float) -> None:
+        if self.looked_at < moment:
+            self.memory.unchanged(moment)
+            self.cpu.unchanged(moment)
 
 
 class Watcher:
     """Applies the rules to the containers of the pool's plan."""
 
     def __init__(self, pool: Pool) -> None:
+        self.due_at = 0.0
+        """When `look` has work next. One wake-up serves all containers."""
+        self.highest: dict[str, int] = {}
+        """By container id, the highest memory usage that was read since the caller last cleared this."""
         self._pool = pool
         self._plan: Plan | None = None
         self._watched: dict[str, _Watched] = {}
-        self._groups: list[_Group] = []
-
-    @property
-    def due_at(self) -> float:
-        """When `look` has work next."""
-        return min((group.due_at for group in self._groups), default=math.inf)
+        self._by_activity: dict[Activity, _Watched] = {}
+        self._groups: list[Siblings] = []
+        self._growth: dict[str, Growth] = {}
+        self._looked_at = self._review_at = -math.inf
+        self._rest_s: float | None = None
+        """The shortest period of all containers; None: a reading has outdated it."""
 
     def refresh(self) -> None:
         """Follow a new plan, and read every container at the next look, because its limits may have changed."""
         self._pool.refresh()
-        self._plan = None
+        self._plan, self.due_at = None, 0.0
 
     def look(self, now: float) -> list[Report]:
-        """Read what is due, and make the raises that are needed. Raises OSError if the pool cannot be used."""
+        """Read what is due, and make the changes that are needed. Raises OSError if the pool cannot be used."""
         if self._plan is not self._pool.plan:
             self._regroup()
-        return [report for group in self._groups if now >= group.due_at for report in self._look_at(group, now)]
+        elif now < self.due_at:
+            return []
+        awake = [self._by_activity[one] for group in self._groups for one in group.awake(now)]
+        awake.sort(key=lambda one: -one.member["priority"])
+        reports = [report for one in awake for report in self._look_at(one, now)]
+        self._looked_at = now
+        if now >= self._review_at:
+            self._review_at = now + REVIEW_S
+            reports += self._review(now)
+        while self._growth:
+            self._pool.note_growth(*self._growth.popitem())
+        self._rest_s = self._rest_s or min((one.period_s for one in self._watched.values()), default=math.inf)
+        due = (one.due_at[name] for one in awake for name in one.member["most"])
+        self.due_at = max(min([now + self._rest_s, *due]), now + PERIOD_S[0])
+        return reports
 
     def _regroup(self) -> None:
         self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[_Watched]]()
-        self._watched = {}
+        self._watched, self._rest_s, self._review_at = {}, None, -math.inf
         for key, member in self._plan["members"].items():
             if member["most"]:
-                cgroup = self._pool.cgroups[key]
-                one = (
-                    before[key]
-                    if key in before and before[key].cgroup is cgroup
-                    else _Watched(key, member, cgroup)
+                cgroup, known = self._pool.cgroups[key], before.get(key)
+                one = self._watched[key] = (
+                    known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
                 )
-                one.member, one.memory_limit, one.rest = member, None, _Rest(cgroup.activity)
-                one.due_at = one.limit_due_at[MEMORY] = 0.0
-                self._watched[key] = one
+                one.member, one.activity = member, Activity(cgroup.cpu_time_us)
+                one.due_at[MEMORY], one.is_outdated = 0.0, True
                 groups.setdefault(cgroup.group, []).append(one)
-        self._groups = list(map(_Group, groups.values()))
+        self._by_activity = {one.activity: one for one in self._watched.values()}
+        self._groups = [
+            Siblings(group[0].cgroup.group_cpu_time_us, [one.activity for one in group])
+            for group in groups.values()
+        ]
 
-    def _look_at(self, group: _Group, now: float) -> Iterator[Report]:
-        if group.rest.is_still(now):
-            group.rest_s = group.rest_s or min(one.memory_period_s for one in group.watched)
-            group.due_at = now + group.rest_s
-            return
-        group.rest_s = 0.0
-        for one in group.watched:
-            if now < one.due_at:
+    def _look_at(self, one: _Watched, now: float) -> Iterator[Report]:
+        one.slept_until(self._looked_at)
+        one.looked_at = now
+        for name, find_need in ((MEMORY, self._memory_need), (CPU, self._cpu_need)):
+            if name not in one.member["most"] or now < one.due_at[name]:
                 continue
-            if one.rest.is_still(now):
-                one.due_at = now + one.memory_period_s
+            try:
+                need = find_need(one, now)
+            except (OSError, ValueError):
+                one.cgroup.close()
+                one.due_at[name] = now + ENDED_RETRY_S
                 continue
-            for name in one.member["most"]:
-                if now >= one.limit_due_at[name]:
-                    yield from self._look_at_limit(one, name, max(group.rest.still_at, one.rest.still_at), now)
-            one.due_at = min(one.limit_due_at[name] for name in one.member["most"])
-        # One wake-up serves all containers that are due within the shortest period.
-        group.due_at = max(min(one.due_at for one in group.watched), now + MEMORY_PERIOD_S[0])
+            if name == MEMORY:
+                yield from self._raise_memory(one, need, now) if need else self._step_back(one, now)
+            elif need:
+                yield from self._raise_cpu(one, need, now)
 
-    def _look_at_limit(self, one: _Watched, name: str, still_at: float, now: float) -> Iterator[Report]:
+    # Memory.
+
+    def _memory_need(self, one: _Watched, now: float) -> Need | None:
+        need = None
+        if one.memory.may_have_grown(one.cgroup.memory_total()) or one.is_outdated:
+            self._read_memory(one, now)
+            one.is_outdated = False
+            need = one.memory.need(one.member["factor"]) if one.memory.limit < one.member["most"][MEMORY] else None
+        one.memory.unchanged(now)
+        one.due_at[MEMORY] = now + one.period_s
+        return need
+
+    def _read_memory(self, one: _Watched, now: float) -> None:
+        limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY], one.period_s
+        if growth := one.memory.add(one.cgroup.memory(), limit, now):
+            self._growth[one.key] = growth
+        self.highest[one.key] = max(self.highest.get(one.key, 0), math.floor(one.memory.used))
+        self._rest_s = self._rest_s if one.period_s == period_s else None
+
+    def _keeps_memory(self, now: float, key: str) -> int | None:
+        if (one := self._watched.get(key)) is None or MEMORY not in one.member["most"]:
+            return None
+        one.slept_until(self._looked_at)
         try:
-            need = self._memory_need(one, still_at, now) if name == MEMORY else self._cpu_need(one, still_at, now)
+            self._read_memory(one, now)
         except (OSError, ValueError):
-            one.cgroup.close()
-            one.limit_due_at[name] = now + ENDED_RETRY_S
-            return
-        if one.has_grown:
-            self._pool.note_growth(one.key, now)
-            one.has_grown = False
-        if need is not None and name == CPU:
-            yield from self._raise_cpu(one, need, now)
-        elif need is not None:
-            changes = self._pool.give(one.key, name, need.wanted, {}, now)
-            yield from (self._report(change, need.evidence) for change in changes)
+            return None
+        return one.memory.keeps()
+
+    def _raise_memory(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
+        for change in self._pool.give(one.key, MEMORY, need, partial(self._keeps_memory, now), now):
+            is_raise = change.container_id == one.key
+            yield self._memory_report(change, now) | (
+                need.evidence if is_raise else {"for_workload": one.member["name"]}
+            )
+
+    def _step_back(self, one: _Watched, now: float) -> Iterator[Report]:
+        member, limit = one.member, one.memory.limit
+        if one.has_raise and (after_s := member["restore_after_s"]):
+            lower = one.memory.step_back(member["least"][MEMORY], member["factor"], after_s)
+            for change in self._pool.step_back(one.key, limit, lower, now) if lower else ():
+                yield self._memory_report(change, now)
+
+    def _review(self, now: float) -> Iterator[Report]:
+        raised = [one for one in self._watched.values() if one.has_raise]
+        for one in raised:
+            if self._keeps_memory(now, one.key):
+                yield from self._step_back(one, now)
+        for change in self._pool.make_room(partial(self._keeps_memory, now), now) if raised else ():
+            yield self._memory_report(change, now)
+
+    def _memory_report(self, change: Change, now: float) -> Report:
+        one, self._rest_s = self._watched[change.container_id], None
+        one.memory.set_limit(change.after, now)
+        one.due_at[MEMORY] = min(one.due_at[MEMORY], now + one.period_s)
+        return self._report(change) | {"used_memory": math.ceil(one.memory.used)}
+
+    # CPU.
+
+    def _cpu_need(self, one: _Watched, now: float) -> Need | None:
+        limit = one.cgroup.limit(CPU) if one.cpu.may_be_short(one.cgroup.cpu(), now) else None
+        raisable = limit is not None and limit < one.member["most"][CPU]
+        one.due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
+        return one.cpu.need(limit, one.member["factor"]) if limit and raisable else None
 
     def _raise_cpu(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
-        usage, enough = self._usage(now), {}
-        for key, used in usage.items():
-            with suppress(OSError):  # the container has ended
-                enough[key] = used.keeps(self._watched[key].cgroup.limit(CPU) or 0, need)
-        for change in self._pool.give(one.key, CPU, need.wanted, enough, now):
+        for other in self._watched.values():
+            other.slept_until(self._looked_at)
+        usage = {key: used for key, other in self._watched.items() if (used := other.cpu.usage(now))}
+
+        def keeps(key: str) -> int | None:
+            return max(1, usage[key].keeps(self._pool.limit(key, CPU) or 0, need)) if key in usage else None
+
+        for change in self._pool.give(one.key, CPU, need, keeps, now):
             if change.container_id == one.key:
                 one.cpu.changed_limit(change.after, now, raised_for=need)
-                one.limit_due_at[CPU] = now + one.cpu.period_s
-                yield self._report(change, need.evidence)
+                one.due_at[CPU] = now + one.cpu.period_s
+                yield self._report(change) | need.evidence
             else:
                 self._watched[change.container_id].cpu.changed_limit(change.after, now)
                 used_cpu = round(usage[change.container_id].now)
-                yield self._report(change, {"used_cpu": used_cpu, "for_workload": one.member["name"]})
+                yield self._report(change) | {"used_cpu": used_cpu, "for_workload": one.member["name"]}
 
-    def _memory_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
-        need = None
-        one.memory.unchanged(still_at)
-        if one.memory.may_have_grown(one.cgroup.memory_total(), one.memory_limit or 0):
-            one.memory_limit = limit = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY]
-            used = one.cgroup.memory_used()
-            one.has_grown = one.memory.is_new_high(used, limit, now)
-            need = one.memory.need(used, limit, one.member["factor"], now)
-            raisable = limit < one.member["most"][MEMORY]
-            one.memory_period_s = one.memory.period_s(limit) if raisable else MEMORY_PERIOD_S[1]
-            need = need if raisable else None
-        one.memory.unchanged(now)
-        one.limit_due_at[MEMORY] = now + one.memory_period_s
-        return need
-
-    def _cpu_need(self, one: _Watched, still_at: float, now: float) -> Need | None:
-        one.cpu.unchanged(still_at)
-        limit = one.cgroup.limit(CPU) if one.cpu.may_be_short(one.cgroup.cpu(), now) else None
-        raisable = limit is not None and limit < one.member["most"][CPU]
-        one.limit_due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
-        return one.cpu.need(limit, one.member["factor"]) if limit and raisable else None
-
-    def _usage(self, now: float) -> dict[str, Usage]:
-        """The usage of the containers that may be lowered, and that have not been short of CPU lately."""
-        for group in self._groups:
-            for one in group.watched:
-                one.cpu.unchanged(max(group.rest.still_at, one.rest.still_at))
-        usage = {key: one.cpu.usage(now) for key, one in self._watched.items() if CPU in one.member["least"]}
-        return {key: used for key, used in usage.items() if used is not None}
-
-    def _report(self, change: Change, evidence: Report) -> Report:
+    def _report(self, change: Change) -> Report:
         return {
             "workload_id": self._pool.plan["members"][change.container_id]["name"],
             "runtime_id": change.container_id,
             "before": {change.name: change.before},
             "after": {change.name: change.after},
-            **evidence,
         }

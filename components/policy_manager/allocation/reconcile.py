@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, pinning, pods, pool, preallocation
+from components.policy_manager.allocation import background, free_memory, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
@@ -15,6 +15,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEI
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
+from components.policy_manager.rules.instant import memory_floor
 from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
@@ -163,7 +164,7 @@ def _share(
         claims, wanted = claims | cut, {**wanted, **{plan: min(wanted[plan], cut[plan].highest) for plan in cut}}
     unused_margin = _unused_margin(node, name, capacity, claims.values(), [amount for _, amount in waiting])
     capacity, free = capacity - unused_margin, free - unused_margin
-    coming = pool.next_raises(node, list(wanted), now) if levels and name == MEMORY_LIMIT else {}
+    coming = free_memory.next_raises(node, list(wanted), now) if levels and name == MEMORY_LIMIT else {}
     shares = _attainable_shares(
         name, capacity, claims, [amount for _, amount in waiting], max(coming.values(), default=0)
     )
@@ -246,6 +247,8 @@ def _shortfall(
 def _decreases(plan: Plan, name: str, share: int, wanted: int, shortfall: _Shortfall) -> bool:
     """Whether a limit goes down to its share: by its own demand, or because others need the capacity."""
     limit = plan.facts.limits[name]
+    if plan.facts.is_left_to_node(name) and wanted >= limit and share >= memory_floor(plan.facts):
+        return False  # the permit names the capacity that others are owed, and the agent makes room for it
     return share < limit and (
         wanted < limit or shortfall.awaited or (shortfall.overdrawn and _outside_deadband(plan, name, share))
     )

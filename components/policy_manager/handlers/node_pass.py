@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.component import Output
 from components.common.messaging.repeater import request_id
-from components.policy_manager.allocation import background, pool
+from components.policy_manager.allocation import background, free_memory
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.preallocation import is_contended
@@ -67,7 +67,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
     dependencies.propagate(state, node, work)
-    node.pool_is_low = pool.is_low(node, work.at)
+    node.pool_is_low = free_memory.is_low(node, work.at)
     involved = _update_involved(state, node, work)
     if involved and informed:
         node.calibrate(work.at)

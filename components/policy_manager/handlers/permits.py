@@ -1,15 +1,17 @@
 """Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from operator import is_
 from typing import Final
 
+from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import LONG_AGO
+from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import instant
 from components.policy_manager.state import State, Work
 from schemas.instant import PERMITTED_MAX, InstantBounds, PermitRequest, PermitStatus
+from schemas.limits import ROOMS, Limits
 
 REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
@@ -23,7 +25,7 @@ def on_status(state: State, status: PermitStatus, _work: Work) -> None:
         state.changed.add(node.name)
 
 
-def update(state: State, node: Node, at: float, now: float) -> Iterator[PermitRequest]:
+def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: float) -> Iterator[PermitRequest]:
     """The node's request if it has changed. `at` is on the journal's clock, and `now` is monotonic."""
     pinned = node.pinned()
     sharing = {
@@ -35,10 +37,31 @@ def update(state: State, node: Node, at: float, now: float) -> Iterator[PermitRe
         ((-one.priority, one.name, bounds) for one, bounds in found if bounds), key=lambda row: row[:2]
     )
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
-    if node.permit_request is None or workloads != node.permit_request.workloads:
-        node.permit_request = PermitRequest(node=node.name, workloads=workloads)
+    owed = (_owed(node, plans, at) if workloads else None) or None
+    if (last := node.permit_request) is None or (workloads, owed) != (last.workloads, last.owed):
+        node.permit_request = PermitRequest(node=node.name, workloads=workloads, owed=owed)
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
     return repeat(node, now)
+
+
+def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
+    """The targets of the actions that wait for capacity. One that cannot get it must not stop instant raises."""
+    owed: dict[str, dict[str, int]] = {}
+    for name in ROOMS:
+        for plan in plans:
+            if (target := plan.workload.waits_for(name)) > plan.facts.limits.get(name, target):
+                owed.setdefault(plan.facts.name, {})[name] = target
+        if not (waiting := sorted(node.waiting(name, at))):
+            continue
+        claims = ((plan.facts.limits[name], plan.claims[name]) for plan in plans if name in plan.claims)
+        room = (node.free(name, at) or 0) + sum(
+            limit - max(one.floor, one.baseline, one.kept) for limit, one in claims
+        )
+        for workload, lacks in waiting:
+            if lacks <= room:
+                owed.setdefault(workload, {})[name] = node.workloads[workload].holds(name, at) + lacks
+                room -= lacks
+    return {name: Limits.model_validate(owed[name]) for name in sorted(owed)[:PERMITTED_MAX]}
 
 
 def repeat(node: Node, now: float) -> Iterator[PermitRequest]:
@@ -68,7 +91,10 @@ def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_c
         shares_cpus,
     )
     known = workload.permitted
-    if known is not None and total == known.node_cpu and all(map(is_, inputs, known.inputs)):
+    rereads = (
+        workload.usage is not None and workload.usage.working_set and MEMORY_LIMIT in workload.record.accounts
+    )
+    if known is not None and not rereads and total == known.node_cpu and all(map(is_, inputs, known.inputs)):
         return known.bounds
     facts = state.facts(workload, at)
     if (

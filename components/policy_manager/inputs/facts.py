@@ -87,8 +87,13 @@ class Facts:
     """The limits for which preallocation is switched on."""
     instant: frozenset[str] = frozenset()
     """The limits that the agent raises by itself at the moment of need."""
+    node_moves_memory: bool = False
+    """Whether the agent alone moves the memory limit, between the floor and the maximum that it is given."""
+    must_free_memory: Callable[[], bool] = lambda: False
+    running_since: float = -math.inf
+    """When the container's present run was first seen, or `now` if it does not run."""
     pool_is_low: bool = False
-    """Whether its node has too little free memory for the next instant peak."""
+    """Whether an agent of release 0.6.0 has too little free memory for the next instant peak."""
     fills_memory: bool = False
     """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
@@ -132,6 +137,11 @@ class Facts:
     def is_raised_ahead(self, name: str) -> bool:
         """Whether the present limit was raised by preallocation or instantly, so that no event has judged it."""
         return name in self.limits and name in self.record.accounts and self.record.accounts[name].raised_ahead
+
+    def is_left_to_node(self, name: str) -> bool:
+        """Whether this is a memory limit that the agent has set, and takes back by itself."""
+        is_instant = name in self.record.accounts and self.record.accounts[name].instant_at is not None
+        return name == MEMORY_LIMIT and self.node_moves_memory and is_instant and self.policy.reclaim
 
     def has_preallocation(self, name: str) -> bool:
         """Whether a limit is preallocated, or should be. A container without that limit never gets one."""
@@ -298,6 +308,9 @@ class Facts:
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that causes no OOM kill; None: not known."""
+        if self.node_moves_memory and this_run:  # it gets its last peak back at the moment of need
+            used = self.usage.memory.since(self.usage.cpu.sampled_at - tuning.RELIEVED_S)
+            return None if used is None else self._with_margin(used, baseline)
         if (used := self.returns_memory_above) is None:
             return self.memory_for_peak(baseline, this_run=this_run)
         return self._with_margin(used, baseline)

@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.inputs.facts import Neighbourhood
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, WEIGHT
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
@@ -72,7 +72,7 @@ class Node:
     instant: dict[str, InstantBounds] = field(default_factory=dict)
     """The workloads whose limits the agent raises by itself now."""
     pool_is_low: bool = False
-    """Whether the free memory was too little for an instant peak at the last pass; see `allocation/pool.py`."""
+    """Whether the free memory was too little for a peak at the last pass; see `allocation/free_memory.py`."""
 
     def follow_permit(self) -> None:
         """Update `instant`. The retained status of an agent's earlier boot promises nothing."""
@@ -85,6 +85,28 @@ class Node:
         bounds = self.instant.get(workload.name)
         is_same = bounds is not None and workload.report and workload.report.runtime_id == bounds.runtime_id
         return bounds.most.numbers if bounds and is_same and not workload.stopped else {}
+
+    def moves_memory(self, workload: Workload) -> bool:
+        """Whether the node's agent has confirmed that it alone moves this container's memory limit.
+
+        Otherwise the chain does, as with `instant = false`, or with a component of a release before 0.7.0.
+        """
+        return MEMORY_LIMIT in self.instant_limits(workload) and self.instant[workload.name].memory is not None
+
+    def must_free_memory(self, grower: Workload, now: float) -> bool:
+        """Whether memory is short while another workload holds some that only the chain can take."""
+        if (self.free(MEMORY_LIMIT, now) or 0) - self.margin(MEMORY_LIMIT) >= grower.holds(MEMORY_LIMIT, now) / 2:
+            return False
+        for other in self.workloads.values():
+            account = other.record.accounts.get(MEMORY_LIMIT)
+            bounds = self.instant[other.name].memory if self.moves_memory(other) else None
+            kept = bounds.floor if bounds and bounds.floor else other.holds(MEMORY_LIMIT, now)
+            has_extra = other.policy.reclaim and kept > (
+                0 if other.stopped else account.baseline if account else kept
+            )
+            if other is not grower and (other.policy.lend or has_extra):
+                return True
+        return False
 
     def calibrate(self, now: float) -> None:
         """Update `unexplained`, unless the capacity and the workloads' states may describe different moments."""

@@ -236,6 +236,8 @@ class Record:
 
     It belonged to the container's start, or to a raise that did not help.
     """
+    cpu_unproven: bool = False
+    """Whether the CPU limit was raised from its baseline, and no verdict since has found that this helped."""
     results: tuple[Result, ...] = ()
     """The results of raises whose verdict has not been published yet."""
     last_help: Result | None = None
@@ -291,6 +293,7 @@ class Record:
             accounts=accounts,
             container=container,
             headroom=self.headroom,
+            cpu_unproven=self.cpu_unproven,
             starvation=self.starvation,
             killed_at_mib=self.killed_at_mib,
             pending_event_id=self.pending_event_id,

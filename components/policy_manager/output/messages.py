@@ -37,6 +37,9 @@ class Stamp(TypedDict):
     ts: int
 
 
+MEMORY_STEP: Final = 16
+
+
 def action_id_of(event_id: str) -> str:
     """The id of the action that answers an event. A repeated event gets the same id, so it cannot scale twice."""
     return request_id(f"act-{event_id}")
@@ -170,6 +173,7 @@ def demand_of(
         peak_need=facts.peak_need or None,
         headroom=headroom,
         reclaimable=reclaimable,
+        reclaimable_memory=_reclaimable_memory(plan),
         preallocated=amount_of(preallocated) if any(preallocated.values()) else None,
         preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
         unmet=Limits.model_validate(plan.unmet) if plan.unmet else None,
@@ -185,6 +189,14 @@ def _extra_and_borrowed(
     extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
     borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
     return extra, borrowed
+
+
+def _reclaimable_memory(plan: Plan) -> int | None:
+    """The memory that the agent would take for others. It is rounded down, so that jitter publishes nothing."""
+    if (claim := plan.claims.get(MEMORY_LIMIT)) is None or not plan.facts.is_left_to_node(MEMORY_LIMIT):
+        return None
+    kept = claim.baseline if claim.floor <= claim.baseline else -(-claim.floor // MEMORY_STEP) * MEMORY_STEP
+    return max(0, plan.facts.limits[MEMORY_LIMIT] - kept) or None
 
 
 def _preallocated(plan: Plan) -> dict[str, int]:

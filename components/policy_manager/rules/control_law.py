@@ -102,7 +102,8 @@ def _need_to_keep(facts: Facts) -> int:
             if present is None or abs(present - previous_need) < tuning.DEADBAND * previous_need
             else present,
         )
-    if CPU_LIMIT in facts.instant:  # it gets more at the moment of need, so it keeps headroom but asks for none
+    # It gets more at the moment of need. So once it has had its headroom, it does not ask for that again.
+    if CPU_LIMIT in facts.instant and facts.account(CPU_LIMIT).cause is not None:
         peak = max(min(peak, limit), facts.baseline(CPU_LIMIT))
     return limit if limit < peak <= limit * tuning.MARGIN else peak
 
@@ -141,6 +142,7 @@ def step(facts: Facts, name: str, evidence: str, too_low: int = 0) -> Record:
     if name == CPU_LIMIT:
         need = _next_limit(facts, need)
         record = replace(record, search=record.search or Search(from_limit=limit, peak_need=facts.peak_need))
+        record = record if facts.helped else replace(record, cpu_unproven=True)
     need = limit if limit >= ceiling(facts, name).limit else max(need, facts.policy.min.number(name) or 0)
     if need <= facts.account(name).need and record.search is facts.record.search:
         return record

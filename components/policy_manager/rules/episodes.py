@@ -93,7 +93,11 @@ def _record_findings(facts: Facts, event: PerfEvent, found: Mapping[str, Finding
     # An event may be based on a single sample. So the CPU need also stays if the recent samples show a shortage.
     still_needed = short | {CPU_LIMIT} if facts.cpu_short else short
     record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in still_needed})
-    if MEMORY_LIMIT in short and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE:
+    if (
+        MEMORY_LIMIT in short
+        and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE
+        and not _node_follows_growth(facts, event, found)
+    ):
         record = memory_growth.record_growth(facts, record, event)
     return record
 
@@ -117,9 +121,24 @@ def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Dec
     if not raisable:
         text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))
         return Decision(record, Reason.AT_MAXIMUM, text)
+    if _node_follows_growth(facts, event, found) and not (
+        raisable := [one for one in raisable if one != MEMORY_LIMIT]
+    ):
+        return Decision(
+            record, None, f"{found[MEMORY_LIMIT].text}; its agent raises that limit at the moment of need"
+        )
     for name in raisable:
         record = _with_raise(replace(facts, record=record), event, name, found[name].text)
     return Decision(replace(record, pending_event_id=event.event_id))
+
+
+def _node_follows_growth(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> bool:
+    """Whether a memory shortage is mere growth, which the agent follows with the memory within its reach."""
+    if not facts.node_moves_memory or facts.high_memory_is_short or not event.indicators:
+        return False
+    was_missed = memory_ran_out(facts, event) and not facts.is_left_to_node(MEMORY_LIMIT)
+    is_proven = was_missed or limit_at_kill(event) or found[MEMORY_LIMIT].bottleneck is Bottleneck.PAGE_CACHE
+    return not (is_proven or facts.must_free_memory())
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:

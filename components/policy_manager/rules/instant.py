@@ -1,9 +1,11 @@
 """Instant raises: which workloads may have them and how far, and what they mean for the control law. Pure.
 
-The agent makes the raises that PolicyManager would make anyway, only sooner. So an instant CPU raise counts as the
-first step of a search, and an instant memory raise counts as spare.
+An instant CPU raise is one that PolicyManager would make anyway, so it counts as the first step of a search. For
+memory, PolicyManager only sets a floor and a maximum. The law between them is in the agent's
+`watcher/memory_rule.py`.
 """
 
+import math
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
@@ -14,14 +16,18 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules.demand import baseline_in_mode, ceiling
 from schemas.enums import CauseType
-from schemas.instant import InstantBounds
+from schemas.instant import InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
+from schemas.units import LARGEST_QUANTITY
 
 _WHY: Final = {
     CPU_LIMIT: "it was throttled, and was raised instantly",
     MEMORY_LIMIT: "its memory grew, and was raised instantly",
 }
-_LOWERED: Final = "another service took the CPU that it did not use"
+_LOWERED: Final = {
+    CPU_LIMIT: "another service took the CPU that it did not use",
+    MEMORY_LIMIT: "it gave back memory that it did not use",
+}
 _RETURNED: Final = "its unused memory returns to the node, which needs it for the next peak"
 
 
@@ -52,13 +58,38 @@ def bounds(
         most=Limits.model_validate(most),
         least_cpu=baseline_in_mode(facts, CPU_LIMIT) if CPU_LIMIT in most and policy.reclaim else None,
         factor=policy.factor,
+        memory=_memory_bounds(facts) if MEMORY_LIMIT in most else None,
+        priority=policy.priority,
+    )
+
+
+def memory_floor(facts: Facts) -> int:
+    """The memory that a workload is owed: its baseline in this mode, or a need that a kill or lateness proved."""
+    account = facts.account(MEMORY_LIMIT)
+    rereads = min(facts.usage.cache_need, account.given) if account.urgent else 0
+    return max(baseline_in_mode(facts, MEMORY_LIMIT), facts.baseline(MEMORY_LIMIT), account.need, rereads)
+
+
+def _memory_bounds(facts: Facts) -> MemoryBounds:
+    """What an action has given steps back by an action. Only PolicyManager knows the peak that it was for."""
+    account = facts.account(MEMORY_LIMIT)
+    by_action = account.instant_at is None and account.given > account.baseline
+    stays = (
+        by_action
+        or MEMORY_LIMIT in facts.preallocates
+        or not math.isfinite(facts.policy.restore_after_s or math.inf)
+    )
+    return MemoryBounds(
+        floor=min(memory_floor(facts), LARGEST_QUANTITY) if facts.policy.reclaim else None,
+        restore_after_s=None if stays else facts.policy.restore_after_s,
     )
 
 
 def _may_raise_cpu(facts: Facts, *, by_throttling: bool) -> bool:
     """A service that meets its own threshold may be throttled without harm, unless CPU has helped it before."""
     helped = facts.helped and facts.record.useless_until != UNTIL_NEXT_RAISE
-    wanted = by_throttling or CPU_LIMIT in facts.preallocates or helped
+    is_proven = not facts.record.cpu_unproven or (facts.late and not facts.waits_for_metric)
+    wanted = by_throttling or CPU_LIMIT in facts.preallocates or (helped and is_proven)
     barred = facts.boosted or facts.has_loan or facts.patience is not None or CPU_LIMIT in facts.episode.given_up
     return facts.service and wanted and not barred
 
@@ -70,9 +101,11 @@ def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
         if account is None or KINDS[name].same(account.given, limit):
             continue
         rises, need = limit > account.given, account.need
+        # The permit ends a moment after PolicyManager has given up. A raise in between is taken back too.
+        given_up = rises and name == CPU_LIMIT and record.episode is not None and name in record.episode.given_up
         if not rises:
             need = max(account.baseline, min(need, limit))
-        elif name == CPU_LIMIT:
+        elif name == CPU_LIMIT and not given_up:
             need, peak_need = max(need, limit), record.headroom.peak_need if record.headroom else 0
             search = record.search or Search(from_limit=account.given, peak_need=peak_need)
             record = replace(record, search=search, searched_at=at)
@@ -80,8 +113,8 @@ def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
             account,
             given=limit,
             need=need,
-            with_spare=limit,
-            why=_WHY[name] if rises else _LOWERED,
+            with_spare=account.with_spare if given_up else limit,
+            why=account.why if given_up else _WHY[name] if rises else _LOWERED[name],
             cause=CauseType.PERF if rises else CauseType.RESTORE,
             lent_to=account.lent_to if limit < account.baseline else None,
             preallocated=account.preallocated and limit > account.baseline,
@@ -95,8 +128,7 @@ def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
 def return_unused_memory(facts: Facts) -> Record:
     """The record in which a workload keeps only the memory that it uses, while the node's pool is low.
 
-    That is safe, because the agent gives the memory back at the moment of need. A need that lateness or a kill has
-    proved stays.
+    This is only for an agent of release 0.6.0, which raises memory at the moment of need but never lowers it.
     """
     account = facts.record.accounts.get(MEMORY_LIMIT)
     if account is None or (used := facts.returns_memory_above) is None:

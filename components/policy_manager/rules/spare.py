@@ -45,12 +45,16 @@ def step_back(facts: Facts) -> Record:
     record = facts.record
     held_s = facts.now - max(record.recovered_at, record.held_since)
     for name, account in facts.record.accounts.items():
+        if facts.is_left_to_node(name):
+            continue
         # An episode alone does not keep spare CPU. For example, a service whose camera is switched off misses its
         # frame rate for as long as that lasts, but is not short of CPU.
         still_short = (
             record.search or (record.episode and facts.cpu_short) if name == CPU_LIMIT else record.episode
         )
-        if still_short or account.with_spare <= account.baseline or held_s < (wait_s := _wait_s(facts, name)):
+        # A service keeps its CPU for an hour, which may span many runs.
+        unused_s = held_s if name == CPU_LIMIT and facts.service else _healthy_s(facts)
+        if still_short or account.with_spare <= account.baseline or unused_s < (wait_s := _wait_s(facts, name)):
             continue
         kept, needed = min(account.with_spare, account.given), _recent_need(facts, name, wait_s)
         if needed is None or needed > max(account.baseline, kept * (1 - tuning.DEADBAND)):
@@ -63,6 +67,11 @@ def step_back(facts: Facts) -> Record:
         stepped = replace(account, with_spare=lower, why=why)
         record = replace(record.with_accounts(**{name: stepped}), held_since=facts.now)
     return record
+
+
+def _healthy_s(facts: Facts) -> float:
+    """For how long the present run has needed no raise. A container that does not run proves nothing."""
+    return facts.now - max(facts.record.recovered_at, facts.record.held_since, facts.running_since)
 
 
 def _wait_s(facts: Facts, name: str) -> float:

@@ -252,6 +252,8 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     if result.killed_at_mib:
         verdict = RaiseVerdict.HELPED if returned and result.better else RaiseVerdict.CANNOT_TELL
         return replace(record, results=record.results[1:]), verdict
+    if verdict is RaiseVerdict.HELPED and CPU_LIMIT in result.came_from:
+        record = replace(record, cpu_unproven=False)
     last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
 

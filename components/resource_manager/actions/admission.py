@@ -22,7 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
-from schemas._capacity import is_overcommitted, reclaimable
+from schemas._capacity import is_overcommitted
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
@@ -81,7 +81,7 @@ def _reclaimable(work: UnitOfWork, asking: WorkloadRecord) -> tuple[Amount, Amou
         if one.key != asking.key and not one.dormant:
             held = work.live.preallocated.get(one.key, Amount())
             preallocated += held
-            unused += reclaimable(held, work.live.reclaimable.get(one.key))
+            unused += held.larger(work.live.reclaimable.get(one.key, Amount()))
     return preallocated, unused
 
 

@@ -49,6 +49,7 @@ def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
             success=abandons or isinstance(result, Granted),
             generation=row.generation if row else 0,
             desired=record.desired if record else None,
+            replaces=instant.replaced_by(recorded, record) if recorded and record else None,
             runtime_id=recorded.runtime_id if recorded else "",
             boot_id=work.node(request.node).boot_id if recorded else 0,
             reason=result.reason,

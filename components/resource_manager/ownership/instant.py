@@ -2,16 +2,31 @@
 
 from typing import Final
 
-from components.resource_manager.records import ActionRow, SyncEvent, WorkloadRecord, equal_part, replace
+from components.resource_manager.records import ActionRow, Key, SyncEvent, WorkloadRecord, equal_part, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.limits import ROOMS, Limits, mismatches
+from schemas.node import ContainerReport
 from schemas.resources import ActualReport
 
 SETTLES_S: Final = 0.5
-"""Podman is told of instant changes only after this long without another one.
+"""An agent of release 0.6.0 does not wait until a change has lasted, so its reconcile waits this long instead.
 
 A peak takes several raises in a row. A call in between would write a limit that the container has just passed.
 """
+
+
+def note_report(work: UnitOfWork, key: Key, container: ContainerReport) -> None:
+    """Note whether a container's instant changes have lasted. Its agent decides that."""
+    if container.instant is not None and not container.instant_waits:
+        work.live.lasted[key] = True
+    else:
+        work.live.lasted.pop(key, None)
+
+
+def replaced_by(row: ActionRow, record: WorkloadRecord) -> Limits | None:
+    """The limits that were in force before an action; None: a restart may have lost them."""
+    is_known = record.confirmed_start == record.start
+    return record.desired_limits.merged(row.rollback).only(ROOMS) if is_known else None
 
 
 def unrecorded_in(actual: Limits | None, instant: Limits | None) -> Limits | None:
@@ -26,7 +41,7 @@ def unrecorded_after_update(record: WorkloadRecord, report: ActualReport) -> Lim
 
 
 def why_overtaken(row: ActionRow, record: WorkloadRecord) -> str | None:
-    """Why an instant change defeats an action; None: it does not. A raise is content with a higher limit."""
+    """Why an instant change defeats an action; None: it does not. A raise also succeeds above its target."""
     for name, value in (record.unrecorded or Limits()).numbers.items():
         target, kind = row.target.number(name), ROOMS[name]
         if target and not kind.same(target, value) and not (row.rollback.number(name) or 0) <= target < value:
@@ -60,23 +75,15 @@ def is_due(record: WorkloadRecord) -> bool:
 
 
 def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
-    """Make the unrecorded instant changes desired, under a new generation. A reconcile then tells Podman.
+    """Make the instant changes desired, under a new generation. They need no grant, because the permit was one.
 
-    They need no grant, because the permit was one. They are never rolled back, because that could kill.
+    The kernel shows them already, so that generation is confirmed at once. A change that has lasted gets an
+    unconfirmed one instead, whose reconcile reports it to Podman.
     """
-    if (changes := record.unrecorded) is None:
+    changes, has_lasted = _desirable(record), work.live.lasted.pop(record.key, False)
+    new, is_settled = mismatches(changes, record.desired_limits), record.confirmed_generation == record.generation
+    if changes.empty or not (new or (has_lasted and is_settled)):
         return record
-    desired_mib, is_new_run = record.desired_limits.memory_limit or 0, record.confirmed_start != record.start
-    if is_new_run and (changes.memory_limit or desired_mib) < desired_mib:
-        # A restart has lost the desired memory limit. The reconcile that restores it also covers this raise.
-        changes = changes.only(changes.by_name.keys() - {"memory_limit"})
-        if changes.empty:
-            return record
-    new = mismatches(changes, record.desired_limits)
-    if not new and record.confirmed_generation < record.generation:
-        return record
-    settles_s = SETTLES_S if new else 0.0
-    work.live.retry_at[record.key] = max(work.now.monotonic + settles_s, work.live.retry_at.get(record.key, 0.0))
     names = frozenset(changes.by_name)
     recorded = replace(
         record,
@@ -87,4 +94,22 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
         restoring=record.restoring - names,
         attempt=0,
     )
+    if (is_settled or not record.managed) and not has_lasted:
+        recorded = replace(recorded, confirmed_generation=recorded.generation)
+        if recorded.mismatched:  # another limit has drifted
+            return work.save(recorded)
+        return work.save(replace(recorded, confirmed_start=record.start), SyncEvent.CONFIRMED)
+    if new:
+        work.live.retry_at[record.key] = max(
+            work.now.monotonic + SETTLES_S, work.live.retry_at.get(record.key, 0.0)
+        )
     return work.save(recorded, SyncEvent.RECORDED)
+
+
+def _desirable(record: WorkloadRecord) -> Limits:
+    """The unrecorded changes, without a memory raise on the way back to a limit that a restart has lost."""
+    changes, owed = record.unrecorded or Limits(), record.desired_limits.memory_limit or 0
+    if record.confirmed_start == record.start:
+        baseline = (record.baselines or {}).get("memory_limit")
+        owed = min(owed, baseline.value if baseline else 0)
+    return changes.only(["cpu_limit"]) if (changes.memory_limit or owed) < owed else changes

@@ -13,7 +13,7 @@ from schemas._capacity import margin
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Bottleneck
 from schemas.kinds import Kind
-from schemas.limits import ROOMS, amount_of
+from schemas.limits import ROOMS, Amount, amount_of
 from schemas.node import NodeSnapshot
 
 RESTART_S: Final = 2.0
@@ -26,8 +26,8 @@ def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
     """Note what PolicyManager would give to a workload if there were capacity, and what it would take."""
     key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
     drop_demand(work, key)
-    if plan.reclaimable and key in work.ledger.workloads:
-        work.live.reclaimable[key] = plan.reclaimable
+    if (plan.reclaimable or plan.reclaimable_memory) and key in work.ledger.workloads:
+        work.live.reclaimable[key] = Amount(cpu=plan.reclaimable or 0, memory=plan.reclaimable_memory or 0)
     if plan.preallocated is not None and key in work.ledger.workloads:
         work.live.preallocated[key] = plan.preallocated
     # A PolicyManager before 0.6.0 shows an unmet demand only in the diagnosis of a late workload.

@@ -162,6 +162,7 @@ def _apply_container_report(
     if not work.is_newer(record, stamp):
         return
     work.live.missing.pop(key, None)
+    instant.note_report(work, key, container)
     known = min(known, record.generation)
     record = _follow_owner(work, record, container)
     was_running, was_dormant = record.running, record.dormant

@@ -1,22 +1,23 @@
 """Grants each node one permit for instant raises, and replaces it when the node changes.
 
-Nothing here is stored. PolicyManager repeats its request, and a permit lasts only as long as the newest request.
-So permits end by themselves when either component stays away.
+Nothing here is stored, because PolicyManager repeats its request. While PolicyManager is away, the permit is not
+renewed, but its terms still follow the node.
 """
 
+from itertools import islice
 from typing import Final
 
-from components.resource_manager.records import WorkloadRecord
+from components.resource_manager.records import WorkloadRecord, equal_part
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
 from schemas._capacity import usable
 from schemas.enums import Reason
-from schemas.instant import InstantBounds, Permit, PermitRequest
-from schemas.limits import ROOMS, Amount, Limits, rooms
+from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest
+from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
 from schemas.resources import NodeCapacity
 
 VALID_S: Final = 60.0
-"""A permit outlasts a restart of the broker or of a component. PolicyManager renews it four times as often."""
+"""PolicyManager renews a permit four times within this time."""
 
 
 def on_request(work: UnitOfWork, request: PermitRequest) -> None:
@@ -29,7 +30,7 @@ def review(work: UnitOfWork) -> None:
     """Send the permits that were just requested, or that have changed. The capacities must be up to date."""
     for node in sorted({*work.live.permit_requests.before, *work.live.capacities.before, *work.ledger.touched}):
         requested, capacity = work.live.permit_requests.get(node), work.live.capacities.get(node)
-        if requested is not None and capacity is not None and work.now.monotonic < requested.until:
+        if requested is not None and capacity is not None:
             _grant(work, requested, capacity)
 
 
@@ -41,7 +42,10 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     records = work.ledger.workloads_of(node)
     # The agent counts the containers that run. What is held for the others is left out of the ceiling.
     running = {one.name: one for one in records if one.running and one.key not in work.live.missing}
-    held = sum((work.allocated(one) for one in records if one.name not in running and not one.dormant), Amount())
+    owed = _owed(work, requested.request, capacity)
+    held = sum(
+        (_held_for(work, one, owed) for one in records if one.name not in running and not one.dormant), Amount()
+    )
     # A ledger that replaces a lost one may not know every reservation yet.
     asked = () if work.ledger.replaces_lost else requested.request.workloads
     allowed = (_allowed(work, one, running.get(one.workload_id), capacity) for one in asked)
@@ -55,6 +59,8 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         grantable=capacity.grantable,
         borrowers={name: one.borrows_above for name, one in running.items() if one.borrows_above is not None},
         workloads=tuple(filter(None, allowed)),
+        owed=dict(islice(((name, one) for name, one in owed.items() if name in running), PERMITTED_MAX)) or None,
+        host_margin=capacity.host_margin,
     )
     last = work.live.permits.get(node)
     generation = work.now.epoch_ms if last is None else last.generation + (terms != last.terms)
@@ -64,8 +70,34 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     )
     if granted != last:
         work.live.permits[node] = granted
-        valid_ms = round(1000 * (requested.until - work.now.monotonic))
+        valid_ms = max(0, round(1000 * (requested.until - work.now.monotonic)))
         work.send(terms.model_copy(update={"generation": generation, "valid_ms": valid_ms, "seq": seq}))
+
+
+def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> dict[str, Limits]:
+    """The limits that PolicyManager waits for, as far as they fit together, and memory that is granted already."""
+    owed, left = {}, capacity.grantable
+    for record in work.ledger.workloads_of(request.node):
+        asked = (request.owed or {}).get(record.name)
+        if asked is not None and (amount := amount_of(asked.only(ROOMS).numbers)).less(left) == Amount():
+            owed[record.name], left = asked.only(ROOMS), left.less(amount)
+        row, limit = work.ledger.open_row(record.key), record.in_force.memory_limit
+        if row and limit and (row.target.memory_limit or 0) > limit:
+            owed[record.name] = owed.get(record.name, Limits()).merged(row.target.only(["memory_limit"]))
+    return owed
+
+
+def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]) -> Amount:
+    """What a container that does not run takes. Its instant memory raise is unused, so anybody may have that."""
+    held = work.allocated(stopped)
+    if (equal_part(stopped.instant, stopped.desired) or Limits()).memory_limit:
+        held = Amount(cpu=held.cpu, memory=min(held.memory, _memory_baseline(stopped) or held.memory))
+    return held.larger(amount_of(owed.get(stopped.name, Limits()).numbers))
+
+
+def _memory_baseline(record: WorkloadRecord) -> int:
+    baseline = (record.baselines or {}).get("memory_limit")
+    return baseline.value if baseline else 0
 
 
 def _allowed(
@@ -85,4 +117,9 @@ def _allowed(
         barred.add("cpu_limit")
     of_node = Limits.model_validate({name: max(1, most) for name, most in rooms(usable(capacity)).items()})
     most = asked.most.only(ROOMS.keys() - barred).at_most(work.policy(record).max).at_most(of_node)
-    return None if most.empty else asked.model_copy(update={"most": most})
+    if (memory := asked.memory) and memory.floor:
+        # PolicyManager may not know of a new baseline yet, or of an action that is about to set one.
+        row = work.ledger.open_row(record.key)
+        floor = max(memory.floor, _memory_baseline(record), (row and row.target.memory_limit) or 0)
+        memory = memory.model_copy(update={"floor": floor})
+    return None if most.empty else asked.model_copy(update={"most": most, "memory": memory})

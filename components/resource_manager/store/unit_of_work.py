@@ -178,6 +178,7 @@ class UnitOfWork:
             live.retry_at,
             live.backoff,
             live.kept,
+            live.lasted,
             live.unmet,
             live.reclaimable,
             live.preallocated,

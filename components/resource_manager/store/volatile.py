@@ -187,6 +187,8 @@ class Live:
     """What is set aside on each node for the containers without a limit."""
     permit_requests: Table[str, RequestedPermit] = field(default_factory=Table)
     permits: Table[str, IssuedPermit] = field(default_factory=Table)
+    lasted: Table[Key, bool] = field(default_factory=Table)
+    """The workloads whose agent wants an instant change to be reported to Podman now."""
     leases: Table[str, Lease] = field(default_factory=Table)
     kept: Table[Key, KeptCapacity] = field(default_factory=Table)
     """The workloads that get freed capacity first."""
@@ -196,8 +198,8 @@ class Live:
     """The limits that each workload would get if its node had more capacity."""
     unnamed: Table[str, frozenset[str]] = field(default_factory=Table)
     """The containers whose names Podman has generated, by node."""
-    reclaimable: Table[Key, int] = field(default_factory=Table)
-    """The millicores that each service would give up for a manual action."""
+    reclaimable: Table[Key, Amount] = field(default_factory=Table)
+    """What each workload would give up for a manual action."""
     preallocated: Table[Key, Amount] = field(default_factory=Table)
     """The capacity that each workload holds only through preallocation. It gives that up for anybody."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)

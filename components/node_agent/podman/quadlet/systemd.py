@@ -125,7 +125,7 @@ def _find(bus: _Connection, unit: Unit) -> Any:
 
 def _identify(bus: _Connection, unit: Unit) -> None:
     """Another systemd, such as the one outside of QM, may have a unit of the same name."""
-    interface = "Slice" if unit.name.endswith(".slice") else "Service"
+    interface = unit.name.rpartition(".")[2].capitalize()
     if bus.get(_find(bus, unit), interface, "ControlGroup") != unit.cgroup:
         raise ValueError(f"its unit of that name is not the cgroup {unit.cgroup}")
 

@@ -1,9 +1,6 @@
-"""When a limit is raised instantly, and how far. Pure. The permit and the node's free capacity bound the result.
+"""When a CPU limit is raised instantly, and how far. Pure. The permit and the node's capacity bound the result.
 
-Memory: if what cannot be reclaimed has grown, and is within an eighth of the limit or within 40 ms of it at its
-present rate, multiply the limit by `factor`.
-
-CPU: if the limit has held the container back for a tenth of a period, and the container then uses up its next
+If the limit has held the container back for a tenth of a period, and the container then uses up its next
 quota too, multiply the limit by `factor`. Repeat that as long as it uses up each new quota, up to a whole CPU.
 A queue does so at once: 100m become 200m after 8 ms, 400m after 24 ms and 1000m after 56 ms, and the container
 runs all that time. A burst ends earlier, and so gets only what it needs.
@@ -17,22 +14,8 @@ import math
 from collections import deque
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.plan import CpuCounters
-from components.node_agent.watcher.pool import WORTH
-
-MEMORY_PERIOD_S: Final = (0.01, 0.05)
-"""The shortest and the longest time between two readings of a container's memory."""
-FASTEST_MIB_S: Final = 4000.0
-"""A container is read before it could fill its room at this rate. One thread fills about 1500 MiB a second."""
-ROOM_SHARE: Final = 1 / 8
-LOOKAHEAD_S: Final = 0.04
-"""Four readings, because the watcher may have to wait for a processor."""
-GROWN_SHARE: Final = 0.02
-"""Memory has grown when it exceeds an earlier level by this share of the limit. Less is the jitter of a heap."""
-HIGHEST_S: Final = 5.0
-"""The highest usage is remembered for this long. Usage that falls and rises to it again is not growth."""
-FULL_SHARE: Final = 0.9
-"""Above this share of the limit, memory can grow at the expense of the page cache while the total stands still."""
+from components.node_agent.watcher.budget import WORTH
+from components.node_agent.watcher.plan import CpuCounters, Need
 
 CPU_PERIOD_S: Final = 0.025
 HELD_BACK_SHARE: Final = 0.1
@@ -52,75 +35,12 @@ QUEUE_PERIODS: Final = 2.5
 """A container that needs another raise within this many periods has a queue."""
 
 
-class Need(NamedTuple):
-    """The limit that a container should get, and the measurements behind that."""
-
-    wanted: int
-    evidence: dict[str, int]
-    queued_under: int | None = None
-    """The present CPU limit, if the container has a queue."""
-
-
 class _Suspicion(NamedTuple):
     """A container was held back. If it uses up a quota beyond `used_us` by `until`, it is short of CPU."""
 
     until: float
     used_us: int
     throttled_ms: int
-
-
-class _Highest(NamedTuple):
-    """The most memory that a container has used under a limit lately."""
-
-    used: float
-    limit: int
-    at: float
-
-
-class MemoryRule:
-    """Follows the memory of one container, in MiB."""
-
-    def __init__(self) -> None:
-        self._total = -1.0
-        """The memory with the page cache at the last reading."""
-        self._used = self._level = math.inf
-        """The unreclaimable memory at the last reading, and its lowest value so far."""
-        self._at = 0.0
-        self._highest = _Highest(math.inf, 0, -math.inf)
-
-    def may_have_grown(self, total: float, limit: int) -> bool:
-        """Whether the unreclaimable memory must be read, which costs ten times as much as reading the total."""
-        before, self._total = self._total, total
-        return total != before or total > FULL_SHARE * limit
-
-    def unchanged(self, now: float) -> None:
-        """Note that the memory was the same at `now`, so that later growth is not spread over that time."""
-        self._at = max(self._at, now)
-
-    def is_new_high(self, used: float, limit: int, now: float) -> bool:
-        """Whether a reading is clearly above the recent ones. Call this before `need`."""
-        if limit != self._highest.limit or now - self._highest.at > HIGHEST_S:
-            self._highest = _Highest(min(self._used, used), limit, now)
-        is_higher = used >= self._highest.used + GROWN_SHARE * limit
-        if is_higher:
-            self._highest = _Highest(used, limit, now)
-        return is_higher
-
-    def need(self, used: float, limit: int, factor: float, now: float) -> Need | None:
-        """The raise that a reading calls for; None: it needs none."""
-        rate = max(0.0, used - self._used) / max(now - self._at, MEMORY_PERIOD_S[0] / 2)
-        self._used, self._at, self._level = used, now, min(self._level, used)
-        wanted = limit
-        if rate and used >= self._level + GROWN_SHARE * limit:
-            while wanted - used < max(ROOM_SHARE * wanted, LOOKAHEAD_S * rate):
-                wanted = max(wanted + 1, math.ceil(wanted * factor))
-        evidence = {"used_memory": math.ceil(used), "growth_mib_s": round(rate)}
-        return Need(wanted, evidence) if wanted > limit else None
-
-    def period_s(self, limit: int) -> float:
-        """The time until the next reading."""
-        shortest, longest = MEMORY_PERIOD_S
-        return min(longest, max(shortest, (limit - self._used) / FASTEST_MIB_S))
 
 
 class Usage(NamedTuple):
@@ -183,7 +103,7 @@ class CpuRule:
         # A queue skips the last small step. Just below a whole CPU it would drain slowly, but be hardly throttled.
         if _is_below_whole_cpu(limit) and wanted * (factor if has_queue else 1) > WHOLE_CPU:
             wanted = WHOLE_CPU
-        return Need(wanted, {"throttled_ms": suspicion.throttled_ms}, limit if has_queue else None)
+        return Need(wanted, wanted, {"throttled_ms": suspicion.throttled_ms}, limit if has_queue else None)
 
     def changed_limit(self, limit: int, now: float, raised_for: Need | None = None) -> None:
         """Note a new limit. The write has also given the container a fresh quota."""

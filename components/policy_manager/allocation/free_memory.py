@@ -1,4 +1,7 @@
-"""The memory that a node keeps free, so that the next raise need not wait for a decrease. Pure."""
+"""The memory that a node keeps free, so that the next raise need not wait for a decrease. Pure.
+
+None of this applies where the agent alone moves memory, because it takes unused memory at the moment of need.
+"""
 
 import math
 from collections.abc import Sequence
@@ -12,13 +15,17 @@ from schemas.units import LARGEST_QUANTITY
 
 
 def is_low(node: Node, now: float) -> bool:
-    """Whether the free memory is too little for the largest peak that the agent may have to serve instantly.
+    """Whether the free memory is too little for the largest peak that an agent of release 0.6.0 may have to serve.
 
     A peak takes several raises within milliseconds. So it counts whole, up to the default bound on memory.
     """
     peak = 0
     for name, bounds in node.instant.items():
-        if (workload := node.workloads.get(name)) and (most := bounds.most.memory_limit):
+        if (
+            (workload := node.workloads.get(name))
+            and (most := bounds.most.memory_limit)
+            and not node.moves_memory(workload)
+        ):
             limit = workload.holds(MEMORY_LIMIT, now)
             peak = max(peak, min(most, round(limit * tuning.PREALLOCATION_FACTOR)) - limit)
     free = node.free(MEMORY_LIMIT, now) if peak else None
@@ -32,7 +39,12 @@ def next_raises(node: Node, plans: Sequence[Plan], now: float) -> dict[str, int]
     pass between the event at 80 % of 64 MiB and the OOM kill. That is too short for a decrease and a raise.
     """
     planned, found = {plan.workload: plan for plan in plans if MEMORY_LIMIT in plan.demands}, {}
+    all_give = all(
+        node.moves_memory(one) for one, plan in planned.items() if plan.facts.has_preallocation(MEMORY_LIMIT)
+    )
     for workload in node.workloads.values():
+        if all_give and node.moves_memory(workload):
+            continue
         most, grows = node.instant_limits(workload).get(MEMORY_LIMIT), workload.fills_memory(now)
         if not (most or grows) or workload.stopped or workload.policy.observe:
             continue

@@ -1,0 +1,48 @@
+"""Turns the watcher's changes into messages. On a full node, a peak moves two limits in many small steps."""
+
+import math
+from typing import Final
+
+from schemas.instant import InstantChange
+
+SPACING_S: Final = 0.5
+"""A container's first step is published at once. Further steps of the same kind within this time become one."""
+
+_Kind = tuple[bool, str | None]
+
+
+def is_raise(change: InstantChange) -> bool:
+    """Whether the change has increased its limit."""
+    return change.after.at_least(change.before) == change.after
+
+
+class Changes:
+    """Joins the steps of memory limits. Each container's messages stay in order. Times are monotonic."""
+
+    def __init__(self) -> None:
+        self._published: dict[str, tuple[_Kind, float]] = {}
+        """By container id, the kind of its last message, and until when further steps are held."""
+        self._held: dict[str, InstantChange] = {}
+
+    @property
+    def due_at(self) -> float:
+        """When `flush` must be called."""
+        return min((self._published[key][1] for key in self._held), default=math.inf)
+
+    def add(self, change: InstantChange, now: float) -> list[InstantChange]:
+        """The messages to publish now."""
+        if change.after.memory_limit is None:
+            return [change]
+        key, kind = change.runtime_id, (is_raise(change), change.for_workload)
+        held, (last, until) = self._held.pop(key, None), self._published.get(key, (None, now))
+        if kind == last and now < until and (held is None or held.after == change.before):
+            self._held[key] = change.model_copy(update={"before": (held or change).before})
+            return []
+        self._published = {one: it for one, it in self._published.items() if now < it[1] or one in self._held}
+        self._published[key] = (kind, now + SPACING_S)
+        return [held, change] if held else [change]
+
+    def flush(self) -> list[InstantChange]:
+        """All steps that were held, the decreases first."""
+        held, self._held = sorted(self._held.values(), key=is_raise), {}
+        return held

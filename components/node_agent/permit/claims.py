@@ -1,0 +1,291 @@
+"""The agent's side of the pool that it shares with its watcher: the plan, and the claims of its calls.
+
+It blocks.
+"""
+
+import logging
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import Final, NamedTuple
+
+from components.common.component import Refusal
+from components.node_agent.observing.observe import InstantPart
+from components.node_agent.permit.supervisor import WatcherHandle
+from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
+from components.node_agent.watcher import plan as shared
+from components.node_agent.watcher.memory_rule import STEADY_S
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State
+from components.node_agent.watcher.pool import Pool, is_claimed
+from schemas.enums import Reason
+from schemas.limits import ROOMS, Limits
+
+_log = logging.getLogger(__name__)
+
+CLAIM_S: Final = 120.0
+"""A claim ends after this long if its call never does, as when the agent dies in it."""
+OVERTAKES_S: Final = 120.0
+"""An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
+LASTS_S: Final = (5.0, 30.0)
+"""An instant change goes to Podman when it has stood for the first time, and no memory limit of the node has moved
+meanwhile. On a restless node it goes after the second time. During that call, the container can give nothing."""
+
+
+class Claim(NamedTuple):
+    """What an update may write, given the instant changes of its container."""
+
+    target: Limits
+    """The update's target, with the instant values that it must not undo."""
+    unrecorded: frozenset[str] = frozenset()
+    """The limits that must be sent to Podman, even if they are in force."""
+    recorded: Limits = NO_LIMITS
+    """The part of the update's own target that it may write."""
+    refusal: Refusal | None = None
+
+
+def resolve(instant: int, target: int | None, replaces: int | None) -> int:
+    """The value that an update writes in place of an instant one. The chain saw `replaces`, and decided `target`.
+
+    An update that only repeats a limit leaves it to the watcher. A decision that knew the instant value replaces
+    it. An earlier decision can only raise it: an update from 200m to 400m leaves an instant 1000m in force.
+    """
+    if target is None or target == replaces:
+        return instant
+    return target if instant == replaces else max(target, instant)
+
+
+class SharedPool:
+    """Thread-safe. Its methods raise QueryFailedError if the shared files cannot be used."""
+
+    def __init__(self, pool: Pool, watcher: WatcherHandle, clock: Callable[[], float], *, in_use: bool) -> None:
+        """Unless the files are `in_use` from an earlier agent, they are not touched before the first permit."""
+        self.most: Mapping[str, Amounts] = {}
+        """By container id, the limits that the watcher may raise, each with its bound."""
+        self.revertible: set[str] = set()
+        """The containers whose raises systemd may undo. Podman must learn of those at once."""
+        self._pool, self._watcher, self._clock, self._in_use = pool, watcher, clock, in_use
+        self._lock = threading.RLock()
+        self._early_claims: dict[str, shared.Claim] = {}
+        """The claims from before the files were in use."""
+
+    @contextmanager
+    def _files(self) -> Iterator[None]:
+        try:
+            with self._lock:
+                yield
+        except OSError as error:
+            raise QueryFailedError(
+                f"the agent cannot use the files that it shares with its watcher: {error}"
+            ) from error
+
+    @contextmanager
+    def _state(self) -> Iterator[State]:
+        with self._files(), self._pool.locked() as state:
+            yield state
+
+    # The plan.
+
+    def members(self) -> Mapping[str, Member]:
+        """The members of the plan in force, which may be from an earlier agent."""
+        with self._lock, suppress(OSError):  # a plan that cannot be read is about to be replaced
+            self._pool.refresh()
+        return self._pool.plan["members"]
+
+    def bases(self) -> dict[str, int]:
+        """For each container whose memory limit the watcher has set, the limit that it had before."""
+        with suppress(QueryFailedError), self._state() as state:
+            return {key: note["base"] for key in state["notes"] if (note := self._pool.note(state, key, MEMORY))}
+        return {}
+
+    def install(self, plan: Plan) -> None:
+        """Replace the watcher's plan. The watcher is started only when it has something to watch."""
+        with self._files():
+            self.most = {}
+            if self._early_claims:
+                with self._pool.store.locked() as state:
+                    state["claims"] |= self._early_claims
+                    self._pool.store.save(state)
+            self._in_use, self._early_claims = True, {}
+            self._pool.install(plan, self._clock())
+            self.most = {key: member["most"] for key, member in plan["members"].items() if member["most"]}
+            self.revertible &= self.most.keys()
+        if self.most:
+            self._watcher.start()
+        self._watcher.wake()
+
+    def is_watched(self, container: Container, name: str) -> bool:
+        """Whether the watcher would raise this limit again at the moment of need."""
+        with self._lock:
+            return name in self.most.get(container.id, ())
+
+    def close(self) -> None:
+        """End the watcher."""
+        self._watcher.close()
+        with self._lock:
+            self._pool.close()
+
+    # Observations.
+
+    def instant_parts(self, read: Mapping[str, Limits]) -> dict[str, InstantPart]:
+        """The unrecorded instant changes of the containers whose limits were just `read`.
+
+        They have their present values, because the watcher may have moved on since the reading.
+        """
+        if not (read and self._in_use):
+            return {}
+        with self._state() as state:
+            parts = {key: self._unrecorded(state, key, read[key]) for key in state["notes"].keys() & read.keys()}
+            return {
+                key: InstantPart(Limits.model_validate(limits), self._waits_s(state, key, limits))
+                for key, limits in parts.items()
+                if limits
+            }
+
+    def _unrecorded(self, state: State, key: str, read: Limits = NO_LIMITS) -> Amounts:
+        found = {}
+        for name, note in state["notes"].get(key, {}).items():
+            # If the run has ended since it was read, the reading may show any of the watcher's steps.
+            last = note["values"][-1] if read.number(name) not in (None, note["base"]) else None
+            for limit in (self._pool.limit(key, name) or last, read.number(name)):
+                if limit and limit in note["values"] and not note["recorded"]:
+                    found[name] = limit
+                    break
+        return found
+
+    def _waits_s(self, state: State, key: str, limits: Amounts) -> float:
+        if key in self.revertible or key not in self.most:
+            return 0.0
+        own_at = max(state["notes"][key][name]["at"] for name in limits)
+        node_at = max([own_at, *(notes[MEMORY]["at"] for notes in state["notes"].values() if MEMORY in notes)])
+        return max(0.0, min(node_at + LASTS_S[0], own_at + LASTS_S[1]) - self._clock())
+
+    # Calls that write limits.
+
+    def could_outgrow(self, container: Container, memory: int | None, call_s: float) -> bool:
+        """Whether a container may pass this memory limit during a call that takes up to twice `call_s`.
+
+        From Podman 5.1 on, every call writes the memory limit, even a call that changes another limit. If the
+        watcher raises it meanwhile and the container uses that room, the call kills it under cgroup v2.
+        """
+        if memory is None or not self.is_watched(container, MEMORY):
+            return False
+        with self._state() as state:
+            growth, most = state["growth"].get(container.id), self.most.get(container.id, {}).get(MEMORY, 0)
+            most = max(most, self._pool.limit(container.id, MEMORY) or 0)
+        if growth is None or self._clock() - growth["at"] > max(STEADY_S, call_s):
+            return False
+        return memory < min(most, growth["used"] + growth["mib_s"] * (2 * call_s + self._clock() - growth["at"]))
+
+    def claim(self, container: Container, target: Limits, replaces: Limits = NO_LIMITS) -> Claim:
+        """Take the capacity for an update. Unless the claim has a refusal, `release` must follow."""
+        key, limits = container.id, target.only(ROOMS).numbers
+        try:
+            with self._lock:
+                if not self._in_use:
+                    self._early_claims[key] = self._new_claim(key, limits, {})
+                    return Claim(target)
+                with self._pool.locked() as state:
+                    return self._claim(state, key, target, replaces)
+        except OSError as error:
+            return Claim(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
+
+    def _claim(self, state: State, key: str, target: Limits, replaces: Limits) -> Claim:
+        found, instant = self._tidy_notes(state, key), self._unrecorded(state, key)
+        limits = target.only(ROOMS).numbers
+        limits = limits | {
+            name: resolve(value, limits.get(name), replaces.number(name)) for name, value in instant.items()
+        }
+        for name, wanted in limits.items():
+            if (lacks := self._lacks(state, key, name, wanted)) and name in instant:
+                limits[name] = instant[name]
+            elif lacks:
+                kind = ROOMS[name]
+                text = f"needs {kind.show(lacks)} {kind.lack}: an instant raise has taken it since it was granted"
+                return Claim(target, refusal=Refusal(kind.shortage or Reason.OVERLOADED, text))
+        state["claims"][key] = self._new_claim(key, limits, found)
+        self._pool.store.save(state)
+        kept = {name for name, value in limits.items() if value != target.number(name)}
+        return Claim(
+            target.merged(Limits.model_validate(limits)),
+            frozenset(instant),
+            target.only(target.by_name.keys() - kept),
+        )
+
+    def write_cpu_ahead(self, container: Container) -> bool:
+        """Raise the CPU limit to that of the container's claim. Returns whether that was done."""
+        with self._state() as state, suppress(OSError):  # Podman writes it later anyway
+            wanted = state["claims"][container.id]["limits"].get(CPU, 0)
+            if wanted > (self._pool.limit(container.id, CPU) or wanted):
+                self._pool.cgroups[container.id].set_limit(CPU, wanted)
+                return True
+        return False
+
+    def _new_claim(self, key: str, limits: Amounts, found: Amounts) -> shared.Claim:
+        return shared.Claim(container_id=key, limits=limits, found=found, until=self._clock() + CLAIM_S)
+
+    def _tidy_notes(self, state: State, key: str) -> Amounts:
+        """Forget the notes that are no longer valid. Returns the values of the others."""
+        notes, found = state["notes"].get(key, {}), {}
+        for name in list(notes):
+            if (limit := self._pool.limit(key, name)) in (values := notes[name]["values"]):
+                earlier = values if is_claimed(state, key, self._clock()) else ()
+                found[name], values[:] = limit, [*(one for one in earlier if one != limit), limit]
+            elif limit is None:
+                found[name] = values[-1]
+            else:
+                del notes[name]
+        return found
+
+    def _lacks(self, state: State, key: str, name: str, wanted: int) -> int:
+        """ResourceManager has checked the raise, so only an instant change since then can stand in its way."""
+        now, plan = self._clock(), self._pool.plan
+        if key not in plan["members"] or state["changed_at"] is None or now - state["changed_at"] > OVERTAKES_S:
+            return 0
+        budget = self._pool.budget(state, name, now)
+        return max(0, budget.having({key: wanted}).total - max(budget.total, plan["grantable"][name]))
+
+    def release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
+        """End an update's claim. `recorded` has the desired limits that Podman has accepted.
+
+        If the call has not `ended`, it may still take effect, and the claim stays.
+        """
+        with self._lock:
+            if self._in_use:
+                self._release(container.id, recorded, ended=ended)
+            elif ended:
+                self._early_claims.pop(container.id, None)
+
+    @contextmanager
+    def rewriting(self, container: Container) -> Iterator[Limits]:
+        """Claim a container's unrecorded limits for a call that writes them once more. An update comes first."""
+        key, claim_id = container.id, f"{container.id} again"
+        with self._state() as state:
+            limits = {} if is_claimed(state, key, self._clock()) else self._unrecorded(state, key)
+            if limits:
+                state["claims"][claim_id] = self._new_claim(key, limits, self._tidy_notes(state, key))
+                self._pool.store.save(state)
+        try:
+            yield Limits.model_validate(limits)
+        finally:
+            self._release(claim_id, NO_LIMITS, ended=True)
+
+    def _release(self, claim_id: str, recorded: Limits, *, ended: bool) -> None:
+        """A raise that the call has overwritten is written again. If the files fail, the claim just expires."""
+        try:
+            with self._state() as state:
+                if (claim := state["claims"].get(claim_id)) is None:
+                    return
+                key = claim["container_id"]
+                for name, note in state["notes"].get(key, {}).items():
+                    newest = note["values"][-1]
+                    note["recorded"] |= newest == recorded.number(name)
+                    if newest != claim["found"].get(name) and newest > (self._pool.limit(key, name) or newest):
+                        with suppress(OSError):
+                            self._pool.cgroups[key].set_limit(name, newest)
+                if ended:
+                    del state["claims"][claim_id]
+                    self._tidy_notes(state, key)
+                self._pool.store.save(state)
+        except QueryFailedError as error:
+            _log.warning("%s", error)
+        self._watcher.wake()

@@ -1,0 +1,79 @@
+"""The scope that systemd keeps for a container from `podman run`. A quadlet's container has none.
+
+With crun, a cgroup inside the scope has the limits too, and systemd never writes to that one. So the scope can be
+given the maximum once, while the inner cgroup carries the limit. With runc, systemd must get each value.
+"""
+
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.cgroup.units import Unit
+from components.node_agent.podman.quadlet import systemd
+from components.node_agent.runtime import Container, NotRunningError, RuntimeUnavailableError
+from components.node_agent.watcher.cgroup import CgroupFiles
+from components.node_agent.watcher.plan import CPU, MEMORY
+from schemas.limits import ROOMS, Limits
+from schemas.units import BYTES_PER_MIB
+
+_PROPERTIES: Final = {CPU: ("CPUQuotaPerSecUSec", 1000), MEMORY: ("MemoryMax", BYTES_PER_MIB)}
+
+
+class ScopeLimits:
+    """Changes what systemd believes the limits of a scope to be. Its methods raise ContainerRuntimeError."""
+
+    def __init__(self, kernel: Kernel, timeout_s: float) -> None:
+        self._kernel, self._timeout_s = kernel, timeout_s
+        self._widened: dict[str, tuple[int, Limits]] = {}
+        """By container id, the run's first process and the maximum that its scope has."""
+
+    def widen(self, container: Container, most: Limits) -> bool:
+        """Give the scope the maximum. False: that would lift a limit, because no inner cgroup carries it."""
+        if self._widened.get(container.id) == (container.pid, most) or self._scope(container) is None:
+            return True
+        place = self._kernel.place(container)
+        inner = CgroupFiles(place | {"cpu": place["cpu"][:-1], "memory": place["memory"][:-1]})
+        try:
+            carried = Limits.model_validate({name: inner.limit(name) for name in ROOMS})
+        except OSError as error:
+            raise NotRunningError(f"{container.name} has just stopped") from error
+        if most.by_name.keys() - carried.by_name.keys():
+            return False
+        # Noted first, so that an update which ends during the call can undo the note.
+        self._widened[container.id] = (container.pid, most)
+        try:
+            self.set(container, carried.at_least(most))  # systemd writes all its limits whenever one is set
+        except Exception:
+            self._widened.pop(container.id, None)
+            raise
+        return True
+
+    def set(self, container: Container, limits: Limits) -> None:
+        """Give the scope these limits, which systemd also writes to its cgroup."""
+        if not limits.empty and (scope := self._scope(container)):
+            values = {_PROPERTIES[name][0]: value * _PROPERTIES[name][1] for name, value in limits.numbers.items()}
+            systemd.set_properties(scope, values, self._timeout_s)
+
+    @contextmanager
+    def replaced(self, container: Container) -> Iterator[None]:
+        """Meanwhile, Podman gives the scope the container's own limits again."""
+        try:
+            yield
+        finally:
+            self._widened.pop(container.id, None)
+
+    def keep_only(self, container_ids: Collection[str]) -> None:
+        """Forget all other containers."""
+        for key in list(self._widened):
+            if key not in container_ids:
+                self._widened.pop(key, None)
+
+    def _scope(self, container: Container) -> Unit | None:
+        placement = self._kernel.cgroups.of(container)
+        levels = placement.levels["memory"]
+        if not (levels.own and levels.own[-1].endswith(".scope")):
+            return None
+        if placement.version == 1:
+            raise RuntimeUnavailableError("scopes are changed only under cgroup v2")
+        return Unit(levels.own[-1].removeprefix(levels.above[-1]))
