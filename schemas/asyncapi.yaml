@@ -3007,7 +3007,7 @@ components:
       x-messagepack-hex: 8aa17601a26964a66d73672d3432a27473cf0000019e7044882aa6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a7626f6f745f6964ce6a0962c0aa67656e65726174696f6ecf0000019e70448829a9776f726b6c6f6164739185ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964a83366396331623765a46d6f737482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0800a96c656173745f637075cd03e8a6666163746f72cb4000000000000000a9756e7761746368656480a765787069726564c2
     InstantChange:
       name: InstantChange
-      summary: A limit that the agent has changed within its permit. A reconcile then records and verifies it.
+      summary: A limit that the agent has changed within its permit. If it lasts, a reconcile reports it to Podman.
       payload:
         $ref: '#/components/schemas/InstantChange'
       examples:
@@ -4073,6 +4073,9 @@ components:
           description: the part of `actual` that is an unrecorded instant change
           allOf:
           - $ref: '#/components/schemas/Limits'
+        instant_waits:
+          type: boolean
+          description: 'true: `instant` is too young to be reported to Podman'
         usage:
           default:
             cpu: 0
@@ -4431,6 +4434,10 @@ components:
           description: all limits that the workload should have
           allOf:
           - $ref: '#/components/schemas/Limits'
+        replaces:
+          description: the CPU and memory limits before this action, if known
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         runtime_id:
           default: ''
           type: string
@@ -4696,13 +4703,22 @@ components:
           maximum: 100
           minimum: 1
           type: number
+        memory:
+          description: 'set if the agent alone moves the memory limit; absent: it only raises that limit'
+          allOf:
+          - $ref: '#/components/schemas/MemoryBounds'
+        priority:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: who is served first when several need the last memory
       required:
       - workload_id
       - runtime_id
       - most
       type: object
     InstantChange:
-      description: A limit that the agent has changed within its permit. A reconcile then records and verifies it.
+      description: A limit that the agent has changed within its permit. If it lasts, a reconcile reports it to Podman.
       properties:
         v:
           const: 1
@@ -4747,7 +4763,7 @@ components:
         for_workload:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: set if unused CPU was taken for this workload
+          description: set if unused capacity was taken for this workload
         used_memory:
           description: the memory that could not be reclaimed, MiB
           exclusiveMinimum: 0
@@ -4858,6 +4874,19 @@ components:
       - lent
       - had
       - since
+      type: object
+    MemoryBounds:
+      description: How far the agent may lower a memory limit by itself.
+      properties:
+        floor:
+          description: 'unused memory above this may go to others; absent: none does'
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
+        restore_after_s:
+          exclusiveMinimum: 0
+          type: number
+          description: 'an unused raise steps back after this long; absent: never'
       type: object
     NodeCapacity:
       description: 'Capacity of one node: available = total × overcommit − allocated − reserved, never below 0.'
@@ -5848,7 +5877,7 @@ components:
           minimum: 0
           type: integer
         valid_ms:
-          description: it expires this long after its arrival
+          description: it expires this long after its arrival, unless the control plane is away
           maximum: 3600000
           minimum: 0
           type: integer
@@ -5881,6 +5910,23 @@ components:
             $ref: '#/components/schemas/InstantBounds'
           maxItems: 500
           type: array
+        owed:
+          maxProperties: 500
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Limits'
+          type: object
+          description: limits that workloads are about to get; nobody else gets that room
+        kept_for_host:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the MiB of `grantable` that no automatic raise takes
+        host_margin:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'MiB that stay available on the machine if all limits are filled; absent: not checked'
       type: object
       required:
       - boot_id
@@ -5922,6 +5968,13 @@ components:
             $ref: '#/components/schemas/InstantBounds'
           maxItems: 500
           type: array
+        owed:
+          maxProperties: 500
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Limits'
+          type: object
+          description: limits that workloads are about to get; nobody else gets that room
       type: object
     PermitStatus:
       description: The part of its permit that an agent applies now. It answers a permit, and follows each change.
@@ -7190,6 +7243,10 @@ components:
             type: string
           type: array
           description: 'CPU or memory limits to remove in the kernel after they are set; absent: none'
+        replaces:
+          description: the limits that the sender saw in force; an instant change since then is not undone
+          allOf:
+          - $ref: '#/components/schemas/Limits'
       type: object
       required:
       - id
@@ -7552,6 +7609,11 @@ components:
           minimum: 0
           type: integer
           description: a service's unused extra CPU, which yields to a person's action, millicores
+        reclaimable_memory:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the unused part of a memory raise, which yields to anybody at once, MiB
         borrowed:
           maximum: 9007199254740992
           minimum: 0

@@ -72,6 +72,7 @@ class Permit(Message):
     )
     workloads: _Workloads = ()
     owed: _Owed = None
+    kept_for_host: Count | None = Field(None, description="the MiB of `grantable` that no automatic raise takes")
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
     )

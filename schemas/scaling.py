@@ -14,7 +14,8 @@ PRIORITY_DEFAULT: Final = 50
 PRIORITY_MAX: Final = 100
 DECIDER: Final = "policy_manager/main"
 """The only identity whose actions may have internal causes, such as a performance event or a baseline restore."""
-OURS: Final = ("act-", "reconcile:")
+AUTOMATIC: Final = "act-"
+OURS: Final = (AUTOMATIC, "reconcile:")
 """Id prefixes of PolicyManager's actions and of reconciles. These ids are predictable, so they are reserved."""
 LOAN: Final = "act-lend-"
 """Id prefix of PolicyManager's actions with the cause LEND. Only these can give CPU that is not allocated."""

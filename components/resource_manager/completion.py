@@ -74,7 +74,8 @@ def confirm_desired(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> W
         elif row.stage is Stage.HELD:
             free_reservation(work, row)  # the confirmed generation is the row's rollback, or a later one
     # A newer observation may already show that the confirmed limits are gone again.
-    lost_since = record.stamp > stamp and (not record.actual_known or bool(record.mismatched))
+    lost = set(record.mismatched).difference(record.unrecorded.by_name if record.unrecorded else ())
+    lost_since = record.stamp > stamp and (not record.actual_known or bool(lost))
     confirmed = replace(
         record,
         synchronized=record.desired,

@@ -176,7 +176,9 @@ class SharedPool:
             return False
         return memory < min(most, growth["used"] + growth["mib_s"] * (2 * call_s + self._clock() - growth["at"]))
 
-    def claim(self, container: Container, target: Limits, replaces: Limits = NO_LIMITS) -> Claim:
+    def claim(
+        self, container: Container, target: Limits, replaces: Limits = NO_LIMITS, *, automatic: bool = False
+    ) -> Claim:
         """Take the capacity for an update. Unless the claim has a refusal, `release` must follow."""
         key, limits = container.id, target.only(ROOMS).numbers
         try:
@@ -185,18 +187,18 @@ class SharedPool:
                     self._early_claims[key] = self._new_claim(key, limits, {})
                     return Claim(target)
                 with self._pool.locked() as state:
-                    return self._claim(state, key, target, replaces)
+                    return self._claim(state, key, target, replaces, automatic=automatic)
         except OSError as error:
             return Claim(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
 
-    def _claim(self, state: State, key: str, target: Limits, replaces: Limits) -> Claim:
+    def _claim(self, state: State, key: str, target: Limits, replaces: Limits, *, automatic: bool) -> Claim:
         found, instant = self._tidy_notes(state, key), self._unrecorded(state, key)
         limits = target.only(ROOMS).numbers
         limits = limits | {
             name: resolve(value, limits.get(name), replaces.number(name)) for name, value in instant.items()
         }
         for name, wanted in limits.items():
-            if (lacks := self._lacks(state, key, name, wanted)) and name in instant:
+            if (lacks := self._lacks(state, key, name, wanted, automatic=automatic)) and name in instant:
                 limits[name] = instant[name]
             elif lacks:
                 kind = ROOMS[name]
@@ -236,13 +238,14 @@ class SharedPool:
                 del notes[name]
         return found
 
-    def _lacks(self, state: State, key: str, name: str, wanted: int) -> int:
+    def _lacks(self, state: State, key: str, name: str, wanted: int, *, automatic: bool) -> int:
         """ResourceManager has checked the raise, so only an instant change since then can stand in its way."""
         now, plan = self._clock(), self._pool.plan
         if key not in plan["members"] or state["changed_at"] is None or now - state["changed_at"] > OVERTAKES_S:
             return 0
         budget = self._pool.budget(state, name, now)
-        return max(0, budget.having({key: wanted}).total - max(budget.total, plan["grantable"][name]))
+        most = plan["grantable"][name] - (plan["kept_for_host"] if automatic and name == MEMORY else 0)
+        return max(0, budget.having({key: wanted}).total - max(budget.total, most))
 
     def release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
         """End an update's claim. `recorded` has the desired limits that Podman has accepted.

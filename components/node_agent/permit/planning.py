@@ -64,6 +64,7 @@ class Planner:
         plan = Plan(
             ceiling=rooms(permit.ceiling),
             grantable=rooms(permit.grantable),
+            kept_for_host=permit.kept_for_host or 0,
             host_margin=permit.host_margin,
             members=members,
         )

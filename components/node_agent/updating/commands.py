@@ -16,6 +16,7 @@ from schemas.enums import Reason, UpdateState
 from schemas.limits import KINDS, ROOMS
 from schemas.node import UpdateReply, UpdateRequest, UpdateStatus
 from schemas.resources import Fence, credible
+from schemas.scaling import AUTOMATIC
 
 DEADLINE_DEFAULT_S: Final = 10.0
 OBSERVATION_S: Final = 120.0
@@ -100,7 +101,14 @@ class Commands:
         if is_reconcile:  # it has no new decision, so it does not give back the CPU that the watcher has taken
             replaces = replaces.merged(request.limits.only(["cpu_limit"]))
         order = UpdateOrder(
-            request.workload_id, request.limits, deadline, request.runtime_id, lifted, is_reconcile, replaces
+            request.workload_id,
+            request.limits,
+            deadline,
+            request.runtime_id,
+            lifted,
+            is_reconcile,
+            replaces,
+            automatic=(request.action_id or "").startswith(AUTOMATIC),
         )
         write = Write(name, request, order)
         known = self._answer_manual_repeat(write) if write.by_hand else self._check_fence(write)

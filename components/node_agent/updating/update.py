@@ -48,6 +48,8 @@ class UpdateOrder:
     """Whether `target` is a desired state to restore. A refused CPU weight then holds back no other limit."""
     replaces: Limits = NO_LIMITS
     """The limits that were known to be in force when `target` was decided."""
+    automatic: bool = False
+    """Whether PolicyManager has decided it."""
     wrote: bool = False
     """Whether an earlier try of this order, which was postponed, has written to the kernel."""
 
@@ -182,7 +184,7 @@ class UpdateProcedure:
         # The claim comes after the reading, so it knows of each instant change that the reading shows.
         claim = Claim(order.target)
         if self._pool is not None:
-            claim = self._pool.claim(container, order.target, order.replaces)
+            claim = self._pool.claim(container, order.target, order.replaces, automatic=order.automatic)
         if claim.refusal is not None:
             return seen.failed(claim.refusal)
         changes = self._changes(container, claim, present)

@@ -45,7 +45,7 @@ class Budget:
         return total + sum(min(taken, bounds[parent]) for parent, taken in inside.items())
 
     def free(self, taker: str | None) -> int:
-        """What is left on the node, and in each pod, unit and slice around `taker`. It is negative if they overflow.
+        """What is left on the node, and in each pod, unit and slice around `taker`. It may be negative.
 
         The members of a pod stay within its limit together. Otherwise one could get another OOM-killed.
         """

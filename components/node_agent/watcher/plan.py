@@ -54,6 +54,8 @@ class Plan(TypedDict):
 
     ceiling: Amounts
     grantable: Amounts
+    kept_for_host: int
+    """The memory within `grantable` that no automatic raise takes."""
     host_margin: int | None
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
     members: dict[str, Member]

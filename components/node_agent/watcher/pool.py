@@ -15,7 +15,7 @@ from components.node_agent.watcher.plan import MEMORY, Cgroup, Growth, Member, N
 
 VALUES_KEPT: Final = 32
 """The most values in one note. It has several only while a call to Podman may still write an earlier one."""
-NO_PLAN: Final = Plan(ceiling={}, grantable={}, host_margin=None, members={})
+NO_PLAN: Final = Plan(ceiling={}, grantable={}, kept_for_host=0, host_margin=None, members={})
 
 Keeps = Callable[[str], int | None]
 """Returns the lowest limit that a container can do with at this moment; None: it can give nothing."""

@@ -89,7 +89,8 @@ class Facts:
     """The limits that the agent raises by itself at the moment of need."""
     node_moves_memory: bool = False
     """Whether the agent alone moves the memory limit, between the floor and the maximum that it is given."""
-    must_free_memory: Callable[[], bool] = lambda: False
+    lacks_memory: Callable[[], bool] = lambda: False
+    can_free_memory: Callable[[], bool] = lambda: False
     running_since: float = -math.inf
     """When the container's present run was first seen, or `now` if it does not run."""
     pool_is_low: bool = False

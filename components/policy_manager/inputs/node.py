@@ -93,16 +93,18 @@ class Node:
         """
         return MEMORY_LIMIT in self.instant_limits(workload) and self.instant[workload.name].memory is not None
 
-    def must_free_memory(self, grower: Workload, now: float) -> bool:
-        """Whether memory is short while another workload holds some that only the chain can take."""
-        if (self.free(MEMORY_LIMIT, now) or 0) - self.margin(MEMORY_LIMIT) >= grower.holds(MEMORY_LIMIT, now) / 2:
-            return False
+    def lacks_memory(self, grower: Workload, now: float) -> bool:
+        """Whether the free memory is too little to double a workload's limit."""
+        return (self.free(MEMORY_LIMIT, now) or 0) - self.margin(MEMORY_LIMIT) < grower.holds(MEMORY_LIMIT, now)
+
+    def can_free_memory(self, grower: Workload, now: float) -> bool:
+        """Whether another workload holds memory that only the chain can take, such as a lender's baseline."""
         for other in self.workloads.values():
             account = other.record.accounts.get(MEMORY_LIMIT)
             bounds = self.instant[other.name].memory if self.moves_memory(other) else None
             kept = bounds.floor if bounds and bounds.floor else other.holds(MEMORY_LIMIT, now)
-            has_extra = other.policy.reclaim and kept > (
-                0 if other.stopped else account.baseline if account else kept
+            has_extra = (
+                account is not None and other.policy.reclaim and not other.stopped and kept > account.baseline
             )
             if other is not grower and (other.policy.lend or has_extra):
                 return True

@@ -136,9 +136,12 @@ def _node_follows_growth(facts: Facts, event: PerfEvent, found: Mapping[str, Fin
     """Whether a memory shortage is mere growth, which the agent follows with the memory within its reach."""
     if not facts.node_moves_memory or facts.high_memory_is_short or not event.indicators:
         return False
-    was_missed = memory_ran_out(facts, event) and not facts.is_left_to_node(MEMORY_LIMIT)
-    is_proven = was_missed or limit_at_kill(event) or found[MEMORY_LIMIT].bottleneck is Bottleneck.PAGE_CACHE
-    return not (is_proven or facts.must_free_memory())
+    if found[MEMORY_LIMIT].bottleneck is Bottleneck.PAGE_CACHE:
+        return False
+    has_followed = facts.is_left_to_node(MEMORY_LIMIT)
+    if facts.lacks_memory():  # a raise would only take the memory that the neighbours' next peaks need
+        return not facts.can_free_memory() and (has_followed or not memory_ran_out(facts, event))
+    return not (limit_at_kill(event) if has_followed else memory_ran_out(facts, event))
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:

@@ -64,10 +64,20 @@ def bounds(
 
 
 def memory_floor(facts: Facts) -> int:
-    """The memory that a workload is owed: its baseline in this mode, or a need that a kill or lateness proved."""
+    """The memory that a workload is owed: its baseline in this mode, and a need that is more than its usage.
+
+    That is the page cache of a late service, or the room that an explicit `memory_percent` asks for. A raise after
+    a kill is no floor. If a restarted container could keep it unused, its neighbours would be killed next.
+    """
     account = facts.account(MEMORY_LIMIT)
     rereads = min(facts.usage.cache_need, account.given) if account.urgent else 0
-    return max(baseline_in_mode(facts, MEMORY_LIMIT), facts.baseline(MEMORY_LIMIT), account.need, rereads)
+    is_owed = (account.urgent or facts.high_memory_is_short) and not facts.record.killed_at_mib
+    return max(
+        baseline_in_mode(facts, MEMORY_LIMIT),
+        facts.baseline(MEMORY_LIMIT),
+        rereads,
+        account.need if is_owed else 0,
+    )
 
 
 def _memory_bounds(facts: Facts) -> MemoryBounds:

@@ -89,6 +89,8 @@ _MIGRATIONS: Final = (
     # Outcomes and diagnoses have codes beside their sentences, and episodes remember OOM kills. Accounts name the
     # revision of the baseline that they follow; one without a revision is matched by its value.
     "",
+    # Records note a CPU raise that has not proved its use. Earlier raises count as proved.
+    "",
 )
 _RECORD: Final = TypeAdapter(Record)
 

@@ -7,10 +7,10 @@ renewed, but its terms still follow the node.
 from itertools import islice
 from typing import Final
 
-from components.resource_manager.records import WorkloadRecord, equal_part
+from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
-from schemas._capacity import usable
+from schemas._capacity import kept_for_host, usable
 from schemas.enums import Reason
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
@@ -60,6 +60,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         borrowers={name: one.borrows_above for name, one in running.items() if one.borrows_above is not None},
         workloads=tuple(filter(None, allowed)),
         owed=dict(islice(((name, one) for name, one in owed.items() if name in running), PERMITTED_MAX)) or None,
+        kept_for_host=kept_for_host(capacity).memory or None,
         host_margin=capacity.host_margin,
     )
     last = work.live.permits.get(node)
@@ -88,10 +89,15 @@ def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> d
 
 
 def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]) -> Amount:
-    """What a container that does not run takes. Its instant memory raise is unused, so anybody may have that."""
+    """What a container that does not run takes.
+
+    Its memory is unused, and a peak cannot wait for its hold to end.
+    """
     held = work.allocated(stopped)
-    if (equal_part(stopped.instant, stopped.desired) or Limits()).memory_limit:
-        held = Amount(cpu=held.cpu, memory=min(held.memory, _memory_baseline(stopped) or held.memory))
+    if work.policy(stopped).reclaim:
+        held = Amount(
+            cpu=held.cpu, memory=min(held.memory, _memory_baseline(stopped)) if stopped.awaits_start else 0
+        )
     return held.larger(amount_of(owed.get(stopped.name, Limits()).numbers))
 
 
