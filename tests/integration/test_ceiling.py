@@ -5,6 +5,7 @@ import random
 import pytest
 
 from schemas.limits import Amount, Limits
+from tests.integration.marks import both_ways
 from tests.integration.status import needs
 from tests.integration.test_harmless_background import add_unlimited
 from tests.integration.vehicle import NODE
@@ -70,7 +71,8 @@ def test_headroom_leaves_the_margin_and_a_late_service_gets_it(queues):
     assert car.cpu("web") + car.cpu("next") == 1300
 
 
-def test_memory_that_a_job_needs_may_take_the_margin(queues):
+@both_ways
+def test_memory_that_a_job_needs_may_take_the_margin(queues, instant):
     car = queues()
     car.runtime.add("big", Limits(cpu_limit=100), Amount(memory=7000))
     car.add("job", 200, 256)
@@ -80,7 +82,7 @@ def test_memory_that_a_job_needs_may_take_the_margin(queues):
     for memory in range(200, 256, 5):
         car.need("job", memory=memory)
         car.wait(0.5)
-    assert car.memory("job") == 7373 - 7000
+    assert car.memory("job") == (368 if instant else 7373 - 7000)
 
 
 def test_no_workload_is_blamed_when_the_ceiling_falls(queues):

@@ -9,7 +9,7 @@ from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl
-from tests.integration.marks import fails_with_instant
+from tests.integration.marks import both_ways, without_instant
 from tests.integration.vehicle import NODE
 
 APP = {"latency_ms": "300"}
@@ -202,9 +202,11 @@ def leak(vehicle, seconds):
     return vehicle
 
 
-def test_a_leak_gets_four_times_its_memory_and_is_told_with_its_rate(node):
+@both_ways
+def test_a_leak_gets_four_times_its_memory_and_is_told_with_its_rate(node, instant):
     vehicle = leak(node(), 20)
-    assert (vehicle.changes("job", "memory_limit"), vehicle.changes("job")) == ([128, 256], [])
+    assert (vehicle.changes("job", "memory_limit"), vehicle.changes("job")) == ([] if instant else [128, 256], [])
+    assert vehicle.memory("job") == 256
     assert "likely a memory leak: it grew by 20 MiB/s" in vehicle.plan("job").attention
     assert reasons(vehicle)[-1] is Reason.AT_MAXIMUM
 
@@ -216,6 +218,7 @@ def test_the_bound_on_memory_can_be_set(node, policy, most):
     assert leak(node(policy=[policy]), 20).memory("job") == most
 
 
+@without_instant
 def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
     vehicle = node()
     vehicle.add("app", 200, 100, needs=10, **APP)
@@ -229,6 +232,7 @@ def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
     assert [one.helped for one in vehicle.all(PerfEffect)] == [False]
 
 
+@without_instant
 def test_memory_never_falls_below_what_a_start_took(node):
     vehicle = node(policy=[{"restore_after_s": 5}])
     vehicle.add("job", 100, 64, needs=10)
@@ -274,7 +278,7 @@ def test_memory_does_not_return_to_a_limit_that_killed(node):
     assert vehicle.changes("job", "memory_limit") == [128, 64 + 32]
 
 
-@fails_with_instant("an instant raise hides the leak")
+@without_instant
 def test_a_slow_leak_gets_one_trial_and_is_then_told_as_a_leak(node):
     vehicle = node()
     vehicle.add("app", 200, 256, needs=10, **APP)
@@ -297,6 +301,7 @@ def test_a_new_container_does_not_get_the_cpu_that_its_predecessor_waited_for(no
     assert vehicle.cpu("app") == 200
 
 
+@without_instant
 def test_a_needless_memory_raise_ends_no_boost_and_neither_is_recommended_as_a_cure(node):
     vehicle = node(policy=[{"startup": {"cpu": "1500m", "for_s": 30}}])
     vehicle.add("job", 100, 100, needs=10)

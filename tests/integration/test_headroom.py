@@ -78,12 +78,7 @@ def test_peaks_age_over_several_short_drives(node):
 
 @pytest.mark.parametrize(("image", "cpu", "ready"), [(None, 200, True), ("other", 200, False), (None, 300, False)])
 @both_ways
-def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(
-    queues, image, cpu, ready, instant, request
-):
-    request.applymarker(
-        pytest.mark.xfail(instant and ready, reason="a job takes the inherited headroom", strict=True)
-    )
+def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(queues, image, cpu, ready):
     vehicle = queues()
     vehicle.add_job()
     app = helped(vehicle, "nav-1", labels={"Name": "nav"})

@@ -1,13 +1,17 @@
 """Instant raises with all components and the real watcher, on the model of a small node."""
 
+import errno
+
 import pytest
 
 from schemas.codec import Cleared
-from schemas.enums import CauseType, SyncState
+from schemas.enums import CauseType, ConnectionState, SyncState
 from schemas.instant import InstantChange, Permit, PermitRequest
-from schemas.limits import Amount
+from schemas.limits import Amount, Limits
+from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
+from schemas.topics import Role
 from tests.integration.queues import QueueVehicle
 from tests.integration.status import needs
 from tests.integration.vehicle import NODE, Vehicle
@@ -65,6 +69,9 @@ def test_a_first_peak_is_raised_recorded_and_verified():
         256,
     )
     assert state.baselines["memory_limit"].value == car.plan("app").baseline.memory_limit == 64
+    assert car.runtime.updates == 0, "the limit has not lasted yet"
+    car.wait(4)
+    assert car.state("app").sync_state is SyncState.SYNCHRONIZED
     (final,) = [one for one in car.all(ScalingStatus, "app") if one.final]
     assert (final.outcome, final.cause.type, final.cause.instant_from.memory_limit) == (
         "COMPLETED",
@@ -85,7 +92,8 @@ def test_peaks_take_turns_with_memory_that_is_enough_for_one():
         car.wait(1)
         car.need(name, memory=10)
         car.wait(2.5)
-    assert [car.memory(name) for name in "abc"] == [64, 64, 64]
+    assert [car.memory(name) for name in "abc"] == [64, 64, 256]
+    assert not car.all(ScalingAction)
     assert not [one for one in car.all(ScalingStatus) if one.final and one.outcome != "COMPLETED"]
 
 
@@ -99,16 +107,18 @@ def test_a_node_with_room_leaves_a_raise_where_it_is():
     assert (car.memory("a"), car.all(ScalingAction)) == (256, [])
 
 
-@pytest.mark.parametrize("stale", [{"boot_id": 1}, {"problem": "the watcher ended"}])
-def test_memory_is_not_returned_early_without_a_working_watcher(stale):
+@pytest.mark.parametrize(("stale", "limit"), [({}, 64), ({"boot_id": 1}, 256), ({"problem": "it ended"}, 256)])
+def test_memory_is_returned_early_for_a_working_agent_of_release_0_6(stale, limit):
     car = SmallNode(memory=2 * 64 + 192)
     car.serve("a", "b")
     assert car.peak("a", 200)
-    car.wait(1.5)
-    car.publish(car.retained[f"node/{NODE}/permit/status"].model_copy(update=stale))
+    car.wait(7)
+    status = car.retained[f"node/{NODE}/permit/status"]
+    older = tuple(one.model_copy(update={"memory": None}) for one in status.workloads)
+    car.publish(status.model_copy(update={"workloads": older, **stale}))
     car.need("a", memory=10)
     car.wait(10)
-    assert (car.memory("a"), car.all(ScalingAction)) == (256, [])
+    assert car.memory("a") == limit
 
 
 def test_memory_in_use_is_never_returned():
@@ -141,13 +151,13 @@ def test_a_leak_ends_at_its_maximum_and_is_named():
     assert car.peak("app", 200)
 
 
-def test_preallocation_leaves_room_for_an_instant_raise():
+def test_preallocation_is_taken_by_a_neighbours_peak():
     car = SmallNode(memory=2 * 64 + 192)
     car.serve("other")
     car.serve("greedy", preallocate="memory")
     car.wait(10)
-    assert car.memory("greedy") == 192
-    assert car.peak("other", 120)
+    assert car.memory("greedy") == 256
+    assert car.peak("other", 240)
 
 
 @pytest.mark.parametrize(
@@ -189,15 +199,49 @@ def test_a_mode_and_a_pause_change_the_permit():
     assert not car.peak("app", 90)
 
 
-def test_a_permit_outlasts_a_short_absence_of_the_control_plane_and_then_expires():
+@pytest.mark.parametrize("away", ["broker", Role.POLICY_MANAGER, Role.RESOURCE_MANAGER, None])
+def test_a_permit_expires_only_if_the_control_plane_is_there_and_does_not_renew_it(away):
     car = SmallNode()
     car.serve("a", "b")
     del car.components[:3]
-    car.wait(30)
+    for role in (Role.POLICY_MANAGER, Role.RESOURCE_MANAGER):
+        state = ConnectionState.LOST if role == away else ConnectionState.READY
+        car.publish(ComponentStatus(component=role, instance="main", boot_id=1, state=state))
+    if away == "broker":
+        car.components[-1].disconnected(car.now)
+    car.idle(30)
     assert car.peak("a", 100)
-    car.wait(31)
-    assert car.retained[f"node/{NODE}/permit/status"].expired
-    assert not car.peak("b", 100)
+    car.idle(40)
+    assert (car.retained[f"node/{NODE}/permit/status"].expired, car.peak("b", 100)) == (not away, bool(away))
+
+
+@pytest.mark.parametrize("generation", [2**53, 2**45])
+def test_a_stray_permit_does_not_shut_the_real_ones_out(generation, caplog):
+    car = SmallNode()
+    car.serve("a")
+    car.publish(car.all(Permit)[-1].model_copy(update={"generation": generation, "workloads": ()}))
+    assert ("refused a permit" in caplog.text) == ("a" in car.permitted()) == (generation == 2**53)
+    car.serve("b")
+    assert car.permitted().keys() == {"a", "b"}
+
+
+def test_a_plan_that_could_not_be_stored_is_reported_and_installed_later():
+    def full(_plan):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    car = SmallNode()
+    car.serve("app")
+    car.watcher.files.save_plan = full
+    car.runtime.add("guest", Limits(memory_limit=64))
+    car.changed()
+    car.wait(1)
+    assert car.permitted() == {} and "No space left" in str(needs(car))
+    car.runtime.remove("guest")
+    car.changed()
+    car.wait(1)
+    del car.watcher.files.save_plan
+    car.wait(3)
+    assert car.peak("app", 200) and not needs(car)
 
 
 def test_an_idle_node_only_renews_its_permit():
@@ -226,7 +270,7 @@ def test_a_limit_that_equals_an_ended_instant_raise_is_not_called_instant(ended_
     car = SmallNode()
     car.serve("app")
     assert car.peak("app", 70, mib_s=200)
-    car.wait(2)
+    car.wait(7)
     assert car.state("app").instant.memory_limit == 128
     if ended_by == "action":
         car.scale("app", memory_limit=300)
@@ -271,6 +315,7 @@ def test_three_services_that_peak_in_turns_are_in_time(seed):
     car.wait(3)
     turns(car, services, 2)
     assert [service.late_s() for service in services] == [0, 0, 0], car.history()
+    car.wait(6)  # Podman learns of the last changes
     settled = len(car.all(ScalingStatus))
     car.wait(30)
     assert len(car.all(ScalingStatus)) == settled, car.history()

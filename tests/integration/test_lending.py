@@ -11,7 +11,7 @@ from schemas.limits import Amount
 from schemas.metrics import Strain
 from schemas.performance import PerfDegraded
 from schemas.scaling import Loan, NodeLoans, ScalingAction
-from tests.integration.marks import fails_with_instant
+from tests.integration.marks import both_ways
 from tests.integration.vehicle import NODE, Vehicle
 
 WATCHED_S = 65.0
@@ -155,7 +155,7 @@ def test_a_lender_that_is_killed_gets_memory_as_well_as_its_cpu(vehicle):
     vehicle.until(lambda: (vehicle.cpu("sleeper"), vehicle.memory("sleeper")) == (800, 512), 1)
 
 
-@fails_with_instant("the watcher takes the CPU that the lender is owed")
+@both_ways
 def test_a_lender_that_was_helped_once_lends_again_after_a_minute(queues):
     car = queues()
     lender = car.serve("lender", 600, {"lend": "true"}, load=0.7, threads=2)

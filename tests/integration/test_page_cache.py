@@ -9,7 +9,7 @@ from schemas.enums import Reason
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfEffect, PerfOutcome
-from tests.integration.marks import both_ways, fails_with_instant
+from tests.integration.marks import both_ways
 from tests.integration.vehicle import NODE
 
 HEAP_MIB = 5
@@ -76,17 +76,14 @@ def test_a_recorder_gets_nothing_although_it_waits_for_memory(node):
 
 @pytest.mark.parametrize(("priority", "keeps"), [("0", True), ("100", False)])
 @both_ways
-def test_only_a_higher_priority_takes_cache(node, priority, keeps, instant, request):
-    request.applymarker(
-        pytest.mark.xfail(instant and not keeps, reason="instant growth takes no cache", strict=True)
-    )
+def test_only_a_higher_priority_takes_cache(node, priority, keeps):
     vehicle = reader(node(policy=[{"max_memory_factor": "off"}]), 150)
     vehicle.wait(30)
     fill_node(vehicle, priority)
     assert (186 <= vehicle.memory("maps") < 256) if keeps else vehicle.memory("maps") == 64
 
 
-@fails_with_instant("growth that the watcher serves gets no loan")
+@both_ways
 def test_a_lender_keeps_its_working_set(node):
     vehicle = reader(node(policy=[{"max_memory_factor": "off"}]), 150, limit=512, **{"piriscale.lend": "true"})
     vehicle.wait(70)

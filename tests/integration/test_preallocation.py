@@ -16,14 +16,13 @@ from schemas.node import Parent
 from schemas.performance import PerfEffect
 from schemas.resources import ResourceState, ValidateReply, ValidateRequest
 from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus
-from tests.integration.marks import fails_with_instant, without_instant
+from tests.integration.marks import both_ways, without_instant
 from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
 CPU, MEMORY = 1800, 7373
 """What the node has for containers."""
 ON = {"preallocate": "true"}
-fills_the_node = fails_with_instant("preallocation leaves memory free for the watcher")
 
 
 @pytest.fixture
@@ -144,7 +143,7 @@ def test_a_first_peak_is_late_only_without_preallocation(make, labels):
     assert (web.late_s() == 0 and len(car.actions("web")) == 1) == bool(labels)
 
 
-@fills_the_node
+@both_ways
 def test_an_idle_node_is_neither_scaled_nor_planned_each_second(full):
     began = full.seconds
     full.wait(40)
@@ -153,7 +152,7 @@ def test_an_idle_node_is_neither_scaled_nor_planned_each_second(full):
     assert full.plan("a").not_preallocated is None and "no free CPU left" in full.plan("c").not_preallocated
 
 
-@fills_the_node
+@both_ways
 def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(full):
     full.wait(3)
     began = full.seconds
@@ -169,7 +168,7 @@ def test_a_new_container_takes_from_the_last_holder_alone_and_that_gets_it_back(
     full.until(lambda: (full.cpu("b"), full.memory("c")) == (800, MEMORY - 6400), 8)
 
 
-@fills_the_node
+@both_ways
 def test_a_new_service_of_a_higher_priority_gets_its_target_at_once(full):
     full.wait(10)
     add(full, "z", 100, 100, priority="100", **ON)
@@ -178,7 +177,7 @@ def test_a_new_service_of_a_higher_priority_gets_its_target_at_once(full):
 
 
 @pytest.mark.parametrize("name", ["job", "late"])
-@fills_the_node
+@both_ways
 def test_a_need_of_the_lowest_priority_takes_preallocation(full, name):
     if name == "job":
         full.add_job(cpu_max="900m")
@@ -193,7 +192,7 @@ def test_a_need_of_the_lowest_priority_takes_preallocation(full, name):
     [{"cpu_limit": 1400}, {"cpu_limit": 205}, {"memory_limit": 5700}, {"cpu_limit": 900, "memory_limit": 3000}],
 )
 @pytest.mark.parametrize("paused", [False, True])
-@fills_the_node
+@both_ways
 def test_a_manual_action_and_its_dry_run_are_not_refused(full, target, paused):
     full.publish(ScalingControl(paused=paused))
     wanted = Limits(**target)
@@ -210,7 +209,7 @@ def test_a_manual_action_and_its_dry_run_are_not_refused(full, target, paused):
     assert fits(full)
 
 
-@fills_the_node
+@both_ways
 def test_what_does_not_fit_even_then_is_refused_and_moves_nothing(full):
     began = full.seconds
     full.scale("c", cpu_limit=1500)
@@ -220,7 +219,7 @@ def test_what_does_not_fit_even_then_is_refused_and_moves_nothing(full):
     assert scaled_since(full, began) == {"c"}
 
 
-@fills_the_node
+@both_ways
 def test_memory_in_use_is_never_taken(full):
     use(full, "b", 2000)
     full.wait(2)
@@ -241,14 +240,14 @@ def test_cpu_in_use_is_a_need_and_others_are_lowered_instead(make):
     assert 600 < car.plan("z").peak_need < 800
 
 
-@fills_the_node
-def test_memory_that_grows_beside_holders_is_raised_in_time(full):
+@both_ways
+def test_memory_that_grows_beside_holders_is_raised_in_time(full, instant):
     add(full, "grows", 100, 128, **{"class": "service"})
     for step in range(24):
         use(full, "grows", used := 64 + 15 * step)
         assert used < full.memory("grows")
         full.wait(0.5)
-    assert full.memory("grows") == 512 and fits(full)
+    assert fits(full) and (instant or full.memory("grows") == 512)
 
 
 @pytest.mark.parametrize(("cpu", "labels"), [(200, {}), (200, {"cpu_max": "700m"}), (400, {})])
@@ -385,7 +384,7 @@ def test_overcommit_lets_more_targets_fit(make):
     assert [car.cpu(name) for name in "abcd"] == [800] * 4
 
 
-@fills_the_node
+@without_instant
 def test_a_service_that_got_none_is_raised_to_its_target_in_one_step(full):
     full.serve("late", 100, {"priority": "0", **ON}, load=0.02)
     full.wait(3)
@@ -414,7 +413,7 @@ def test_a_raise_that_ends_after_the_switch_is_off_is_taken_back_too(make):
     assert car.changes("web") == [800, 200] and limits(car, "web") == (200, 256), car.history()
 
 
-@fills_the_node
+@without_instant
 def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
     add(full, "grows", 100, 400, **{"class": "service"})
     full.wait(7)

@@ -5,7 +5,7 @@ import pytest
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingAction, ScalingControl
-from tests.integration.marks import fails_with_instant
+from tests.integration.marks import both_ways
 
 APP = {"latency_ms": "300"}
 
@@ -174,7 +174,7 @@ def test_the_dry_run_of_an_observed_workload_takes_nothing_from_others(node):
     assert vehicle.all(ScalingAction, "job")[-1].target.cpu_limit == 1600
 
 
-@fails_with_instant("the chain returns memory early")
+@both_ways
 def test_room_is_made_for_an_important_job_that_was_killed_before_it_runs_again(node):
     vehicle = node()
     for name, priority in (("low", "0"), ("high", "100")):

@@ -1,34 +1,17 @@
 """What the agent's pool must still know at its first permit."""
 
 import pytest
-from components.node_agent.permit.pool import SharedPool
 
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.planning import Planner
-from components.node_agent.runtime import Container, ContainerState
-from components.node_agent.watcher.plan import MEMORY, Plan
-from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import Permit
 from schemas.limits import Amount, Limits
 from tests.fixtures.simulated import FaultyRuntime
-from tests.node_agent.watcher.node import Node
+from tests.node_agent.watcher.node import Node, plan_of, running
 
 SIZE = Amount(cpu=2000, memory=300)
 PERMIT = Permit(node="n", boot_id=1, generation=1, valid_ms=1000, seq=1, ceiling=SIZE, grantable=SIZE)
-
-
-class NoWatcher:
-    def wake(self):
-        pass
-
-
-def new_agent(node, *, in_use):
-    pool = Pool(node.files, lambda key, _: node.cgroups[key])
-    return SharedPool(pool, NoWatcher(), lambda: node.now, in_use=in_use)
-
-
-def running(name):
-    return Container(name, name, ContainerState.RUNNING, "image", 1, 4711)
 
 
 @pytest.mark.parametrize(("has_ended", "limit"), [(False, 100), (True, 128)])
@@ -36,11 +19,11 @@ def test_an_update_from_before_the_first_permit_keeps_its_capacity(has_ended, li
     node = Node(memory=300)
     node.add("app")
     node.add("other", permitted=False)
-    pool = new_agent(node, in_use=False)
+    pool = node.new_agent(in_use=False)
     pool.claim(running("other"), Limits(memory_limit=200))
     if has_ended:
         pool.release(running("other"))
-    pool.install(Plan(ceiling=node.size, grantable=node.size, members=node.members))
+    pool.install(plan_of(node.size, node.members))
     node.grow("app", 99, 100)
     assert node.limits(MEMORY)["app"] == limit
 
@@ -49,12 +32,12 @@ def test_a_new_agent_keeps_the_capacity_and_the_instant_changes_of_a_container_t
     node = Node(memory=300)
     node.add("app")
     node.grow("app", 100, 100)
-    pool = new_agent(node, in_use=True)
+    pool = node.new_agent(in_use=True)
     seen = Observation(1, node.now, (ContainerSample(running("app")),), SIZE)
-    plan = Planner(FaultyRuntime(), pool.members).plan(PERMIT, seen, 1000).plan
+    plan = Planner(FaultyRuntime(), pool).plan(PERMIT, seen, 1000).plan
     pool.install(plan)
     assert plan["members"]["app"]["most"] == {}
-    assert pool.instant_parts({"app": Limits(memory_limit=128)}) == {"app": Limits(memory_limit=128)}
+    assert pool.instant_parts({"app": Limits(memory_limit=128)})["app"].limits == Limits(memory_limit=128)
 
 
 def test_a_plan_that_cannot_be_read_does_not_prevent_the_next_one():
@@ -64,4 +47,4 @@ def test_a_plan_that_cannot_be_read_does_not_prevent_the_next_one():
     node = Node()
     node.add("app")
     node.files.load_plan = missing
-    assert new_agent(node, in_use=True).members() == {}
+    assert node.new_agent(in_use=True).members() == {}

@@ -13,7 +13,7 @@ def test_a_watcher_may_take_longer_for_its_start_than_for_a_heartbeat(monkeypatc
     posted = queue.SimpleQueue()
     watcher = supervisor.Supervisor(tmp_path, posted.put)
     try:
-        watcher.permit_until(0.0)
+        watcher.start()
         assert "first words" in posted.get(timeout=30).problem
         assert "did not answer for 0.1 s" in posted.get(timeout=30).problem
     finally:

@@ -202,13 +202,17 @@ def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previ
     warms_up = any(MEMORY_LIMIT in step.target for step in steps) and MEMORY_LIMIT not in episode.short
     if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:
         return True
-    return queue_moves or facts.now - _last_new_high_at(steps) < tuning.DRAIN_S
+    return queue_moves or facts.now - _last_new_high_at(facts, steps) < tuning.DRAIN_S
 
 
-def _last_new_high_at(steps: Sequence[Step]) -> float:
+def _last_new_high_at(facts: Facts, steps: Sequence[Step]) -> float:
     """When a limit last reached a new maximum within the episode. Regaining an earlier value does not count."""
     names = {name for step in steps for name in step.target}
-    return max(max(steps, key=lambda step: step.target.get(name, 0)).at for name in names)
+    highs = [max(steps, key=lambda step: step.target.get(name, 0)).at for name in names]
+    cpu = facts.record.accounts.get(CPU_LIMIT)
+    if cpu and cpu.instant_at and all(cpu.given > step.target.get(CPU_LIMIT, 0) for step in steps):
+        highs.append(cpu.instant_at)
+    return max(highs)
 
 
 def _out_of_patience(facts: Facts, reading: Reading) -> bool:

@@ -10,7 +10,7 @@ from typing import Final
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
-from schemas._capacity import kept_for_host, usable
+from schemas._capacity import kept_for_host, margin, usable
 from schemas.enums import Reason
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
@@ -18,6 +18,8 @@ from schemas.resources import NodeCapacity
 
 VALID_S: Final = 60.0
 """PolicyManager renews a permit four times within this time."""
+MARGIN_STEP_MIB: Final = 16
+"""The margin moves with each report. It is rounded down to this, so that the permit seldom changes."""
 
 
 def on_request(work: UnitOfWork, request: PermitRequest) -> None:
@@ -55,7 +57,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         generation=0,
         valid_ms=0,
         seq=0,
-        ceiling=(capacity.ceiling or capacity.grantable).less(held),
+        ceiling=_ceiling(capacity).less(held),
         grantable=capacity.grantable,
         borrowers={name: one.borrows_above for name, one in running.items() if one.borrows_above is not None},
         workloads=tuple(filter(None, allowed)),
@@ -73,6 +75,12 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         work.live.permits[node] = granted
         valid_ms = max(0, round(1000 * (requested.until - work.now.monotonic)))
         work.send(terms.model_copy(update={"generation": generation, "valid_ms": valid_ms, "seq": seq}))
+
+
+def _ceiling(capacity: NodeCapacity) -> Amount:
+    """A memory peak cannot wait, so it may also take the margin of the containers without a limit."""
+    unused = margin(capacity).less(kept_for_host(capacity)).memory
+    return (capacity.ceiling or capacity.grantable) + Amount(memory=unused - unused % MARGIN_STEP_MIB)
 
 
 def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> dict[str, Limits]:

@@ -1,19 +1,21 @@
 """An update and the watcher change the same container while its memory grows, and the runtime is slow."""
 
 import itertools
-import threading
 
 import pytest
 
 from components.node_agent.updating.update import UpdateOrder, UpdateProcedure
-from components.node_agent.watcher.plan import MEMORY, Member, Place, Plan
+from components.node_agent.updating.write_queue import ACTIVE_MAX
+from components.node_agent.watcher.plan import MEMORY
 from schemas.limits import Amount, Limits
 from tests.fixtures.driver import Clock
 from tests.fixtures.instant import InlineWatcher
 from tests.fixtures.simulated import FaultyRuntime
 from tests.fixtures.store import MemoryStore
+from tests.integration.test_instant import SmallNode
+from tests.node_agent.watcher.node import member_of, plan_of
 
-STEP_S, DEADLINE_S = 0.01, 10.0
+STEP_S, DEADLINE_S = 0.01, 20.0
 CREATED = Limits(cpu_limit=500, memory_limit=64)
 SIZE = {"cpu_limit": 2000, MEMORY: 4096}
 
@@ -37,24 +39,15 @@ class App:
         self.clock, self.usage, self.killed = Clock(0.0), usage, False
         self.runtime = SlowRuntime(sleep=self.sleep, clock=self.clock, epoch_ms=self.clock.epoch_ms)
         container = self.runtime.add("app", CREATED, usage=Amount(memory=int(usage(0))))
-        self.watcher = InlineWatcher(self.runtime, self.clock, self.sleep)
-        member = Member(
-            name="app",
-            place=Place(version=2, cpu=[], memory=[], cpu_time="", period_us=100_000),
-            limits=CREATED.numbers,
-            parents={},
-            counts_up_to={},
-            most={MEMORY: SIZE[MEMORY]},
-            least={},
-            factor=2.0,
-            started_at=0.0,
-        )
-        self.watcher.pool.install(Plan(ceiling=SIZE, grantable=SIZE, members={container.id: member}))
-        self.watcher.pool.permit_until(3600)
+        self.watcher = InlineWatcher(self.runtime, self.clock)
+        member = member_of("app", CREATED.numbers, most={MEMORY: SIZE[MEMORY]})
+        self.watcher.pool.install(plan_of(SIZE, {container.id: member}))
         stamp, pool = itertools.count(1).__next__, self.watcher.pool
         self.procedure = UpdateProcedure(
             self.runtime, MemoryStore(), stamp, margin_mib=8, clock=self.clock, pool=pool
         )
+
+        self.procedure._call_s = self.runtime.call_s
 
     def sleep(self, seconds):
         for step in range(round(seconds / STEP_S) + 1):
@@ -67,7 +60,9 @@ class App:
     def update(self, **limits):
         """The result, and for how long the call was held back."""
         began = self.clock.seconds
-        result = self.procedure.run(UpdateOrder("app", Limits(**limits), began + DEADLINE_S))
+        order = UpdateOrder("app", Limits(**limits), began + DEADLINE_S)
+        while (result := self.procedure.run(order)).postponed:
+            self.sleep(0.1)
         return result, self.clock.seconds - began - self.runtime.call_s
 
 
@@ -90,23 +85,10 @@ def test_the_slower_the_calls_are_the_slower_growth_is_waited_for():
     assert (app.killed, result.success, result.actual.memory_limit) == (False, True, 128)
 
 
-def test_a_new_plan_does_not_end_the_wait():
-    app = App(lambda seconds: 10 + 20 * seconds)
+def test_growth_far_below_the_limit_holds_nothing_back():
+    app = App(lambda seconds: 10 + 10 * seconds)
     app.sleep(0.6)
-    pool, files = app.watcher.pool, app.watcher.files
-    waiter = threading.Thread(
-        target=pool.await_steady_memory, args=(app.runtime.find("app"), CREATED), kwargs={"call_s": 0, "until": 1}
-    )
-
-    def save_slowly(plan, save=files.save_plan):
-        waiter.start()
-        waiter.join(0.1)
-        save(plan)
-
-    files.save_plan = save_slowly
-    pool.install(files.load_plan() | {"grantable": CREATED.numbers})
-    waiter.join()
-    assert app.clock.seconds >= 1
+    assert app.update(cpu_limit=800)[1] == pytest.approx(0, abs=STEP_S)
 
 
 def test_more_memory_does_not_wait():
@@ -117,12 +99,26 @@ def test_more_memory_does_not_wait():
     assert waited_s == pytest.approx(0, abs=STEP_S)
 
 
-def test_growth_without_an_end_holds_an_update_back_for_half_of_its_time():
+def test_a_call_that_would_kill_is_not_made_at_its_deadline_either():
     app = App(lambda seconds: 10 + 100 * seconds)
+    app.procedure._call_s = app.runtime.call_s = 16.0
     app.sleep(0.6)
-    result, waited_s = app.update(cpu_limit=800)
-    assert result.success
-    assert waited_s == pytest.approx(DEADLINE_S / 2, abs=0.1)
+    result, _ = app.update(cpu_limit=800)
+    assert (result.reason, app.runtime.updates, app.killed) == ("RUNTIME_TIMEOUT", 0, False)
+
+
+def test_calls_that_wait_give_their_cpu_at_once_and_hold_no_other_call_back():
+    car, names = SmallNode(memory=8000), [f"grows-{number}" for number in range(ACTIVE_MAX + 1)]
+    car.serve("idle", *names)
+    for step, _ in enumerate(car.run(0.1, STEP_S)):
+        for name in names:
+            car.need(name, memory=10 + 3 * step)
+    for name in (*names, "idle"):
+        car.scale(name, cpu_limit=150)
+    assert ({car.cpu(name) for name in names}, car.runtime.updates, car.changes("idle")) == ({150}, 1, [150])
+    car.wait(1)
+    assert [car.changes(name) for name in names] == [[150]] * len(names)
+    assert car.runtime.updates == len(names) + 1
 
 
 @pytest.mark.parametrize(

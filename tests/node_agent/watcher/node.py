@@ -2,9 +2,12 @@
 
 from dataclasses import dataclass
 
-from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Place, Plan
+from components.node_agent.permit.claims import SharedPool
+from components.node_agent.runtime import Container, ContainerState
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Memory, Place, Plan
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
+from schemas.limits import Limits
 from tests.fixtures.instant import SharedMemory
 
 STEP_S = 0.005
@@ -17,6 +20,7 @@ class FakeCgroup:
     limits: dict
     used: float = 10.0
     cache: float = 0.0
+    unwritten: float = 0.0
     load: int = 0
     gone: bool = False
     reads: int = 0
@@ -26,6 +30,9 @@ class FakeCgroup:
     queue_us: int = 0
     spent_us: int = 0
     held_us: int = 0
+    memory_us: int = 0
+    seen: tuple = ()
+    polls: int = 0
 
     def limit(self, name):
         self._check()
@@ -39,16 +46,23 @@ class FakeCgroup:
         self._check()
         return self.used + self.cache
 
-    def memory_used(self):
+    def memory(self):
         self._check()
-        return self.used
+        return Memory(self.used, unwritten=self.unwritten)
 
     def cpu(self):
         self._check()
         return CpuCounters(self.used_us, self.throttled_us)
 
-    def activity(self):
-        return self.used_us, self.used, self.cache
+    def cpu_time_us(self):
+        self.polls += 1
+        return self.ran_us()
+
+    def ran_us(self):
+        """Each change of its memory takes a millisecond."""
+        self.memory_us += 1000 * (self.seen != (self.used, self.cache))
+        self.seen = (self.used, self.cache)
+        return self.used_us + self.memory_us
 
     def close(self):
         pass
@@ -68,12 +82,55 @@ class FakeCgroup:
             self.throttled_us, self.held_us, self.spent_us = self.throttled_us + self.held_us, 0, 0
 
 
+def member_of(name, limits, **fields):
+    place = Place(version=2, cpu=[], memory=[], cpu_time="", period_us=100_000)
+    empty = {key: {} for key in ("parents", "counts_up_to", "most", "least", "owed")}
+    policy = {"restore_after_s": 60.0, "priority": 50, "factor": 2.0}
+    return (
+        Member(
+            name=name,
+            place=place,
+            limits=limits,
+            base=limits[MEMORY],
+            started_at=-100.0,
+            ended=False,
+            **empty,
+            **policy,
+        )
+        | fields
+    )
+
+
+def plan_of(size, members, **fields):
+    return Plan(ceiling=size, grantable=size, kept_for_host=0, host_margin=None, members=members) | fields
+
+
+def running(name):
+    return Container(name, name, ContainerState.RUNNING, "image", 1, 4711)
+
+
+class NoWatcher:
+    def wake(self):
+        pass
+
+    start = wake
+
+
 class Node:
     def __init__(self, cpu=2000, memory=1024):
         self.files, self.cgroups, self.members, self.reports = SharedMemory(), {}, {}, []
         self.size, self.steps = {CPU: cpu, MEMORY: memory}, 2000
-        self.agent, self.pool = (Pool(self.files, lambda key, _: self.cgroups[key]) for _ in range(2))
-        self.watcher = Watcher(self.pool)
+        self.terms, self.machine_mib = {}, 1e9
+        self.agent, self.watcher = self.new_agent(in_use=True), Watcher(self._pool())
+
+    def new_agent(self, *, in_use):
+        return SharedPool(self._pool(), NoWatcher(), lambda: self.now, in_use=in_use)
+
+    def _pool(self):
+        def available(_enough):
+            return self.machine_mib - sum(one.used for one in self.cgroups.values())
+
+        return Pool(self.files, lambda key, _: self.cgroups[key], available)
 
     @property
     def now(self):
@@ -82,25 +139,15 @@ class Node:
     def add(self, name, cpu=200, memory=64, *, permitted=True, **member):
         limits = {CPU: cpu, MEMORY: memory}
         cgroup = self.cgroups[name] = FakeCgroup(dict(limits))
-        cgroup.group_activity = lambda: [one.activity() for one in self.cgroups.values()]
-        self.members[name] = Member(
-            name=name,
-            place=Place(version=2, cpu=[], memory=[], cpu_time="", period_us=100_000),
-            limits=limits,
-            parents={},
-            counts_up_to={},
-            most={CPU: self.size[CPU], MEMORY: 4 * memory} if permitted else {},
-            least={CPU: cpu} if permitted else {},
-            factor=2.0,
-            started_at=0.0,
-        )
-        self.members[name].update(member)
+        cgroup.group_cpu_time_us = lambda: sum(one.ran_us() for one in self.cgroups.values())
+        bounds = {"most": {CPU: self.size[CPU], MEMORY: 4 * memory}, "least": limits} if permitted else {}
+        self.members[name] = member_of(name, limits, **bounds | member)
         self.install()
         return cgroup
 
     def install(self, *, wake=True):
         members = {name: dict(member) for name, member in self.members.items()}
-        self.agent.install(Plan(ceiling=self.size, grantable=self.size, members=members), self.now)
+        self.agent.install(plan_of(self.size, members, **self.terms))
         if wake:
             self.watcher.refresh()
 
@@ -123,8 +170,15 @@ class Node:
         self.run(0.05 * (cgroup.used <= cgroup.limits[MEMORY]))
         return cgroup.used <= cgroup.limits[MEMORY]
 
-    def claim(self, name, **target):
-        return self.agent.claim(name, target, self.now, self.now + 60)
+    def claim(self, name, replaces=None, *, automatic=False, **target):
+        return self.agent.claim(running(name), Limits(**target), Limits(**replaces or {}), automatic=automatic)
+
+    def release(self, name, **recorded):
+        self.agent.release(running(name), Limits(**recorded))
+
+    def unrecorded(self, name):
+        part = self.agent.instant_parts({name: Limits()}).get(name)
+        return part.limits.numbers if part else {}
 
     def limits(self, name):
         return {key: cgroup.limits[name] for key, cgroup in self.cgroups.items()}

@@ -1,10 +1,12 @@
 """The watcher's files: the kernel's in both cgroup versions, and the two that it shares with the agent."""
 
+import json
 import subprocess
 import sys
 
 import pytest
 
+from components.node_agent.permit.directory import migrate
 from components.node_agent.watcher import files
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
@@ -32,8 +34,9 @@ def test_version_1_keeps_its_swap_allowance_and_its_period(tmp_path):
         "cpuacct.usage": 5_000_000,
     }
     box = cgroup(tmp_path, 1, {"box": texts}, period_us=50_000)
-    assert (box.limit(CPU), box.limit(MEMORY), box.memory_total(), box.memory_used()) == (200, 64, 60, 12)
-    assert (box.cpu(), box.activity()) == ((5000, 7000), b"5000000\n")
+    assert (box.limit(CPU), box.limit(MEMORY), box.memory_total(), box.memory().resident) == (200, 64, 60, 12)
+    assert (box.cpu(), box.cpu_time_us()) == ((5000, 7000), 5000)
+    box.set_limit(MEMORY, 200)
     box.set_limit(MEMORY, 128)
     box.set_limit(CPU, 1000)
     box.close()
@@ -45,13 +48,13 @@ def test_version_2_writes_each_level_that_has_the_limit(tmp_path):
     inner = {
         "memory.max": 64 * MIB,
         "cpu.max": "20000 100000",
-        "memory.stat": f"anon {8 * MIB}\nfile {40 * MIB}\nshmem {MIB}\nanon_thp {MIB}\nslab_unreclaimable {MIB}",
+        "memory.stat": f"anon {8 * MIB}\nfile {40 * MIB}\nshmem {MIB}\nfile_dirty {3 * MIB}"
+        f"\nslab_unreclaimable {MIB}",
         "cpu.stat": "usage_usec 90\nthrottled_usec 0",
     }
     scope = {"memory.max": "max", "cpu.max": "20000 100000", "cpu.stat": "usage_usec 90\nthrottled_usec 40"}
     box = cgroup(tmp_path, 2, {"scope/container": inner, "scope": scope})
-    assert (box.memory_used(), box.cpu()) == (10, (90, 40))
-    assert b"usage_usec 90" in box.activity()
+    assert (box.memory(), box.cpu(), box.cpu_time_us()) == ((10, 0, 3), (90, 40), 90)
     box.set_limit(MEMORY, 128)
     box.set_limit(CPU, 1000)
     box.close()
@@ -87,6 +90,34 @@ def test_the_state_outlives_a_process_but_not_the_machines_boot(tmp_path, monkey
 def test_a_damaged_state_counts_as_empty(tmp_path, damage):
     (tmp_path / "instant.json").write_bytes(damage)
     assert stored(tmp_path) == empty_state()
+
+
+def test_the_unrecorded_changes_of_release_0_6_are_taken_over(tmp_path):
+    state = {"plan": 4, "changed_at": 7.0, "grew_at": {}, "claims": {}, "unrecorded": {"id": {MEMORY: [128, 256]}}}
+    (tmp_path / "instant.json").write_text(json.dumps({"origin": f"1 {files.machine_boot()}", "state": state}))
+    migrate(tmp_path, shared := SharedFiles(str(tmp_path / "run")))
+    shared.close()
+    note = stored(tmp_path / "run")["notes"]["id"][MEMORY]
+    assert (note["values"], note["recorded"]) == ([128, 256], False)
+
+
+BLOCKED_WRITE = """
+import os, sys, time
+from components.node_agent.watcher import reclaiming
+reclaiming.allow_interrupts()
+os.mkfifo(path := sys.argv[1])
+pipe = os.open(path, os.O_RDWR | os.O_NONBLOCK)
+os.write(pipe, bytes(1 << 20))
+reclaiming.write(path, "late")
+while reclaiming._writing:
+    time.sleep(0.01)
+print(os.read(pipe, 1 << 20).strip(bytes(1)))
+"""
+
+
+def test_a_write_that_blocks_is_given_up_and_never_lands(tmp_path):
+    command = [sys.executable, "-c", BLOCKED_WRITE, tmp_path / "memory.max"]
+    assert subprocess.check_output(command, cwd=ROOT, text=True, timeout=120) == "b''\n"
 
 
 def test_only_one_process_has_the_lock(tmp_path, monkeypatch):

@@ -2,8 +2,8 @@
 
 import pytest
 
+from components.node_agent.permit.claims import OVERTAKES_S
 from components.node_agent.watcher.plan import CPU, MEMORY
-from components.node_agent.watcher.pool import OVERTAKES_S
 from tests.node_agent.watcher.node import Node
 
 
@@ -52,10 +52,10 @@ def test_an_update_under_way_keeps_its_capacity():
     node = Node(memory=300)
     node.add("app")
     node.add("other", permitted=False)
-    assert not node.claim("other", memory_limit=200).lacks
+    assert not node.claim("other", memory_limit=200).refusal
     node.grow("app", 99, 100)
     assert node.limits(MEMORY)["app"] == 100
-    node.agent.release("other", {})
+    node.release("other")
     assert node.grow("app", 110, 5)
 
 
@@ -64,10 +64,10 @@ def test_an_ordinary_raise_that_was_overtaken_is_refused():
     node.add("app")
     node.add("other", permitted=False)
     node.grow("app", 100, 100)
-    assert node.claim("other", memory_limit=200).lacks == {MEMORY: 28}
-    assert not node.claim("other", memory_limit=172).lacks
+    assert "needs 28Mi" in node.claim("other", memory_limit=200).refusal.message
+    assert not node.claim("other", memory_limit=172).refusal
     node.steps += round(OVERTAKES_S * 200) + 1
-    assert not node.claim("other", memory_limit=200).lacks, "ResourceManager's grant knows of an old change"
+    assert not node.claim("other", memory_limit=200).refusal, "ResourceManager's grant knows of an old change"
 
 
 @pytest.mark.parametrize(
@@ -78,10 +78,10 @@ def test_an_update_never_undoes_an_unrecorded_raise(target, kept):
     node.add("app")
     node.grow("app", 100, 100)
     claimed = node.claim("app", **target)
-    assert (claimed.kept.get(MEMORY), claimed.unrecorded) == (kept, {MEMORY})
-    node.cgroups["app"].limits |= target | claimed.kept
-    node.agent.release("app", {name: value for name, value in target.items() if name not in claimed.kept})
-    assert node.agent.unrecorded() == ({"app": {MEMORY: [128]}} if kept else {})
+    assert (claimed.target.memory_limit, claimed.unrecorded) == (kept or target[MEMORY], {MEMORY})
+    node.cgroups["app"].limits |= claimed.target.numbers
+    node.release("app", **claimed.recorded.numbers)
+    assert node.unrecorded("app") == ({MEMORY: 128} if kept else {})
 
 
 def test_a_raise_that_podman_overwrote_is_written_again():
@@ -90,8 +90,8 @@ def test_a_raise_that_podman_overwrote_is_written_again():
     node.claim("app", memory_limit=64, cpu_limit=400)
     node.grow("app", 60, 100)
     app.limits[MEMORY] = 64
-    node.agent.release("app", {MEMORY: 64, CPU: 400})
-    assert (app.limits[MEMORY], node.agent.unrecorded()) == (128, {"app": {MEMORY: [128]}})
+    node.release("app", **{MEMORY: 64, CPU: 400})
+    assert (app.limits[MEMORY], node.unrecorded("app")) == (128, {MEMORY: 128})
 
 
 def test_a_raise_stays_unrecorded_if_podman_only_claims_to_have_replaced_it():
@@ -99,8 +99,8 @@ def test_a_raise_stays_unrecorded_if_podman_only_claims_to_have_replaced_it():
     node.add("app")
     node.grow("app", 100, 100)
     node.claim("app", memory_limit=200)
-    node.agent.release("app", {MEMORY: 200})
-    assert node.agent.unrecorded() == {"app": {MEMORY: [128]}}
+    node.release("app", **{MEMORY: 200})
+    assert node.unrecorded("app") == {MEMORY: 128}
 
 
 def test_the_owners_later_change_replaces_an_instant_one():
@@ -108,16 +108,21 @@ def test_the_owners_later_change_replaces_an_instant_one():
     app = node.add("app")
     node.grow("app", 60, 100)
     app.limits[MEMORY] = 90
-    assert node.claim("app", cpu_limit=400) == ({}, frozenset(), {})
+    assert node.claim("app", cpu_limit=400).target.numbers == {CPU: 400}
 
 
 def test_a_change_is_noted_before_it_is_written():
     node = Node()
     app = node.add("app")
-    app.set_limit = lambda _name, value: seen.append((value, node.agent.unrecorded()))
-    seen = []
-    node.grow("app", 60, 100)
-    assert seen[0] == (128, {"app": {MEMORY: [128]}})
+
+    def write_and_die(name, value):
+        app.limits[name] = value
+        raise SystemExit
+
+    app.set_limit = write_and_die
+    with pytest.raises(SystemExit):
+        node.grow("app", 60, 100)
+    assert node.unrecorded("app") == {MEMORY: 128}
 
 
 def test_a_withdrawn_permit_ends_before_the_watcher_is_told():
@@ -151,8 +156,8 @@ def test_an_update_that_began_before_its_container_was_planned_keeps_its_capacit
     assert node.limits(MEMORY)["app"] == 100
 
 
-@pytest.mark.parametrize(("is_reconcile", "kept"), [(True, {CPU: 200}), (False, {})])
-def test_only_a_new_decision_undoes_a_lowering(is_reconcile, kept):
+@pytest.mark.parametrize(("replaces", "written"), [(1000, 200), (500, 1000), (200, 1000)])
+def test_only_a_new_decision_undoes_a_lowering(replaces, written):
     node = Node(cpu=1200)
     node.add("idle", cpu=1000, least={CPU: 200})
     node.add("web").load = 900
@@ -160,4 +165,22 @@ def test_only_a_new_decision_undoes_a_lowering(is_reconcile, kept):
     assert node.limits(CPU) == {"idle": 200, "web": 1000}
     node.size = {**node.size, CPU: 2000}
     node.install()
-    assert node.agent.claim("idle", {CPU: 1000}, node.now, node.now + 60, is_reconcile=is_reconcile).kept == kept
+    assert node.claim("idle", {CPU: replaces}, cpu_limit=1000).target.cpu_limit == written
+
+
+@pytest.mark.parametrize("automatic", [True, False])
+def test_only_a_manual_action_takes_what_is_kept_for_the_host(automatic):
+    node = Node(memory=400)
+    node.terms["kept_for_host"] = 100
+    node.add("app")
+    node.add("other", permitted=False)
+    node.grow("app", 100, 100)
+    assert bool(node.claim("other", automatic=automatic, memory_limit=200).refusal) == automatic
+
+
+def test_nobody_gets_the_cpu_that_another_workload_is_owed():
+    node = Node(cpu=1000)
+    node.add("lender", cpu=50, permitted=False, owed={CPU: 600})
+    node.add("web").load = 900
+    node.run(1)
+    assert node.limits(CPU) == {"lender": 50, "web": 400}

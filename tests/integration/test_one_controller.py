@@ -1,0 +1,154 @@
+"""The chain sets the bounds of a memory limit, and the node alone moves the limit between them."""
+
+import pytest
+
+from components.node_agent.runtime import OomKills
+from schemas.enums import SyncState
+from schemas.instant import InstantChange
+from schemas.limits import Limits
+from schemas.performance import PerfEffect, RaiseVerdict
+from schemas.resources import ResourceState
+from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
+from tests.integration.test_instant import SmallNode
+
+
+def after_a_peak(used=10, **labels):
+    """`a` holds all of the node's 192 spare MiB."""
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("a", **labels)
+    car.serve("b")
+    assert car.peak("a", 130)
+    car.need("a", memory=used)
+    car.wait(2.5)
+    assert car.memory("a") == 256
+    return car
+
+
+def automatic(car):
+    return [one for one in car.all(ScalingAction) if one.action_id.startswith("act-")]
+
+
+def test_a_peak_takes_the_unused_part_of_a_raise_whose_peak_goes_on():
+    car = after_a_peak(used=130)
+    assert car.peak("b", 160, mib_s=200)
+    car.wait(1)
+    assert car.memory("a") >= 142
+    assert [car.state(name).actual.memory_limit for name in "ab"] == [car.memory(name) for name in "ab"]
+    assert (car.runtime.updates, automatic(car)) == (0, [])
+    steps = [(one.before.memory_limit, one.after.memory_limit) for one in car.all(InstantChange, "b")]
+    assert len(steps) <= 4 and [before for before, _ in steps] == [64, *(after for _, after in steps[:-1])]
+    assert (steps[-1][1], car.all(InstantChange, "a")[-1].for_workload) == (car.memory("b"), "b")
+    car.wait(6)
+    assert car.runtime.updates == 2
+    assert SyncState.DRIFT_DETECTED not in {one.sync_state for one in car.all(ResourceState)}
+
+
+def test_a_workload_without_reclaim_gives_nothing():
+    assert not after_a_peak(reclaim="false").peak("b", 100)
+
+
+def test_a_stopped_container_keeps_no_memory_from_a_peak():
+    car = after_a_peak()
+    car.runtime.stop("a")
+    del car.needs["a"]
+    car.changed()
+    car.wait(0.25)
+    assert car.peak("b", 240)
+
+
+def test_a_kill_on_a_full_node_does_not_get_the_next_neighbour_killed():
+    car = after_a_peak(used=130)
+    assert not car.peak("b", 250, mib_s=200)
+    car.runtime._oom_kills.append(OomKills(car.runtime.find("b"), 1, car.runtime.limits_of("b")))
+    car.need("b", memory=10)
+    car.wait(1.5)
+    assert car.peak("a", 230, mib_s=200), car.history()
+
+
+def test_a_new_container_gets_an_unused_raise():
+    car = after_a_peak()
+    car.add("new", 100, 100)
+    car.wait(1)
+    assert (car.memory("a"), automatic(car)) == (156, [])
+
+
+@pytest.mark.parametrize(("used", "limits"), [(10, [120, 200]), (200, [256, 64])])
+def test_a_manual_action_gets_a_raise_only_if_it_is_unused(used, limits):
+    car = after_a_peak(used)
+    car.scale("b", memory_limit=200)
+    car.wait(2)
+    assert ([car.memory(name) for name in "ab"], automatic(car)) == (limits, []), car.history()
+    assert car.all(ScalingStatus, "b")[-1].final
+
+
+def test_a_manual_action_that_waits_in_vain_stops_no_raise():
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("a", "b")
+    car.scale("b", wait=True, memory_limit=300)
+    car.wait(1)
+    assert car.peak("a", 200)
+
+
+def test_a_manual_decrease_replaces_a_raise_that_podman_does_not_know_yet():
+    car = after_a_peak()
+    car.scale("a", memory_limit=100)
+    car.wait(1)
+    assert (car.memory("a"), car.changes("a", "memory_limit")) == (100, [100]), car.history()
+    assert not car.peak("b", 240)
+    assert car.memory("a") == 100
+
+
+def test_an_owners_update_is_not_taken_while_the_control_plane_is_away():
+    car = SmallNode(memory=2 * 64 + 192)
+    car.serve("a", "b")
+    del car.components[:3]
+    car.runtime.set_limits("a", Limits(cpu_limit=100, memory_limit=200))
+    car.idle(70)
+    assert not car.peak("b", 200)
+    assert car.memory("a") == 200
+
+
+def test_an_unused_raise_steps_back_once_a_minute_without_an_action():
+    car, limits = after_a_peak(), []
+    for _ in range(3):
+        car.idle(50)
+        limits.append(car.memory("a"))
+    assert (limits, automatic(car), car.plan("a")) == ([256, 128, 64], [], None)
+
+
+def test_a_pause_reports_a_young_change_to_podman_at_once():
+    car = after_a_peak()
+    car.publish(ScalingControl(paused=True))
+    car.wait(0.5)
+    assert car.runtime.updates == 1
+
+
+def test_the_time_before_a_killed_job_starts_again_is_not_healthy_time(node):
+    car = node()
+    car.add("job", 100, 64)
+    car.latency["job"] = None
+    car.wait(2)
+    car.runtime.oom_kill("job")
+    car.wait(2)
+    car.runtime.stop("job")
+    car.changed()
+    car.idle(180)
+    car.runtime.restart("job")
+    car.changed()
+    car.idle(50)
+    assert car.memory("job") == 128, car.history()
+    car.idle(20)
+    assert car.memory("job") < 128
+
+
+def test_a_raise_whose_use_is_in_doubt_gives_no_instant_cpu(node):
+    car = node()
+    car.add("app", 100, needs=4000, latency_ms="300")
+    car.latency["app"] = 50
+    car.wait(10)
+    car.latency["app"] = 450
+    car.until(lambda: car.cpu("app") > 100, 5)
+    car.latency["app"] = 50
+    car.wait(20)
+    assert [one.verdict for one in car.all(PerfEffect)] == [RaiseVerdict.CANNOT_TELL]
+    assert (car.cpu("app"), car.all(InstantChange)) == (200, []), car.history()
