@@ -20,8 +20,6 @@ _log = logging.getLogger(__name__)
 
 KILLS_SHOWN_S: Final = 600.0
 """Kills need attention for this long after the last one, also if the container is gone."""
-LATE_MS: Final = 5000
-"""A kill that is reported sooner counts as happening now, so that it lies within the episode that it begins."""
 ROUND_S: Final = 1.0
 """All workloads are looked at in rounds, at most one in this time."""
 STEP_S: Final = 0.2
@@ -105,10 +103,10 @@ class Health:
             number = min((earlier.number if earlier else 0) + (use.oom_kills or 0), 2**32)
             limit = use.oom_parent_limit if use.oom_cause is OomCause.PARENT else use.limits.memory_limit
             likely = bool(use.oom_likely) and (earlier is None or earlier.likely)
-            age_ms = sent_ms - use.oom_at if sent_ms and use.oom_at else 0
-            killed_at = max(1, now.epoch_ms - age_ms) if age_ms > LATE_MS else now.epoch_ms
+            age_ms = max(0, sent_ms - use.oom_at) if sent_ms and use.oom_at else 0
+            killed_at = max(1, now.epoch_ms - age_ms)
             last = _Kills(number, now.monotonic, killed_at, limit, use.oom_cause)
-            if earlier is not None and age_ms > LATE_MS and earlier.epoch_ms > killed_at:
+            if earlier is not None and age_ms and earlier.epoch_ms > killed_at:
                 last = earlier
             self._kills[key] = replace(last, number=number, at=now.monotonic, likely=likely, ids=ids)
         return True

@@ -6,8 +6,8 @@ from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.overview.history import History
 from schemas.codec import Cleared
 from schemas.limits import Amount, Limits
-from schemas.metrics import ContainerMetrics, ContainerUse
-from schemas.performance import Indicator, PerfDegraded, PerfRecovered
+from schemas.metrics import ContainerMetrics, ContainerUse, Strain
+from schemas.performance import Indicator, PerfDegraded, PerfRecovered, WorkloadHealth
 from schemas.resources import Baseline, ResourceState
 from tests.episodes.drive import NODE, OWN, about, demand
 
@@ -70,6 +70,25 @@ def test_each_peak_has_its_height_and_its_kills(drive, seconds, expected):
         not kills for _, kills in expected
     )
     assert len(drive.json("history", "--needs").get("peaks", ())) == sum(kills for _, kills in expected)
+
+
+def test_a_kill_whose_first_report_was_lost_corrects_its_peak_once(drive):
+    lost = kill(128, oom_id="k", oom_at=drive.now.epoch_ms + 500).containers
+    play(drive, 100, *CALM)
+    for _ in range(2):
+        play(drive, NOBODY.model_copy(update={"repeated_kills": lost, "ts": drive.now.epoch_ms}))
+    assert [(one["oom_kills"], one["lasted_ms"]) for one in peaks(drive)] == [(1, 1000)]
+
+
+def test_a_kill_that_is_reported_late_keeps_its_time_and_its_cause(drive):
+    now = drive.now.epoch_ms
+    drive.say(PerfDegraded(**drive.ids("web"), limits=OWN, strain=Strain(oom_kills=1)))
+    drive.say(WorkloadHealth(**about(), ts=now, oom_kills=2, killed_at=now - 20_000, oom_cause="CONTAINER"))
+    drive.advance(1)
+    assert drive.text("why", "web")[:2] == [
+        "web on hpc-1 was OOM-killed, at 2023-11-14 22:13:00 UTC",
+        "killed 2 processes were killed for lack of memory at its own limit of 64 MiB",
+    ]
 
 
 def test_a_job_that_is_gone_before_its_first_sample_was_rescued(drive):

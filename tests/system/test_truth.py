@@ -316,10 +316,11 @@ def test_without_instant_raises_a_kill_is_never_called_help(own_podman, mib_s):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("restart", ["no", "on-failure:2"])
+@pytest.mark.parametrize("restart", ["no", "on-failure"])
 def test_a_kill_at_a_start_before_piriscale_is_no_recovery(own_podman, restart):
     how = {"labels": SERVICE, "options": [f"--restart={restart}"]}
-    programs.python(own_podman, "store", GROWS + "grow(120, 50, 300)", cpus=0.4, memory_mib=BASELINE, **how)
+    programs.python(own_podman, "store", GROWS + "grow(120, 200, 300)", cpus=0.4, memory_mib=BASELINE, **how)
+    eventually(lambda: own_podman.command("events", "--stream=false", "--filter=event=died"), "it is killed")
     with system_on(own_podman) as system:
         printed(system, "OOM-killed", "why", "store")
         time.sleep(APART_S)

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from components.monitoring_server.health import LATE_MS
 from tests.fixtures.broker import free_port, running_broker
 from tests.system.fleet import NODE, Fleet
 from tests.system.foreign import ForeignClient
@@ -50,13 +49,13 @@ def test_each_kill_is_counted_once_with_its_true_time(own_podman, tmp_path):
             client.await_message(f"perf/health/{NODE}/early", lambda body: body.get("oom_kills"))
         broker.kill()
         after_ms, before_ms = dies("unheard")
-        time.sleep(LATE_MS / 1000 + 1)
+        time.sleep(6)
         broker.start()
         with ForeignClient(broker.port) as client:
             client.await_message(f"perf/health/{NODE}/unheard", lambda body: body.get("oom_kills"))
         early, unheard = health_after_some_repetitions()
         assert (early["oom_kills"], unheard["oom_kills"]) == (1, 1)
-        assert after_ms <= unheard["killed_at"] < before_ms + LATE_MS
+        assert after_ms <= unheard["killed_at"] < before_ms + 5000
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=5) as answer:
             scraped = answer.read().decode()
         for name in NAMES:

@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from components.common.component import Instant
 from schemas.codec import Cleared
-from schemas.metrics import ContainerMetrics, ContainerUse, OomCause
+from schemas.metrics import KILL_REPORTS_MAX, ContainerMetrics, ContainerUse, OomCause
 from schemas.resources import ResourceState
 
 SETTLES_S: Final = 2.0
@@ -52,6 +52,9 @@ class _Workload:
     """The highest usage of the last minute, according to the previous sample."""
     kill: tuple[float, int] = (-math.inf, 0)
     """When the last OOM kills outside a peak happened, and their number."""
+    kill_ids: tuple[str, ...] = ()
+    newest: "_Open | None" = None
+    """Its newest peak, even if that has ended. A lost report of a kill is repeated later."""
     is_above: bool = False
     """Whether it runs, and its newest sample is above its baseline."""
 
@@ -112,7 +115,7 @@ class MemoryPeaks:
         before = {key: one.peak.model_copy() for key, one in self._open.items() if key[0] == node}
         for name, used in (samples.highest_memory or {}).items():
             self._add_usage((node, name), used, now)
-        for use in samples.containers:
+        for use in (*samples.containers, *(samples.repeated_kills or ())):
             workload = self._workloads.get(key := (node, use.workload_id))
             if workload and use.oom_kills:
                 self._add_kills(key, workload, use, now, samples.ts or now.epoch_ms)
@@ -139,11 +142,21 @@ class MemoryPeaks:
 
     def _add_kills(self, key: Key, workload: _Workload, use: ContainerUse, now: Instant, sent_ms: int) -> None:
         """`sent_ms` is the time of the report on the node's clock, which may differ from ours."""
+        if use.oom_id in workload.kill_ids:
+            return
+        if use.oom_id:
+            workload.kill_ids = (*workload.kill_ids, use.oom_id)[-2 * KILL_REPORTS_MAX :]
         killed_at = now.monotonic - (max(0, sent_ms - use.oom_at) / 1000 if use.oom_at else 0)
         if use.oom_cause is OomCause.CONTAINER and now.monotonic - killed_at <= SETTLES_S:
             self._add_usage(key, use.limits.memory_limit or 0, now)
-        if key in self._open and killed_at >= self._open[key].began_at - SETTLES_S:
-            self._open[key].peak.oom_kills += use.oom_kills or 0
+        newest = workload.newest
+        if (
+            newest
+            and killed_at >= newest.began_at - SETTLES_S
+            and (key in self._open or killed_at <= newest.above_at)
+        ):
+            newest.peak.oom_kills += use.oom_kills or 0
+            self._open[key] = newest  # one that had ended is reported once more
         else:
             workload.kill = (killed_at, use.oom_kills or 0)
 
@@ -162,7 +175,7 @@ class MemoryPeaks:
                 baseline=workload.baseline,
                 oom_kills=kills if at - killed_at <= SETTLES_S else 0,
             )
-            self._open[key] = _Open(peak, workload, at, at)
+            self._open[key] = workload.newest = _Open(peak, workload, at, at)
         current = self._open[key]
         current.above_at = at
         if used > current.peak.highest:

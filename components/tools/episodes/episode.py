@@ -285,10 +285,15 @@ class Episode(BaseModel):
                 self.deployments[name] = found
 
     def covers(self, at_ms: int) -> bool:
-        """Whether an OOM kill that was reported at this time belongs to the episode."""
+        """Whether what happened at about this time belongs to the episode."""
         lasted_ms = max(self.lasted_ms or 0, self.recorded_ms, self.late_ms)
         in_time = self.state is EpisodeState.OPEN or at_ms <= self.since + lasted_ms + KILL_SLACK_MS
         return in_time and at_ms >= self.since - KILL_SLACK_MS
+
+    def has_kill(self, health: WorkloadHealth) -> bool:
+        """Whether the newest kill in a report is its own. A kill that is reported late precedes its episode."""
+        began_it = self.killed and self.covers(health.ts or 0) and (health.killed_at or 0) < self.since
+        return began_it or self.covers(health.killed_at or 0)
 
     def add_kills(self, health: WorkloadHealth, number: int, missed: MissedRaise | None = None) -> None:
         """Add so many of the OOM kills that the workload's health reports."""

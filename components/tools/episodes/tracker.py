@@ -120,7 +120,7 @@ class Tracker:
         """Add to the episode of a kill why no instant raise prevented it."""
         workload = self._workloads.get((kill.node, kill.workload_id), _Workload())
         for episode in (workload.episode, workload.ended):
-            if episode and episode.killed and episode.covers(kill.killed_at or 0):
+            if episode and episode.killed and episode.has_kill(kill):
                 episode.missed_raise = missed
                 self._changed(episode, True)
 
@@ -222,7 +222,7 @@ class Tracker:
         (known_at, known), killed_at = workload.kills, health.killed_at or 0
         workload.kills = (killed_at, health.oom_kills)
         episode = workload.episode or workload.ended
-        if not health.oom_kills or killed_at == known_at or episode is None or not episode.covers(killed_at):
+        if not health.oom_kills or killed_at == known_at or episode is None or not episode.has_kill(health):
             return
         if known or not episode.oom_kills:  # otherwise a retained message repeats what a resumed episode has
             episode.add_kills(health, max(1, health.oom_kills - known))

@@ -260,7 +260,7 @@ def _past_answer(
         return None
     _note_remedies_taken(last, overview, settings)
     earlier: list[Line] = []
-    if kill is not None and last.covers(killed_at):
+    if kill is not None and (last.oom_kills or last.has_kill(kill)):
         last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or missed.get(killed_at))
     elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
         if (peak and is_part_of(last, peak)) or (
