@@ -23,7 +23,7 @@ from components.node_agent.oom.store import KillStore
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherMeasured
 from components.node_agent.permit.validity import RENEWERS
 from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
 from components.node_agent.updating.commands import Commands
@@ -142,6 +142,7 @@ class NodeAgent(Component):
             self._sampler.watched = self._permits.moves_memory
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
+            self.handlers[WatcherMeasured] = lambda one, _now: self._sampler.add_highest(one.highest)
             self.handlers[WatcherHealth] = self._permits.on_health
 
     def subscriptions(self) -> Sequence[Subscription]:

@@ -17,6 +17,7 @@ from schemas.enums import SyncState
 from schemas.instant import InstantChange, PermitStatus
 from schemas.limits import Limits
 from schemas.metrics import OomCause
+from schemas.operations import ComponentStatus
 from schemas.performance import PerfDegraded, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
@@ -25,7 +26,7 @@ from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import EPOCH_S
 
 FIRST = "memory 64 MiB → 128 MiB; it used 40 MiB and grew by 1000 MiB/s"
-SECOND = "memory 128 MiB → 256 MiB; it used 90 MiB and grew by 1000 MiB/s"
+SECOND = "memory 128 MiB → 256 MiB; it used 100 MiB and grew by 1000 MiB/s"
 LOWERING = InstantChange(
     **about("idle"),
     id="i",
@@ -51,7 +52,8 @@ def peaked():
     car = SmallNode()
     car.serve("app")
     assert car.peak("app", 180)
-    car.wait(2)
+    car.until(lambda: any(one.final for one in car.all(ScalingStatus)), 14)  # Podman hears of a limit that lasts
+    car.wait(0.5)
     return car
 
 
@@ -185,6 +187,16 @@ def test_why_says_what_kept_an_instant_raise_from_preventing_a_kill(
     assert ("instant last raised instantly" in text) == (limit > 64)
 
 
+@pytest.mark.parametrize(("other_uses", "full"), [(180, True), (10, False)])
+def test_a_node_is_not_called_full_beside_an_unused_raise(drive, other_uses, full):
+    car = SmallNode(memory=256)
+    car.serve("other", "app")
+    assert car.peak("other", 180, 200)
+    car.need("other", memory=other_uses)
+    car.wait(4)
+    assert ("the node was full: other held 192 MiB" in killed(drive, car, 64)) == full
+
+
 def test_why_names_a_failed_watcher(drive):
     car = SmallNode()
     car.serve("app")
@@ -256,10 +268,12 @@ def test_status_tells_of_a_failed_watcher_and_of_unwatched_workloads_but_not_of_
     assert (about_instant([*said(car), earlier]), notes(seen([*said(car), earlier]))) == ([], [])
 
 
-def test_status_tells_of_an_expired_permit_until_the_control_plane_is_back():
+def test_status_tells_of_an_expired_permit_until_it_is_renewed():
     car = SmallNode()
     car.serve("app")
-    manager = car.components.pop(2)
+    manager = car.components.pop(2)  # it hangs, but stays connected
+    for role in ("policy_manager", "resource_manager"):
+        car.publish(ComponentStatus(component=role, instance="main", boot_id=1, state="ready"))
     car.idle(62)
     assert about_instant(said(car)) == [f"permit {NODE}"]
     car.components.insert(2, manager)

@@ -130,6 +130,7 @@ def test_a_peak_does_not_go_on_after_the_recorder_has_stopped(drive, power_cut):
 def test_the_chart_shows_a_peak_between_two_samples_once():
     history = History()
     series = history.follow(NODE, "web")
-    for at_ms, message in enumerate((sample(20), watcher_saw(183), sample(20), sample(20)), 1):
+    arrivals = {1: sample(20), 1200: sample(100), 1600: sample(20), 2000: watcher_saw(183), 2001: sample(20)}
+    for at_ms, message in (arrivals | {3000: sample(20)}).items():
         history.update(message, at_ms)
-    assert series.used.since()["memory_use"] == [20, 183, 20]
+    assert series.used.since()["memory_use"] == [20, 100, 100, 183, 20]

@@ -7,6 +7,7 @@ import pytest
 from components.tools.cli.commands.why import answer
 from schemas.enums import CauseType
 from schemas.limits import Amount, Limits
+from schemas.node import ContainerReport, NodeSnapshot
 from schemas.performance import PerfDegraded, PerfRecovered
 from schemas.scaling import Cause
 from schemas.wording import for_people
@@ -47,7 +48,15 @@ def test_the_switch_is_named_after_a_late_first_peak(drive, how, named):
     assert ("--label piriscale.preallocate=true" in why(drive)) is named
 
 
+def test_the_switch_is_not_named_after_a_kill_whose_circumstances_are_unknown(drive):
+    late(drive)
+    kill(drive)
+    assert "piriscale.preallocate" not in why(drive)
+
+
 def test_the_switch_is_named_after_a_kill_until_it_is_on(drive):
+    running = ContainerReport(workload_id="web", actual=OWN)
+    drive.say(NodeSnapshot(node=NODE, boot_id=1, seq=1, trigger="CONTAINER", containers=[running]))
     late(drive)
     kill(drive)
     assert "--label piriscale.preallocate=memory" in why(drive)

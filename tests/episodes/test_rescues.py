@@ -64,6 +64,17 @@ def test_a_raise_whose_room_was_used_is_never_needless(instant):
     assert metric(car, "piriscale_memory_rescues_total") == 1
 
 
+def test_each_peak_between_two_samples_is_counted():
+    car = SmallNode()
+    car.serve("app")
+    for mib in (180, 100, 60, 90):
+        assert car.peak("app", mib)
+        list(car.run(0.1, 0.01))
+        car.need("app", memory=10)
+        car.wait(6)
+    assert metric(car, "piriscale_memory_rescues_total") == 3
+
+
 def test_a_raise_that_came_just_after_a_kill_has_not_helped():
     car = SmallNode()
     car.serve("app", instant="false")

@@ -122,14 +122,22 @@ class Reporter:
         return report.model_copy(update={**read, **instant, "cpu_place": reading.cpu_place})
 
     def uses(
-        self, seen: Observation, epoch_ms: int, cpu_peaks: Mapping[str, int]
+        self,
+        seen: Observation,
+        epoch_ms: int,
+        cpu_peaks: Mapping[str, int],
+        highest: Mapping[str, int] | None = None,
     ) -> list[tuple[ContainerUse, ...]]:
-        """Usage, limits and pressure of living containers, in as few batches as the message size allows."""
+        """Usage, limits and pressure of living containers, in as few batches as the message size allows.
+
+        `highest` has the watcher's highest readings of memory, by workload.
+        """
         uses = [
             self._use(sample.container, sample.reading, seen.at, epoch_ms, cpu_peaks.get(sample.container.id))
             for sample in seen.samples
             if sample.reading is not None
         ]
+        uses = [_with_peak(use, highest.get(use.workload_id, 0)) for use in uses] if highest else uses
         self._last |= {use.runtime_id: use for use in uses}
         return self._batches(uses) or [()]
 
@@ -190,3 +198,8 @@ class Reporter:
             if room < 0:
                 return parts[:number]
         return parts
+
+
+def _with_peak(use: ContainerUse, mib: int) -> ContainerUse:
+    is_higher = mib > (use.memory_peak or use.usage.memory * PEAK_ABOVE + 1)
+    return use.model_copy(update={"memory_peak": mib}) if is_higher else use

@@ -133,6 +133,8 @@ class Sampler:
         self._checked: dict[str, _Checked] = {}
         self._cpu_peaks: dict[str, int] = {}
         """The most millicores between two checks since the last regular sample, by id."""
+        self._highest: dict[str, int] = {}
+        """The watcher's highest readings of memory since the last regular sample, MiB by workload."""
         self._memory: dict[str, _Memory] = {}
         self._limits: dict[str, Limits] = {}
         self._for_cpu, self._for_memory = FastPeriods(CPU_LONGEST_S), FastPeriods(MEMORY_LONGEST_S)
@@ -162,6 +164,17 @@ class Sampler:
 
     # The regular sample.
 
+    def add_highest(self, highest: Mapping[str, int]) -> list[Output]:
+        """Keep the watcher's readings for the next regular sample. They show the peaks between two samples."""
+        self._highest |= {name: max(mib, self._highest.get(name, 0)) for name, mib in highest.items()}
+        return []
+
+    def _peaks_between(self, highest: Mapping[str, int], uses: Iterable[ContainerUse]) -> list[Output]:
+        """The readings that the samples do not show, including those of containers that have ended."""
+        sampled = {use.workload_id: use.usage.memory for use in uses}
+        peaks = {name: mib for name, mib in highest.items() if mib > sampled.get(name, 0) + 1}
+        return [ContainerMetrics(node=self._node, containers=(), highest_memory=peaks)] if peaks else []
+
     def _begin_regular(self, now: Instant) -> list[Output]:
         def read() -> tuple[NodeMetrics, Observation | None, Sequence[OomKills]]:
             try:
@@ -180,17 +193,19 @@ class Sampler:
     ) -> list[Output]:
         """Publish the metrics, and learn which containers are near a limit."""
         killed = self._reporter.kills(self._node, kills)
+        highest, self._highest = self._highest, {}
         if seen is None:
-            return [node, *killed]
+            return [node, *killed, *self._peaks_between(highest, ())]
         still = self._reporter.still_running(seen)
-        batches = self._reporter.uses(still, now.epoch_ms, self._cpu_peaks)
+        batches = self._reporter.uses(still, now.epoch_ms, self._cpu_peaks, highest)
         self._cpu_peaks = {}
         if self._all_sleep:
             self._check_at = now.monotonic + ASLEEP_CHECK_S
         self.learn(still, now)
         self._track(chain.from_iterable(batches), now.monotonic)
         metrics = [ContainerMetrics(node=self._node, containers=batch) for batch in batches]
-        return [node, *killed, *metrics, *self._seen(seen, now)]
+        peaks = self._peaks_between(highest, chain.from_iterable(batches))
+        return [node, *killed, *peaks, *metrics, *self._seen(seen, now)]
 
     def learn(self, seen: Observation, now: Instant) -> None:
         """Learn which containers run. A new one is checked from now on: a leak does not wait for a sample."""

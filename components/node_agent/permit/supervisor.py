@@ -37,7 +37,7 @@ class WatcherChanged:
 
 @dataclass(frozen=True)
 class WatcherMeasured:
-    """By container id, the highest memory usage in MiB that the watcher has read since its last such report."""
+    """By workload, the highest memory usage in MiB that the watcher has read since its last such report."""
 
     highest: dict[str, int]
 

@@ -23,7 +23,7 @@ from components.node_agent.watcher.watcher import Watcher
 
 HEARTBEAT_S: Final = 1.0
 HIGHEST_S: Final = 0.25
-HIGHEST_IN_LINE: Final = 40
+HIGHEST_IN_LINE: Final = 20
 """More containers would not fit into the 4096 bytes that a pipe takes whole or not at all."""
 NICENESS: Final = -10
 """On a busy node the watcher should get a processor at once. Without the right to ask for that, it still works."""

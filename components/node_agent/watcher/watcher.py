@@ -55,7 +55,7 @@ class Watcher:
         self.due_at = 0.0
         """When `look` has work next. One wake-up serves all containers."""
         self.highest: dict[str, int] = {}
-        """By container id, the highest memory usage that was read since the caller last cleared this."""
+        """By workload, the highest memory usage that was read since the caller last cleared this."""
         self._pool = pool
         self._plan: Plan | None = None
         self._watched: dict[str, _Watched] = {}
@@ -142,7 +142,8 @@ class Watcher:
         limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY], one.period_s
         if growth := one.memory.add(one.cgroup.memory(), limit, now):
             self._growth[one.key] = growth
-        self.highest[one.key] = max(self.highest.get(one.key, 0), math.floor(one.memory.used))
+        name, used = one.member["name"], math.floor(min(one.memory.used, limit))  # swap can exceed the limit
+        self.highest[name] = max(self.highest.get(name, 0), used)
         self._rest_s = self._rest_s if one.period_s == period_s else None
 
     def _keeps_memory(self, now: float, key: str) -> int | None:

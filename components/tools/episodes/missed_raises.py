@@ -23,6 +23,8 @@ SLACK_S: Final = 1.0
 """The time of a kill is known this exactly."""
 START_MS: Final = 2000
 """A kill this soon after a start comes before any raise through the chain, including a preallocation."""
+NEIGHBOURS_MARGIN_MIB: Final = 32
+"""The watcher leaves a neighbour this much above its usage if that grows by 800 MiB/s, and otherwise less."""
 MOMENTS_MAX: Final = 200
 LITTLE_SHARE: Final = 8
 """The watcher raises a limit when this fraction of it is left, so less free memory than that is no help."""
@@ -246,8 +248,14 @@ def _despite_permit(moments: Sequence[_Moment], around: Sequence[_Moment], name:
 
 
 def _unused(moment: _Moment, around: Sequence[_Moment], beside: str) -> int:
-    """The raises of neighbours that the watcher could certainly have taken, MiB."""
-    return 0
+    """The raises of neighbours that the watcher could have taken, MiB."""
+    unused = 0
+    for bounds in moment.permit.workloads if moment.permit else ():
+        name, floor = bounds.workload_id, bounds.memory and bounds.memory.floor
+        if floor and name != beside and name in moment.limits:
+            used = max(one.used.get(name, 0) for one in around)
+            unused += max(0, moment.limits[name] - max(floor, used + NEIGHBOURS_MARGIN_MIB))
+    return unused
 
 
 def _full_node(moment: _Moment, beside: str) -> MissedRaise:

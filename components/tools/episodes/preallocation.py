@@ -36,9 +36,7 @@ def switch_for(episode: Episode) -> Remedy | None:
         or name in episode.preallocation_target.numbers
         or name in episode.needs_no_switch
         or episode.switched_off
-        # Preallocation has the same maximum, takes from the same free memory, and begins only after a start.
-        or episode.obstacle in (Obstacle.MAXIMUM, Obstacle.POOL_EMPTY, Obstacle.UNKNOWN)
-        or (episode.missed_raise and episode.missed_raise.at_start)
+        or (episode.killed and not _could_prevent_kill(episode))
     ):
         return None
     text = "let piriscale raise its limits from the node's free capacity before a peak: set a policy key, or"
@@ -49,6 +47,12 @@ def switch_for(episode: Episode) -> Remedy | None:
     if first_peak and episode.somebody_waited and episode.diagnoses[0].bottleneck in RELIEVED_BY_A_RAISE:
         return label_for(episode, "preallocate", "true").after(text)
     return None
+
+
+def _could_prevent_kill(episode: Episode) -> bool:
+    """Preallocation has the same maximum and the same free memory as instant raises, and begins after a start."""
+    missed, in_the_way = episode.missed_raise, (Obstacle.NO_PERMIT, Obstacle.WATCHER_DOWN, Obstacle.TOO_FAST)
+    return missed is not None and missed.obstacle in in_the_way and not missed.at_start
 
 
 def _short_limit(episode: Episode) -> str | None:

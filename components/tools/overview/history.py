@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from math import isnan, nan
 from typing import Final
 
+from components.common.measurement.peaks import Peaks
 from components.tools.overview.newest import Key
 from schemas.codec import Cleared, Decoded
 from schemas.instant import InstantChange
@@ -19,6 +20,8 @@ from schemas.scaling import ScalingAction
 WORKLOADS_MAX: Final = 200
 POINTS_MAX: Final = 600
 """Of each kind and workload: ten minutes at one a second."""
+HIGHEST_S: Final = 0.9
+"""A point shows the highest memory usage of this time. Otherwise the late report of a peak would draw it twice."""
 UNNEEDED_MS: Final = 600_000
 """Points are dropped when nothing asked for them for this long. By then a chart no longer shows the cause."""
 
@@ -58,8 +61,7 @@ class Series:
         """The metric in the column "value": the first of the application's `values` that has a threshold."""
         self.used = Points(*(f"{kind.part}_use" for kind in ROOMS.values()), *ROOMS)
         """What its container used, and the limits in force: millicores and MiB."""
-        self.highest_mib = 0
-        """The highest memory usage since the last point. The next point shows it, however short it was."""
+        self.highest_mib = Peaks(keep_s=HIGHEST_S)
         self.thresholds: dict[str, float] = {}
         """The threshold of each metric that is watched, or that a performance event named."""
         self.needed_ms: int | None = None
@@ -124,10 +126,10 @@ class History:
     def _take_usage(self, samples: ContainerMetrics, now_ms: int) -> None:
         for name, mib in (samples.highest_memory or {}).items():
             if series := self._series.get((samples.node, name)):
-                series.highest_mib = max(series.highest_mib, mib)
+                series.highest_mib.add(mib, now_ms / 1000)
         for one in samples.containers:
             if series := self._series.get((samples.node, one.workload_id)):
-                usage, series.highest_mib = one.usage.larger(Amount(memory=series.highest_mib)), 0
+                usage = one.usage.larger(Amount(memory=series.highest_mib.add(one.usage.memory, now_ms / 1000)))
                 series.used.add(now_ms, *rooms(usage).values(), *map(one.limits.numbers.get, ROOMS))
 
     def _take_sample(self, sample: AppMetrics, now_ms: int) -> None:
