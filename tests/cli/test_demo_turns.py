@@ -3,6 +3,7 @@
 import io
 from types import SimpleNamespace
 
+import pytest
 from rich.console import Console
 
 from components.tools.cli.demo import memory_peaks
@@ -25,7 +26,8 @@ class Replay:
             yield SimpleNamespace(decoded=self.messages.pop(0))
 
 
-def test_a_raise_counts_although_its_return_begins_before_it_is_synchronized(monkeypatch):
+@pytest.mark.parametrize("lives", [True, False])
+def test_a_service_has_survived_only_if_it_still_holds_its_peak_at_the_end(monkeypatch, lives):
     monkeypatch.setattr(memory_peaks, "WITHIN_S", 1)
     permit = EXAMPLES[PermitStatus]
     name = next(one.workload_id for one in permit.workloads if one.most.memory_limit)
@@ -34,13 +36,7 @@ def test_a_raise_counts_although_its_return_begins_before_it_is_synchronized(mon
         limits = {"desired": Limits(memory_limit=desired), "actual": Limits(memory_limit=actual)}
         return EXAMPLES[ResourceState].model_copy(update={"workload_id": name, "sync_state": sync_state, **limits})
 
-    session = Replay(
-        permit,
-        state(SyncState.PENDING, 256, 256),
-        state(SyncState.APPLYING, 64, 256),
-        state(SyncState.SYNCHRONIZED, 64, 64),
-    )
-    twins = Twins((name,), "twin", 64, lambda one: one == name)
+    session = Replay(permit, state(SyncState.SYNCHRONIZED, 96, 96), state(SyncState.SYNCHRONIZED, 256, 256))
+    twins = Twins((name,), "twin", 64, lambda one: one == name, lambda _: lives)
     result, problems = memory_peaks.MemoryPeaks(Console(file=io.StringIO()), twins, session).run()
-    assert (result["turns"], problems) == ([{"workload": name, "memory_limit": 256, "survived": True}], [])
-    assert session.messages == [], "the next turn waits for the return"
+    assert (result["turns"], not problems) == ([{"workload": name, "memory_limit": 256, "survived": lives}], lives)

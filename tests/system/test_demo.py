@@ -104,6 +104,7 @@ def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simu
         assert turn["survived"]
         assert peak["peak_mib"] < turn["memory_limit"] <= 4 * peak["created_mib"]
         assert (f"node/demo-ecu/instant  {turn['workload']} " in err) is not simulated
+    assert ("lidar got the unused part of the raise of camera" in err) is not simulated
     assert ("shows preallocation instead" in err) is simulated
     for step in ("perf/degraded", "scaling/action", "capacity granted", "applied and read back", "verified"):
         assert step in err, "the whole chain is shown"

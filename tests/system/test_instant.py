@@ -16,13 +16,14 @@ from tests.system.bench import NODE, running
 pytestmark = pytest.mark.alone
 
 SERVICE = {"piriscale.class": "service"}
+NODE_MIB = 5 * CREATED_MIB
 STATUS = f"node/{NODE}/permit/status"
 
 
 @pytest.fixture(scope="module")
 def system(module_podman):
     with running(
-        {"podman_url": module_podman.url, "capacity": {"cpu": "2", "memory": 6 * CREATED_MIB}},
+        {"podman_url": module_podman.url, "capacity": {"cpu": "2", "memory": NODE_MIB}},
         resource_manager={"reserved": {"cpu": "0m", "memory": 0}, "absent_hold_s": 0},
     ) as bench:
         yield bench
@@ -50,9 +51,8 @@ def watcher_of(system):
     return found
 
 
-def has_returned(state, after):
-    is_later = state["generation"] > after["generation"] and state["sync_state"] == "SYNCHRONIZED"
-    return is_later and state["actual"]["memory_limit"] == CREATED_MIB
+def shows_instantly(limit, state):
+    return state["sync_state"] == "SYNCHRONIZED" and state.get("instant") == {"memory_limit": limit}
 
 
 def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, start):
@@ -62,18 +62,12 @@ def test_two_services_take_turns_with_memory_that_is_enough_for_one(system, star
     for box in boxes * 2:
         mark = system.client.mark()
         assert survives_its_peak(box.podman, box.name)
-        system.client.await_message(
-            f"node/{NODE}/instant", lambda one, box=box: one["workload_id"] == box.name, since=mark
-        )
-        state = system.client.state(
-            NODE, box.name, lambda one: one["sync_state"] == "SYNCHRONIZED" and "instant" in one, since=mark
-        )
+        state = system.client.state(NODE, box.name, partial(shows_instantly, box.memory >> 20), since=mark)
         assert state["instant"]["memory_limit"] > state["baselines"]["memory_limit"]["value"] == CREATED_MIB
-        assert sum(one.memory >> 20 for one in (*boxes, twin)) <= 6 * CREATED_MIB
-        system.client.state(NODE, box.name, partial(has_returned, after=state), since=mark)
-        assert box.memory >> 20 == CREATED_MIB
+        assert sum(one.memory >> 20 for one in (*boxes, twin)) <= NODE_MIB
     raised = {one["workload_id"] for one in system.client.heard(f"node/{NODE}/instant", begin)}
     assert raised == {"first", "second"}
+    assert not [one for one in system.client.heard("scaling/action", begin) if "memory_limit" in one["target"]]
     assert not survives_its_peak(twin.podman, "twin")
 
 

@@ -296,7 +296,8 @@ def _outside_deadband(plan: Plan, name: str, share: int) -> bool:
     """Whether a change is large enough for an action, or reaches the demand or the baseline exactly."""
     limit = plan.facts.limits[name]
     called_for = share in (plan.demands[name].limit, baseline_in_mode(plan.facts, name))
-    return called_for or abs(share - limit) >= tuning.DEADBAND * limit
+    may_prevent_kill = name == MEMORY_LIMIT and share > limit and plan.facts.record.pending_event_id is not None
+    return called_for or may_prevent_kill or abs(share - limit) >= tuning.DEADBAND * limit
 
 
 def _move(

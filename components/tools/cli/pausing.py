@@ -77,7 +77,7 @@ def await_end_of_permits(session: Session, overview: Overview, pause: ScalingCon
     return (
         f"the agent has not confirmed the end of instant raises for "
         f"{some_of([f'{name} on {node}' for node, name in left])}. "
-        "Their limits may still change until the permit expires, within a minute; see `piriscale status`"
+        "Their limits may still change until the agent gets a new permit; see `piriscale status`"
     )
 
 

@@ -1,7 +1,7 @@
-"""The second part of the demo: two services take turns with memory that is enough for only one of them.
+"""The second part of the demo: a memory peak takes the unused part of a neighbour's raise.
 
-Their twin has fixed limits, and is killed by the same peak. A simulated node has no kernel whose counters the
-watcher could read. So there the demo shows preallocation instead, and says so.
+A twin of both services has fixed limits, and is killed by the same peak. A simulated node has no kernel whose
+counters the watcher could read. So there the demo shows preallocation instead, and says so.
 """
 
 import time
@@ -13,7 +13,7 @@ from rich.console import Console
 from components.tools.cli.connection import Session
 from components.tools.cli.demo.twins import FREE_MIB, LABEL, LOOK_S, Twins
 from components.tools.cli.errors import CliError
-from schemas.enums import SyncState
+from components.tools.overview.instant import reason_of
 from schemas.instant import InstantChange, PermitStatus
 from schemas.resources import ResourceState
 
@@ -31,15 +31,15 @@ class MemoryPeaks:
     def __init__(self, screen: Console, twins: Twins, session: Session) -> None:
         self._screen, self._twins, self._session = screen, twins, session
         self._permit: PermitStatus | None = None
-        self._returned: set[str] = set()
-        """The services for which the chain has verified the return to their created limit."""
+        self._donors: dict[str, str] = {}
+        """For each service, the neighbour that was lowered for it."""
         self._most_mib = dict.fromkeys(twins.names, twins.created_mib)
         """The highest limit of each container that was both recorded and in force."""
 
     def run(self) -> tuple[dict[str, Any], list[str]]:
         """Returns the result for `--json`, and the problems. Raises CliError and PrivatePodmanError."""
         twins = self._twins
-        *turns, fixed = self._in_turns(twins.survives) if twins.survives else self._by_preallocation()
+        *turns, fixed = self._overlapping(twins.survives) if twins.survives else self._by_preallocation()
         result = {
             "created_mib": twins.created_mib,
             "peak_mib": twins.peak_mib,
@@ -51,30 +51,31 @@ class MemoryPeaks:
         lost = [one["workload"] for one in turns if not one["survived"]]
         return result, [f"{name} did not survive its memory peak" for name in lost]
 
-    def _in_turns(self, survives: Callable[[str], bool]) -> list[_Fate]:
+    def _overlapping(self, survives: Callable[[str], bool]) -> list[_Fate]:
         twins, say = self._twins, self._screen.print
         say(f"• {' and '.join(twins.services)} have {twins.created_mib} MiB each, and the label {LABEL}")
-        say(f"• each needs {twins.peak_mib} MiB in its peak; the free {FREE_MIB} MiB are enough for only one peak")
+        say(f"• each needs {twins.peak_mib} MiB in its peak, and the node has {FREE_MIB} MiB free")
         self._await(self._why_not_permitted)
-        say("• the chain has granted the agent a permit to raise both instantly")
-        turns = [self._turn(name, survives) for name in twins.services]
+        say("• the chain has granted the agent a permit to move both limits by itself")
+        reached = {name: self._peak(name, survives) for name in twins.services}
+        turns = [self._fate(name, survived=reached[name] and twins.runs(name)) for name in twins.services]
         say(f"• the same peak in {twins.fixed}, which has no label, so its {twins.created_mib} MiB are fixed")
         survived = survives(twins.fixed)
         say(f"• {twins.fixed} {'survived too' if survived else 'was OOM-killed'}", style="bold yellow")
         return [*turns, self._fate(twins.fixed, survived=survived)]
 
-    def _turn(self, name: str, survives: Callable[[str], bool]) -> _Fate:
-        say, created = self._screen.print, self._twins.created_mib
+    def _peak(self, name: str, survives: Callable[[str], bool]) -> bool:
+        say, peak_mib = self._screen.print, self._twins.peak_mib
         say(f"• memory peak of {name}")
         if not survives(name):
             self._listen()
             say(f"• {name} was OOM-killed: its memory grew faster than the agent could follow", style="bold red")
-            return self._fate(name, survived=False)
-        self._await(lambda: None if self._most_mib[name] > created else f"no raise of {name} was recorded")
-        say(f"• {name} survived, and the chain has recorded the raise", style="bold green")
-        self._await(lambda: None if name in self._returned else f"{name} did not return its memory")
-        say(f"• {name} is back at {created} MiB, so the memory is free for the next peak")
-        return self._fate(name, survived=True)
+            return False
+        self._await(lambda: None if self._most_mib[name] > peak_mib else f"no raise of {name} was recorded")
+        if (donor := self._donors.get(name)) and self._twins.runs(donor):
+            say(f"• {name} got the unused part of the raise of {donor}, whose peak goes on")
+        say(f"• {name} survived, and keeps using {peak_mib} MiB", style="bold green")
+        return True
 
     def _by_preallocation(self) -> list[_Fate]:
         twins, say = self._twins, self._screen.print
@@ -119,19 +120,18 @@ class MemoryPeaks:
                 case PermitStatus() as permit:
                     self._permit = permit
                 case InstantChange(workload_id=name) as change if name in self._twins.names:
-                    self._screen.print(
-                        f"  node/{change.node}/instant  {name} {change.before.memory_limit} → "
-                        f"{change.after.memory_limit} MiB: it used {change.used_memory} MiB, "
-                        f"and grew by {change.growth_mib_s} MiB/s"
-                    )
+                    self._show(change)
                 case ResourceState(workload_id=name) as state if name in self._twins.names:
                     self._follow(state)
 
+    def _show(self, change: InstantChange) -> None:
+        text = f"{change.before.memory_limit} → {change.after.memory_limit} MiB"
+        if change.for_workload:
+            self._donors[change.for_workload] = change.workload_id
+            text += f", for {change.for_workload}"
+        self._screen.print(f"  node/{change.node}/instant  {change.workload_id} {text}: {reason_of(change)}")
+
     def _follow(self, state: ResourceState) -> None:
-        """After a short peak, the return can begin before the raise was ever SYNCHRONIZED."""
         name, mib = state.workload_id, state.actual and state.actual.memory_limit
         if mib and state.desired and state.desired.memory_limit == mib:
             self._most_mib[name] = max(self._most_mib[name], mib)
-            is_back = mib == self._twins.created_mib < self._most_mib[name]
-            if is_back and state.sync_state is SyncState.SYNCHRONIZED:
-                self._returned.add(name)

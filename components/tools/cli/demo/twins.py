@@ -12,21 +12,28 @@ from components.tools.cli.errors import CliError
 
 LABEL: Final = "piriscale.class=service"
 CREATED_MIB: Final = 64
-PEAK_FACTOR: Final = 3
+PEAK_FACTOR: Final = 2
 """The peak needs the created limit times this. By default a service may get four times that limit."""
 FREE_MIB: Final = 3 * CREATED_MIB
-"""The node's memory beyond all created limits. It is enough for one peak, and too little for two."""
+"""The node's memory beyond all created limits. The raise for the first peak takes all of it."""
 ENDS_WITHIN_S: Final = 60.0
 LOOK_S: Final = 0.05
 KILLED_CODE: Final = 137
 SURVIVED: Final = "survived"
 
 SCRIPT: Final = f"""
-peak() {{ /bin/busybox dd if=/dev/zero of=/dev/null bs={PEAK_FACTOR * CREATED_MIB}M count=1 || exit $?; }}
-trap 'peak; echo {SURVIVED}' USR1
+fill() {{ /bin/busybox dd if=/dev/zero bs={PEAK_FACTOR * CREATED_MIB}M count=1; }}
+hold() {{ [ "$(/bin/busybox head -c 1 | /bin/busybox wc -c)" = 1 ] && echo {SURVIVED} &&
+    /bin/busybox sleep 1000000; }}
+trap 'fill >/dev/null || exit $?; echo {SURVIVED}' USR1
+trap '{{ fill || kill -HUP $$; }} | hold &' USR2
+trap 'exit {KILLED_CODE}' HUP
 while :; do /bin/busybox sleep 1000000 & wait; done
 """
-"""At each SIGUSR1 it fills a large buffer with one system call. The container ends if the kernel kills that."""
+"""At SIGUSR1 it fills a large buffer with one system call, and at SIGUSR2 it also keeps that buffer.
+
+The container ends if the kernel kills that process.
+"""
 
 
 @dataclass(frozen=True)
@@ -38,6 +45,7 @@ class Twins:
     created_mib: int
     survives: Callable[[str], bool] | None
     """Gives one of them the peak. None: they are simulated, so they have no peak and cannot be killed."""
+    runs: Callable[[str], bool] = lambda _name: True
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -55,18 +63,24 @@ SIMULATED_TWINS: Final = Twins(("sim-3",), "sim-4", AT_FIRST.memory, None)
 
 def start_twins(podman: PrivatePodman) -> Twins:
     """Start all in real containers, without a CPU limit. Raises PrivatePodmanError."""
-    twins = Twins(("camera", "lidar"), "camera-twin", CREATED_MIB, partial(survives_its_peak, podman))
+
+    def runs(name: str) -> bool:
+        return podman.command("inspect", "--format", "{{.State.Running}}", name) == "true"
+
+    twins = Twins(
+        ("camera", "lidar"), "camera-twin", CREATED_MIB, partial(survives_its_peak, podman, lasting=True), runs
+    )
     for name in twins.names:
         options = ("--label", LABEL) if name in twins.services else ()
         podman.run(name, "sh", "-c", SCRIPT, memory_mib=CREATED_MIB, options=options)
     return twins
 
 
-def survives_its_peak(podman: PrivatePodman, name: str) -> bool:
+def survives_its_peak(podman: PrivatePodman, name: str, *, lasting: bool = False) -> bool:
     """Give a container that runs `SCRIPT` one peak. Raises CliError and PrivatePodmanError."""
     inspect = partial(podman.command, "inspect", "--format", "{{.State.Running}} {{.State.ExitCode}}", name)
     earlier = podman.command("logs", name).count(SURVIVED)
-    podman.command("kill", "--signal", "USR1", name)
+    podman.command("kill", "--signal", "USR2" if lasting else "USR1", name)
     give_up = time.monotonic() + ENDS_WITHIN_S
     while podman.command("logs", name).count(SURVIVED) == earlier:
         running, code = inspect().split()
