@@ -1,4 +1,4 @@
-"""Instant raises under systemd, which undoes a direct write of a cgroup unless an update through Podman follows.
+"""Instant raises under systemd, which undoes a direct write of a cgroup unless it is told of the change.
 
 As root, piriscale runs in the sandbox of the agent's unit.
 Prints JSON: python -m tests.vm.guest.instant URL IMAGE TEXT-OF-THAT-UNIT
@@ -26,7 +26,7 @@ from tests.vm.guest.untouched import CDI, GPU, access
 from tests.vm.guest.whole import METRICS_INTERVAL_S, Vehicle, connected, take
 
 CREATED_MIB, PEAK_MIB, FREE_MIB = 64, 150, 192
-"""The free memory is enough for one peak, which ends at a limit of 256 MiB."""
+"""The free memory is enough for one peak, which ends at a limit of 256 MiB. The next peak must take it."""
 CREATED_CPU, MOST_CPU = 100, 300
 NAMES = ("camera", "lidar", "radar", "planner")
 """The lidar has a slow OCI runtime. The radar is a quadlet. The planner has the CPU peak."""
@@ -122,19 +122,16 @@ def turn(name, vehicle):
     kernel, since = vehicle.bench.kernel(name), vehicle.client.mark()
     tell(vehicle, name, "USR1")
     wait_until(lambda: kernel.killed() or kernel.memory_used() >= PEAK_MIB * BYTES_PER_MIB, PATIENCE_S, look_s=1)
+    let_systemd_write_its_limits(vehicle)  # once before Podman knows of the raise, and once after
     state = raised(vehicle, name, "memory_limit", since)
     fits = sum(vehicle.bench.kernel(one).memory() for one in NAMES) <= len(NAMES) * CREATED_MIB + FREE_MIB
     let_systemd_write_its_limits(vehicle)
     found = {"fits": fits, "kept": kernel.memory() > PEAK_MIB, "kills": kernel.killed()}
     found |= {"baseline": state["baselines"]["memory_limit"]["value"], "drifts": drifts(vehicle, name, since)}
-    since = vehicle.client.mark()
     tell(vehicle, name, "USR2")
-    vehicle.state(
-        name,
-        lambda one: (one["sync_state"], one["actual"]["memory_limit"]) == ("SYNCHRONIZED", CREATED_MIB),
-        since,
-    )
-    return found | {"returned to": kernel.memory()}
+    wait_until(lambda: kernel.memory_used() < CREATED_MIB * BYTES_PER_MIB, PATIENCE_S, look_s=1)
+    changes = vehicle.client.heard(CHANGES, since)
+    return found | {"took from a neighbour": any(one.get("for_workload") == name for one in changes)}
 
 
 def camera(vehicle):
@@ -181,11 +178,14 @@ SURVIVED = {
     "kills": 0,
     "baseline": CREATED_MIB,
     "drifts": 0,
-    "returned to": CREATED_MIB,
+    "took from a neighbour": True,
 }
 STEPS = {
     "one label gives a permit": (permitted, [sorted(NAMES), {}]),
-    "a memory raise comes in time, and outlasts systemd's writes": (camera, SURVIVED),
+    "a memory raise comes in time, and outlasts systemd's writes": (
+        camera,
+        SURVIVED | {"took from a neighbour": False},
+    ),
     "the next container gets the same memory, although its updates are slow": (lidar, SURVIVED),
     "so does a quadlet": (radar, SURVIVED),
     "a CPU raise outlasts systemd's writes": (planner, {"limit": MOST_CPU, "baseline": CREATED_CPU, "drifts": 0}),
@@ -234,6 +234,7 @@ def start_piriscale(url, port, agent_unit, stack):
         },
         "action_controller": {"deadline_ms": 60_000},
         "resource_manager": {"reserved": {"memory": 0}, "absent_hold_s": 0},
+        "policy": [{"workload": "*", "restore_after_s": "never"}],
         "monitoring": {"stale_s": 60},
         "metrics": {"port": 0},
         "dashboard": {"port": 0},

@@ -1,18 +1,16 @@
 """The memory of the whole node, and what piriscale takes of the node."""
 
 import os
-import subprocess
 import time
 from pathlib import Path
 
 from tests.bench.compare.limit_sum import LimitSum
-from tests.bench.compare.orders import PYTHON, restarting
+from tests.bench.compare.orders import restarting
 from tests.vm.guest.board import system
 from tests.vm.guest.board.peaks import six_services
 from tests.vm.guest.board.system import AGENT, CGROUPS, OURS, cgroup_of, field
 
 SETTLE_S, IDLE_S = 15, 30
-HOLD = "import signal; held = b'x' * ({} << 20); print(); signal.pause()"
 
 
 def idle(stage):
@@ -40,11 +38,11 @@ def _watcher():
 
 def leak(stage, host_mib):
     """A service leaks beside a large store that piriscale does not manage."""
+    stage.await_empty_node()
     store = stage.service("store", 1000, restarting("grow inf 900"), label="role=store")
     leaking = stage.service("leak", 128)
     stage.await_watched(leaking.name)
-    host = stage.spawn(PYTHON, "-uSc", HOLD.format(host_mib or 1), stdout=subprocess.PIPE)
-    host.stdout.readline()
+    host = stage.host_program(host_mib)
     available_mib = system.available_mib()
     with LimitSum([leaking]) as limit:
         # A kill earns a higher limit, so the second run tests another way to a raise.

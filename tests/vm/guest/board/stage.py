@@ -10,14 +10,16 @@ from pathlib import Path
 
 import msgpack
 
-from tests.bench.compare.orders import KILLED_CODE, PROGRAM, Pipes, restarting
+from tests.bench.compare.orders import KILLED_CODE, PROGRAM, PYTHON, Pipes, restarting
 from tests.vm.guest.board.system import CGROUPS, run, until
 
 IMAGE = "localhost/busybox"
 SHARED = tuple(f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64"))
 SERVICE = "piriscale.class=service"
 PERMIT, PERMIT_STATUS = "node/piriscale/permit", "node/piriscale/permit/status"
-TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", "resources/capacity/#")
+CAPACITY = "resources/capacity/piriscale"
+TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", CAPACITY)
+HOLD = "import signal; held = b'x' * ({} << 20); print(); signal.pause()"
 _NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "id", "source"}
 
 
@@ -91,8 +93,22 @@ class Stage(contextlib.ExitStack):
             self._name(name), "exec busybox sleep 100000", f"--memory={mib}m", "--label=piriscale.enabled=false"
         )
 
+    def host_program(self, mib):
+        program = self.spawn(PYTHON, "-uSc", HOLD.format(mib), stdout=subprocess.PIPE)
+        program.stdout.readline()
+        return program
+
+    def await_empty_node(self, except_mib=0):
+        """The removed containers of the last scene keep their capacity for five minutes."""
+        until(lambda: self.last(CAPACITY), "the capacity is known")
+        until(lambda: self.last(CAPACITY)["allocated"]["memory"] <= except_mib, "the node is empty", 400)
+        self.began = time.time()
+
     def leave_only(self, mib):
         """Let an idle container hold the node's memory, except for this much. Returns what it holds."""
+        # The ceiling follows the host's usage in steps. After a forced step, the next one is far away.
+        self.host_program(64)
+        time.sleep(3)
         rest = self.ceiling_mib() - mib
         self.idle_container("ballast", rest)
         time.sleep(3)
