@@ -177,6 +177,8 @@ class Enforced:
     """What `limits.cpu_shares` would be if nobody had set a weight."""
     unwritten_bytes: int = 0
     """Page cache that is not on disk yet, if a lower limit could kill for it. It is not a need."""
+    swapped_bytes: int = 0
+    """Memory that is only in swap. It is no part of `memory_bytes`, and needs room when it comes back."""
 
     @property
     def memory_peak(self) -> int:
@@ -186,7 +188,8 @@ class Enforced:
     @property
     def memory_needed(self) -> int:
         """The MiB that a lower limit must leave room for at this moment."""
-        return max(self.memory_peak, -(-(self.memory_bytes + self.unwritten_bytes) // BYTES_PER_MIB))
+        held = self.memory_bytes + self.swapped_bytes + self.unwritten_bytes
+        return max(self.memory_peak, -(-held // BYTES_PER_MIB))
 
 
 class OomKills(NamedTuple):

@@ -149,6 +149,7 @@ class RunReader:
             seen,
             memory_bytes=use.used,
             shared_bytes=use.shared,
+            swapped_bytes=use.swapped,
             cpu_time_us=form.cpu_time_us(self._last_counter) if self._last_counter else 0,
             working_set_bytes=self._working_set.measure(use, now, reached_limit=reached_limit),
             peak_bytes=peak,

@@ -1,6 +1,7 @@
 """The definition of unreclaimable memory, on the files of kernels and settings that few machines have."""
 
 import mmap
+from dataclasses import replace
 
 import pytest
 
@@ -40,6 +41,8 @@ def test_a_decrease_must_leave_room_for_swapped_pages(tmp_path):
     v1.cgroup(f"memory/libpod_parent/libpod-{ID}", memory__stat=stat(total_rss=10, total_swap=50).strip())
     readings = [tree.reader().read(CONTAINER) for tree in (v1, v2)]
     assert [(one.memory_bytes // MIB, one.memory_needed) for one in readings] == [(10, 60), (10, 60)]
+    # The update of a watched container ignores its earlier peaks.
+    assert [replace(one, peak_bytes=0).memory_needed for one in readings] == [60, 60]
 
 
 def test_a_line_is_found_by_its_whole_name():
