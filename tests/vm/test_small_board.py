@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.bench.compare.overlap_load import NODE_MIB
 from tests.requirements import require
 from tests.vm.board import booted
 from tests.vm.fleet import can_build
@@ -38,7 +39,7 @@ class TestIdle:
 def test_overlapping_peaks_survive_within_limits_that_fit(board, variant, seed):
     found = board.play("peaks.overlap", seed=seed, writers=variant == "writers")
     assert (found["kills"], found["too_slow"]) == (0, 0), found["log"]
-    assert found["highest_sum_mib"] <= max(found["room_mib"]), found["log"]
+    assert found["highest_sum_mib"] <= max(found["room_mib"]) <= NODE_MIB, found["log"]
 
 
 @pytest.mark.parametrize("broker", ["present", "away"])

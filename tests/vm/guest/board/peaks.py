@@ -28,6 +28,7 @@ def overlap(stage, seed, writers):
     time.sleep(IDLE_S)
     idle_cpus = sum(system.cpu_s_since(before).values()) / IDLE_S
     ceiling_mib, written, before, began = stage.ceiling_mib(), system.written_mib(), system.cpu_s(), time.time()
+    dirtied = system.dirtied_mib()
     with LimitSum(services.values()) as limits:
         played = load.play(peaks, services)
         time.sleep(load.AFTER_S)
@@ -41,6 +42,7 @@ def overlap(stage, seed, writers):
         "highest_sum_mib": limits.highest_mib,
         "room_mib": [ceiling_mib - ballast_mib, stage.ceiling_mib() - ballast_mib],
         "written_mib_per_peak": round((system.written_mib() - written) / load.PEAKS, 3),
+        "dirtied_mib": {unit: round(now - dirtied[unit], 2) for unit, now in system.dirtied_mib().items()},
         "podman_updates": load.updates_in(stage.journal("-u", "podman", since=began)),
         "cpu_s_per_peak": round(sum(cpu_s.values()) / load.PEAKS, 3),
         "of_which_idle": round(idle_s / load.PEAKS, 3),

@@ -53,6 +53,14 @@ def written_mib():
     return int(Path("/sys/block/vda/stat").read_text().split()[6]) / 2048
 
 
+def dirtied_mib():
+    """What the main process of each unit and its ended children have written to files."""
+    pids = {
+        unit: min(map(int, (cgroup_of(unit) / "cgroup.procs").read_text().split())) for unit in (*OURS, *HELPERS)
+    }
+    return {unit: field(f"/proc/{pid}/io", "write_bytes:") / 2**20 for unit, pid in pids.items()}
+
+
 def available_mib():
     return field("/proc/meminfo", "MemAvailable:") >> 10
 
