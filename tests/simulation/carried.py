@@ -10,15 +10,13 @@ from schemas.enums import Phase, Reason
 from schemas.limits import Limits
 from schemas.node import NodeSnapshot, UpdateReply, UpdateRequest
 from schemas.resources import DesiredReply, Reconcile
-from tests.simulation.truth import Write
+from tests.simulation.truth import Truth, Write
 from tests.simulation.world import Violation
 
 if TYPE_CHECKING:
     from tests.simulation.processes import Process
     from tests.simulation.system import System
 
-USED_SINCE_S: Final = 1.0
-"""An agent looks at what is used just before it writes."""
 _WORKING: Final = (Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING)
 Named = tuple[str, int, int, str, Limits | None]
 """action_id, generation, boot_id, runtime_id, and the whole desired state."""
@@ -117,18 +115,22 @@ class Carried:
         """Whether any boot of its agent began a write for this action."""
         return (row.action_id, row.generation) in self._begun
 
+    def wrote(self, node: str, truth: Truth, order: UpdateRequest) -> None:
+        """Note that a command may have changed the kernel."""
+        self._begun.add((order.action_id, order.generation))
+        self._written.add((node, order.boot_id, order.generation, truth.name))
+
     def begins(self, write: Write, *, first: bool) -> None:
         """A write enters the runtime; `first` of its command."""
         now, order = self._system.world.now, write.order
         if order is not None:
-            self._begun.add((order.action_id, order.generation))
-            self._written.add((write.node, order.boot_id, order.generation, write.truth.name))
+            self.wrote(write.node, write.truth, order)
         if first and write.deadline is not None and write.deadline < now:
             text = f"{write.truth.name}: began {now - write.deadline:.1f} s after its deadline"
             raise Violation("16 (no write after its deadline)", text)
         memory, truth = write.changes.memory_limit, write.truth
         falls = memory is not None and (truth.limits.memory_limit is None or memory < truth.limits.memory_limit)
-        if memory is not None and falls and memory < truth.usage.memory and truth.used_since < now - USED_SINCE_S:
+        if memory is not None and falls and memory < min(truth.usage.memory, write.foreseen):
             text = f"{truth.name}: {memory} MiB, {truth.usage.memory} are in use"
             raise Violation("17 (memory not below use)", text)
 

@@ -39,6 +39,12 @@ class Cgroups:
         lowest = Limits(**{name: min(values) for name, values in found.items() if values})
         self.enforced = next(iter(self.files.values())).merged(lowest)
 
+    def move(self, name, value):
+        """Write as the watcher does: the innermost cgroup, and the others if they have less."""
+        innermost = next(iter(self.files))
+        lower = [level for level, limits in self.files.items() if (limits.number(name) or value) < value]
+        self.write(Limits(**{name: value}), [innermost, *lower])
+
     def update(self, limits):
         """The runtime tells systemd, and then writes the files."""
         self.set_properties(limits)

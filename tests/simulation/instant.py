@@ -1,16 +1,16 @@
-"""Invariants 25 to 28: instant changes fit the node, keep their meaning, are recorded, and obey their permit."""
+"""Invariants 25 to 28, and 30: instant changes fit the node, keep their meaning, and obey their permit."""
 
-from collections import defaultdict
+
+from greenlet import getcurrent
 
 from schemas.enums import SyncState
-from schemas.instant import Permit, PermitStatus
 from schemas.limits import ROOMS, Limits
-from schemas.node import NodeSnapshot
 from tests.simulation.world import Violation
 
 FITS = "25 (the limits in force fit)"
 KEPT = "26 (an instant change stays what it is)"
 PERMITTED = "28 (only within the permit)"
+FLOOR = "30 (a workload gets its floor)"
 PLANNED_AFTER_S = 0.1
 """The watcher counts a container this long after the agent has first reported it."""
 OVERTAKES_S = 100.0
@@ -20,54 +20,44 @@ OVERTAKES_S = 100.0
 class Instant:
     """Sees each write of a watcher, and judges it and what follows from it. Raises Violation."""
 
-    def __init__(self, system):
-        self._system, self._world = system, system.world
-        self._permits = defaultdict(list)
-        """By node, the permits that its agent may still apply, each with its expiry."""
-        self._reported_at = {}
-        """By container id and start."""
+    def __init__(self, system, permits):
+        self._system, self._world, self._permits = system, system.world, permits
         self._changed_at = {}
         """By node."""
         self.values = set()
         """Container id, limit and value of each instant change."""
 
-    def heard(self, process, item, outputs):
-        """Follow a step of an agent."""
-        node, now = process.component.instance, self._world.now
-        permits = self._permits[node]
-        if isinstance(item, Permit) and item.boot_id == process.component.boot_id:
-            permits.append((item, now + item.valid_ms / 1000))
-        for said in outputs:
-            if isinstance(said, PermitStatus) and said.generation:
-                # This confirms that the earlier permits have ended, which is what a pause waits for.
-                del permits[: [one.generation for one, _ in permits].index(said.generation)]
-            elif isinstance(said, NodeSnapshot):
-                for one in (one for one in said.containers if one.running and one.actual is not None):
-                    self._reported_at.setdefault((one.runtime_id, one.started_at), now)
-
     # What the watcher and the agent write to a cgroup.
 
     def noted(self, kernel, truth, name, value):
         """The watcher is about to write a limit."""
-        before, boot_id = truth.limits.number(name), kernel.process.component.boot_id
-        valid = (one for one, until in self._permits[kernel.node] if self._world.now < until)
-        bounds = [b for one in valid if one.boot_id == boot_id for b in one.workloads if b.runtime_id == truth.id]
-        if value > before:
-            allowed = any(value <= (one.most.number(name) or 0) for one in bounds)
-        else:
-            allowed = name == "cpu_limit" and any(value >= (one.least_cpu or before) for one in bounds)
-        if not allowed:
-            raise Violation(PERMITTED, f"{truth.id}: {name} from {before} to {value}, permitted: {bounds}")
+        before, bounds = truth.limits.number(name), self._permits.bounds(kernel, truth)
+        text = f"{truth.id}: {name} from {before} to {value}, permitted: {bounds}"
+        if value > before and all(value > (one.most.number(name) or 0) for one in bounds):
+            raise Violation(PERMITTED, text)
+        floors = (one.least_cpu if name == "cpu_limit" else one.memory and one.memory.floor for one in bounds)
+        if value < before and all(value < (floor or before) for floor in floors):
+            raise Violation(FLOOR, text)
         self.values.add((truth.id, name, value))
 
     def written(self, kernel, truth, name, value):
         """The watcher writes a limit."""
         self._must_fit(kernel, truth, name, value)
+        self._must_fit(kernel, truth, name, value, floors=True)
         self._changed_at[kernel.node] = self._world.now
         self._set(kernel, truth, name, value)
 
     def written_again(self, kernel, truth, name, value):
-        """The agent repeats a raise that came during a call to the runtime."""
+        """The agent repeats a raise that came during a call to the runtime, or gives CPU ahead of a call."""
+        order = getattr(getcurrent(), "order", None)
+        if (
+            name == "cpu_limit"
+            and order is not None
+            and order.cpu_limit == value
+            and not hasattr(getcurrent(), "wrote")
+        ):
+            kernel.write_ahead(truth, order)
+            return
         if (truth.id, name, value) not in self.values:
             raise Violation(
                 PERMITTED, f"{truth.id}: the agent wrote {name} {value}, which the watcher never chose"
@@ -75,33 +65,44 @@ class Instant:
         self._set(kernel, truth, name, value)
 
     def _set(self, kernel, truth, name, value):
-        truth.cgroups.write(Limits(**{name: value}))
+        if name == "memory_limit" and value > max(
+            truth.limits.memory_limit, truth.cgroups.properties.memory_limit
+        ):
+            truth.exposed_at = self._world.now
+        truth.cgroups.move(name, value)
+        truth.may_have(truth.limits)
         truth.instant[name] = (value, self._world.now)
         truth.ours.pop(name, None)
         truth.by_hand.discard(name)
         self._world.note("kernel {}: {} instantly has {}", kernel.node, truth.name, truth.limits)
-        kernel.enforce(truth)
+        if truth.exceeds_its_limit:
+            self._system.monitor.survival.killed_by_write(truth, "the watcher", truth.usage.memory)
 
-    def _must_fit(self, kernel, raised, name, value, but=None):
-        """A raise must fit beside the limits in force, and beside the writes under way, except for `but`."""
+    def _must_fit(self, kernel, raised, name, value, but=None, *, floors=False):
+        """A raise must fit beside the limits in force, and beside the writes under way, except for `but`.
+
+        With `floors`, it must also leave the others what they are owed.
+        """
 
         def held(truth, at_least=0):
             writes = (one.changes for one in kernel.writing if one.truth is truth and one is not but)
             most = max(at_least, *(one.number(name) or 0 for one in (truth.limits, *writes)))
-            own = (one.borrowers.get(truth.name, most) for one, _ in self._permits[kernel.node])
+            own = (one.borrowers.get(truth.name, most) for one in self._permits.possible[kernel.node])
             return min([most, *own]) if name == "cpu_limit" else most
 
         known_since = self._world.now - PLANNED_AFTER_S
         others = {
-            one.name: held(one)
+            one.name: held(one, min(self._permits.owed(kernel, one, name)) if floors else 0)
             for one in kernel.containers_by_name.values()
             if one.running and one is not raised
-            if self._reported_at.get((one.id, one.started_at), self._world.now) <= known_since
+            if self._permits.reported_at.get((one.id, one.started_at), self._world.now) <= known_since
         }
         reserved = self._system.settings.resource_manager.reserved.of(kernel.total)
         grantable = ROOMS[name].room(kernel.total.less(reserved))
         if held(raised) < held(raised, value) > grantable - sum(others.values()):
-            raise Violation(FITS, f"{raised.id}: {name} {value} beside {others}, of {grantable}")
+            raise Violation(
+                FLOOR if floors else FITS, f"{raised.id}: {name} {value} beside {others}, of {grantable}"
+            )
 
     # What the runtime writes.
 
@@ -111,17 +112,20 @@ class Instant:
         overtaken = self._world.now - self._changed_at.get(write.node, -OVERTAKES_S) < OVERTAKES_S
         for name, value in write.changes.only(ROOMS).numbers.items() if first else ():
             instant = truth.instant.get(name, (0,))[0]
-            reconciles_cpu = name == "cpu_limit" and (write.order.action_id or "").startswith("reconcile")
-            if instant == truth.limits.number(name) and (value < instant or (reconciles_cpu and value > instant)):
+            reconciles = (write.order.action_id or "").startswith("reconcile")
+            is_decided = not reconciles and (write.order.replaces or Limits()).number(name) == instant
+            undoes = value < instant or (reconciles and name == "cpu_limit" and value > instant)
+            if instant == truth.limits.number(name) and undoes and not is_decided:
                 raise Violation(KEPT, f"{truth.id}: {write.order.id} writes {name} {value} over {truth.instant}")
-            if overtaken and (truth.id, truth.started_at) in self._reported_at:
+            if overtaken and (truth.id, truth.started_at) in self._permits.reported_at:
                 self._must_fit(kernel, truth, name, value, but=write)
 
     def told(self, write, limits):
         """The runtime has accepted these limits. It may overwrite a raise that came during its call."""
         truth = write.truth
         for name in truth.instant.keys() & truth.limits.by_name.keys():
-            if truth.limits.number(name) < truth.instant[name][0]:
+            value, at = truth.instant[name]
+            if truth.limits.number(name) < value and at >= write.began_at:
                 self._must_return(write, name, self._system.agents[write.node].life)
             elif name in limits.by_name and name not in write.kept:
                 del truth.instant[name]

@@ -26,10 +26,12 @@ from tests.simulation.fences import Fences
 from tests.simulation.grants import Grants
 from tests.simulation.instant import Instant
 from tests.simulation.owners import Owners
+from tests.simulation.permits import Permits
 from tests.simulation.processes import Process
 from tests.simulation.retained import Retained
 from tests.simulation.spoken import Spoken
 from tests.simulation.step import Step
+from tests.simulation.survival import Survival
 from tests.simulation.transitions import Transitions
 from tests.simulation.truth import Truth, Write
 from tests.simulation.verdicts import Verdicts
@@ -74,7 +76,9 @@ class Monitor:
         self.fences = Fences()
         self.episodes = Episodes()
         self.owners = Owners(system)
-        self.instant = Instant(system)
+        self.permits = Permits(system.world)
+        self.instant = Instant(system, self.permits)
+        self.survival = Survival(system, self.permits)
         self._before: tuple[dict[Key, WorkloadRecord], dict[str, ActionRow]] = ({}, {})
         self._returned: set[Key] = set()
         """Workloads that have their desired limits again since this turn."""
@@ -107,7 +111,7 @@ class Monitor:
             self.episodes.after(process.component, item)
         elif process.name != "client":
             self.fences.take(process.component, item, outputs)
-            self.instant.heard(process, item, outputs)
+            self.permits.heard(process, item, outputs)
 
     def _after_turn(self, process: Process, item: object, outputs: list[Output]) -> None:
         step = Step(process, item, outputs, self.ledger, *self._before)
@@ -172,6 +176,8 @@ class Monitor:
         self._reconcile_has_own_id(key, old, new)
         if (old.confirmed_generation if old else -1) != new.generation == new.confirmed_generation:
             by = (item.boot_id, item.seq) if isinstance(item, ActualReport) else new.stamp
+            if new.unrecorded is not None and new.generation != before:  # an instant change confirms no write
+                by = self._confirmed.get(key, (0, NEVER))[1]
             self._confirmed[key] = new.generation, by
         drifted = new.sync_state is SyncState.DRIFT_DETECTED
         if drifted and (old is None or old.sync_state is not SyncState.DRIFT_DETECTED):

@@ -1,7 +1,8 @@
 """The containers of one node: what the kernel enforces, and a runtime that is slow, hangs, fails, lies."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING
@@ -24,8 +25,9 @@ from components.node_agent.runtime import (
     UnknownContainerError,
 )
 from schemas.limits import ROOMS, Amount, Limits, mismatches
+from schemas.node import UpdateRequest
 from schemas.units import BYTES_PER_MIB
-from tests.simulation.cgroups import Cgroups, Layout
+from tests.simulation.cgroups import INNER, Cgroups, Layout
 from tests.simulation.processes import Process
 from tests.simulation.truth import Mood, Truth, Write
 from tests.simulation.world import World
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
     from tests.simulation.invariants import Monitor
 
 STARTS_WITH_MIB = 100
+SYSTEMD_CALL_S = (0.002, 0.03)
 
 
 class Kernel(ContainerRuntime):
@@ -53,6 +56,12 @@ class Kernel(ContainerRuntime):
         self.moody = 0.8
         """Share of writes that meet its mood."""
         self.containers_by_name: dict[str, Truth] = {}
+        self.truths: list[Truth] = []
+        """Every container that there ever was."""
+        self.away_at = 0.0
+        """When the runtime last failed to list or to find containers."""
+        self._call_s = 0.0
+        """How long the last successful update of this agent took."""
         self.process: Process | None = None
         self.events: Callable[[], None] = lambda: None
         self.writing: list[Write] = []
@@ -86,6 +95,8 @@ class Kernel(ContainerRuntime):
             name, f"{self.node}-{name}-{self._ids}", image, limits, Cgroups(self.layout, limits), usage=usage
         )
         self.containers_by_name[name] = truth
+        self.truths.append(truth)
+        self._changed(truth)
         self.births[truth.id] = limits
         self._monitor.owners.may_wish(truth, limits)
         truth.started_at = int(self.world.now * 1000) + 1
@@ -97,6 +108,7 @@ class Kernel(ContainerRuntime):
         truth = self.containers_by_name.pop(name, None)
         if truth is not None:
             truth.running = False
+            self._changed(truth)
             self._told()
         return truth
 
@@ -117,6 +129,7 @@ class Kernel(ContainerRuntime):
         if truth is not None and truth.running:
             truth.running = False
             truth.ours, truth.instant = {}, {}
+            self._changed(truth)
             self._told()
 
     def begin(self, name: str) -> None:
@@ -126,7 +139,8 @@ class Kernel(ContainerRuntime):
             truth.running = True
             truth.cgroups, truth.ours, truth.by_hand = Cgroups(self.layout, truth.born_with), {}, set()
             self._no_longer_repeated(truth, ROOMS.keys())
-            truth.instant = {}
+            truth.instant, truth.growth_mib_s = {}, 0.0
+            self._changed(truth)
             self._monitor.owners.may_wish(truth, truth.born_with)
             most = truth.limits.memory_limit
             if most is not None and truth.usage.memory > most:  # its memory begins anew, and never exceeds a limit
@@ -136,6 +150,7 @@ class Kernel(ContainerRuntime):
 
     def use(self, truth: Truth, usage: Amount) -> None:
         """Let it use so much from now on."""
+        truth.used_before, truth.growth_mib_s = truth.usage.memory, 0.0
         truth.usage, truth.used_since = usage, self.world.now
 
     def change_by_hand(self, name: str, changes: Limits) -> None:
@@ -146,6 +161,7 @@ class Kernel(ContainerRuntime):
             self._no_longer_repeated(truth, changes.by_name.keys())
             truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.by_name}
             truth.instant = {k: v for k, v in truth.instant.items() if k not in changes.by_name}
+            self._changed(truth)
             truth.by_hand |= changes.by_name.keys()
             self._monitor.owners.may_wish(truth, changes)
             self.given |= {(name, limit, value) for limit, value in changes.by_name.items()}
@@ -156,18 +172,31 @@ class Kernel(ContainerRuntime):
         self.world.note("FAULT systemd of {} ({}) writes its values again", self.node, self.layout)
         for truth in self.containers_by_name.values():
             if truth.running:
-                truth.cgroups.set_properties(Limits())
+                with self.writes(truth, self._monitor.survival.killed_by_reload, self, truth):
+                    truth.cgroups.set_properties(Limits())
                 self._monitor.instant.reverted(truth)
-                self.enforce(truth)
 
-    def enforce(self, truth: Truth) -> None:
-        """Kill a worker that uses more memory than the limit, as cgroup v2 does. It starts again at once."""
+    @contextmanager
+    def writes(self, truth: Truth, judge_kill: Callable[..., None], *arguments: object) -> Iterator[None]:
+        """Podman or systemd writes limits meanwhile. One below the usage kills, as under cgroup v2."""
+        before = truth.limits.memory_limit
+        yield
+        self.world.note("kernel {}: {} now has {}", self.node, truth.name, truth.limits)
+        if truth.limits.memory_limit != before:
+            self._changed(truth)
+        if truth.exceeds_its_limit:
+            judge_kill(*arguments)
+            self.kill(truth)
+
+    def kill(self, truth: Truth) -> None:
+        """Kill the worker that holds a container's memory. It starts again at once."""
         limit = truth.limits.memory_limit
-        if limit is not None and truth.usage.memory > limit:
-            self.world.note(
-                "kernel {}: {} is killed: {} of {} MiB", self.node, truth.name, truth.usage.memory, limit
-            )
-            self.use(truth, Amount(cpu=truth.usage.cpu, memory=min(STARTS_WITH_MIB, limit)))
+        self.world.note("kernel {}: {} is killed: {} of {} MiB", self.node, truth.name, truth.usage.memory, limit)
+        self.use(truth, Amount(cpu=truth.usage.cpu, memory=min(STARTS_WITH_MIB, limit)))
+
+    def _changed(self, truth: Truth) -> None:
+        truth.changed_at = self.world.now
+        truth.may_have(truth.limits)
 
     def _no_longer_repeated(self, truth: Truth, names: Iterable[str]) -> None:
         """Podman locks a container, so a start or another update comes after the call that is under way."""
@@ -195,6 +224,7 @@ class Kernel(ContainerRuntime):
             return self.listed
         self._takes(0.002)
         if self.mood in (Mood.AWAY, Mood.UNREADABLE):
+            self.away_at = self.world.now
             raise RuntimeUnavailableError("no answer from the runtime")
         self.listed = [truth.seen() for truth in self.containers_by_name.values()]
         return self.listed
@@ -203,6 +233,7 @@ class Kernel(ContainerRuntime):
         """The container of a name or id."""
         self._takes(0.002)
         if self.mood is Mood.AWAY:
+            self.away_at = self.world.now
             raise RuntimeUnavailableError("no answer from the runtime")
         by_id = {truth.id: truth for truth in self.containers_by_name.values()}
         found = self.containers_by_name.get(workload) or by_id.get(workload)
@@ -239,7 +270,9 @@ class Kernel(ContainerRuntime):
         assert self.process is not None
         call = getcurrent()
         order, deadline = getattr(call, "order", None), getattr(call, "deadline", None)
-        write = Write(self.node, truth, changes, order, self.origin, deadline, call=call)
+        write = Write(self.node, truth, changes, order, self.origin, deadline, call=call, began_at=self.world.now)
+        write.foreseen = self._monitor.survival.foreseen(self, truth, self._call_s)
+        truth.may_have(changes)
         if self.stores:
             write.repeated = truth.limits.only(ROOMS.keys() - changes.by_name.keys())
         self.writing.append(write)
@@ -253,14 +286,49 @@ class Kernel(ContainerRuntime):
             took if mood is Mood.SLOW else took * self.world.rng.random(), self._apply, write, applied
         )
         self.world.after(took, self._done, write)
-        self.process.sleep(took)
+        self._await_call(truth, took)
         says_done = applied == changes if mood is not Mood.LYING else applied.empty
         if not says_done:
             raise RuntimeRefusedError("failed: exit status 1")
+        self._call_s = took
         if applied.empty:  # nobody can notice that it lied about a limit that is already in force
             in_force = changes.only(changes.by_name.keys() - set(mismatches(changes, truth.limits)))
             truth.cgroups.properties = truth.cgroups.properties.merged(in_force.only(ROOMS))
             self._monitor.instant.told(write, in_force)
+
+    def widen_scope(self, container: Container, most: Limits) -> bool:
+        """Give the scope the maximum, if an inner cgroup carries the limits."""
+        if self.layout is Layout.CRUN:
+            cgroups = self._running(container).cgroups
+            if (wide := cgroups.files[INNER].only(ROOMS).at_least(most)) != cgroups.properties:
+                self.set_scope(container, wide)
+        return self.layout is not Layout.RUNC
+
+    def set_scope(self, container: Container, limits: Limits) -> None:
+        """Systemd writes the limits at the end of a short call."""
+        if not limits.empty:
+            truth, took = self._running(container), self.world.rng.uniform(*SYSTEMD_CALL_S)
+            foreseen = self._monitor.survival.foreseen(self, truth, took)
+            self.world.note("kernel {}: systemd is given {} for {}", self.node, limits, truth.name)
+            self.world.after(took, self._set_properties, truth, truth.cgroups, limits, foreseen)
+            self._await_call(truth, took)
+
+    def _set_properties(self, truth: Truth, cgroups: Cgroups, limits: Limits, foreseen: float) -> None:
+        if truth.running and truth.cgroups is cgroups:
+            with self.writes(truth, self._monitor.survival.killed_by_write, truth, "systemd", foreseen):
+                cgroups.set_properties(limits)
+            self._monitor.instant.reverted(truth)
+
+    def _running(self, container: Container) -> Truth:
+        truth = self.with_id(container.id)
+        if truth is None or not truth.running:
+            raise NotRunningError(f"{container.name} does not run")
+        return truth
+
+    def _await_call(self, truth: Truth, seconds: float) -> None:
+        truth.calls += 1
+        self.process.sleep(seconds)
+        truth.calls, truth.called_at = truth.calls - 1, self.world.now
 
     def lift(self, container: Container, names: frozenset[str]) -> None:
         """Take limits away at once."""
@@ -306,6 +374,10 @@ class Kernel(ContainerRuntime):
 
     def connection_breaks(self) -> None:
         """The agent died: what hangs has settle_s left to take effect."""
+        self._call_s = 0.0
+        for truth in self.truths:
+            if truth.calls:
+                truth.calls, truth.broken_at = 0, self.world.now
         for write in self.writing:
             if write.waits:
                 self._settle(write)
@@ -315,7 +387,8 @@ class Kernel(ContainerRuntime):
     def _hang(self, write: Write) -> None:
         assert self.process is not None
         write.waits = write.hung = True
-        self.process.sleep(self.timeout_s)
+        self._await_call(write.truth, self.timeout_s)
+        write.truth.broken_at = self.world.now
         self._settle(write)
         raise RuntimeTimeoutError(f"no answer within {self.timeout_s} s")
 
@@ -330,26 +403,36 @@ class Kernel(ContainerRuntime):
         truth = write.truth
         here = self.containers_by_name.get(truth.name) is truth and truth.running
         if here and not applied.empty:
-            truth.cgroups.update(write.repeated.merged(applied))
+            with self.writes(truth, self._monitor.survival.killed_by_write, truth, "Podman", write.foreseen):
+                truth.cgroups.update(write.repeated.merged(applied))
             self._monitor.instant.told(write, applied)
-            applied = applied.only(applied.by_name.keys() - write.kept)
-            generation = getattr(write.order, "generation", None)
-            for name in applied.by_name:
-                truth.ours.pop(name, None)
-                if generation is None or name in truth.by_hand:  # a late command may undo what is being adopted
-                    self.given.add((truth.name, name, applied.by_name[name]))
-                if generation is not None:
-                    truth.ours[name] = generation
-                    truth.by_hand.discard(name)
-                else:
-                    truth.by_hand.add(name)
-            if generation is None:
-                self._monitor.owners.may_wish(truth, applied)
-            elif write.order.action_id.startswith("act-"):
-                self._monitor.owners.raised(self, truth, applied)
-            self.world.note("kernel {}: {} now has {}", self.node, truth.name, truth.limits)
-            self.enforce(truth)
-            self._monitor.kernel_changed(self.node, truth)
+            self._attribute(truth, write.order, applied.only(applied.by_name.keys() - write.kept))
+
+    def write_ahead(self, truth: Truth, order: UpdateRequest) -> None:
+        """The agent writes the CPU limit of a command whose call has to wait."""
+        truth.cgroups.move("cpu_limit", order.cpu_limit)
+        truth.instant.pop("cpu_limit", None)
+        self.world.note("kernel {}: {} has {} ahead of its call", self.node, truth.name, truth.limits)
+        self._monitor.carried.wrote(self.node, truth, order)
+        self._attribute(truth, order, Limits(cpu_limit=order.cpu_limit))
+
+    def _attribute(self, truth: Truth, order: UpdateRequest | None, applied: Limits) -> None:
+        """Note whose limits these are."""
+        generation = getattr(order, "generation", None)
+        for name in applied.by_name:
+            truth.ours.pop(name, None)
+            if generation is None or name in truth.by_hand:  # a late command may undo what is being adopted
+                self.given.add((truth.name, name, applied.by_name[name]))
+            if generation is not None:
+                truth.ours[name] = generation
+                truth.by_hand.discard(name)
+            else:
+                truth.by_hand.add(name)
+        if generation is None:
+            self._monitor.owners.may_wish(truth, applied)
+        elif order.action_id.startswith("act-"):
+            self._monitor.owners.raised(self, truth, applied)
+        self._monitor.kernel_changed(self.node, truth)
 
     def _done(self, write: Write) -> None:
         if write in self.writing:

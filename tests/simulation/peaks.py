@@ -4,6 +4,7 @@ from random import Random
 
 from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.scaling import ScalingControl
+from tests.simulation.load import Load
 from tests.simulation.watcher import WatcherProcess
 from tests.simulation.world import some
 
@@ -25,11 +26,14 @@ class Peaks:
         self._system = system
         self._rng = Random(f"peaks {system.world.seed}")
         self.plays = staged or self._rng.random() < SHARE
-        self.watchers = {}
+        self.is_tight = self.plays and self._rng.random() < 0.6
+        """Whether the nodes have too little memory for all raises, so that peaks take it from each other."""
+        self.watchers, self.loads = {}, {}
 
     def add_watcher(self, kernel):
         """A watcher for a node."""
         self.watchers[kernel.node] = WatcherProcess(kernel, self._system.monitor.instant)
+        self.loads[kernel.node] = Load(kernel, self.watchers[kernel.node], self._system.monitor.survival)
         return self.watchers[kernel.node]
 
     def plan(self, until):
@@ -54,7 +58,17 @@ class Peaks:
             self.kill_between(node, *rng.choice(MOMENTS))
         if rng.random() < 0.2:
             system.world.after(some(rng, 0.3, 10), system.kernels[node].reload_systemd)
-        self.watchers[node].peak(name, rng.choice((CPU, MEMORY)), rng.randint(1, 3), some(rng, 0.5, 20))
+        if rng.random() < 0.6:
+            self.loads[node].peak(name, rng.choice((CPU, CPU, MEMORY)), rng.randint(1, 3), some(rng, 0.5, 20))
+        else:
+            self.overlap(node, running or [name])
+
+    def overlap(self, node, names, within_s=4.0):
+        """Let these containers grow at about the same time, each to up to three times its first limit."""
+        rng = self._rng
+        for name in names:
+            shape = rng.uniform(0.9, 3), rng.choice((300, 600, 1000)), some(rng, 0.3, 12)
+            self._system.world.after(rng.uniform(0, within_s), self.loads[node].grow, name, *shape)
 
     def kill_between(self, node, kind, moment):
         """Have a process killed when it has handled its next item of this kind."""

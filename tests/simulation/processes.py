@@ -58,6 +58,8 @@ class Process:
         self.starts_again = True
         self.on_death: Callable[[], None] = lambda: None
         self.paused = False
+        self.runs_since = 0.0
+        """When it last started or resumed."""
         self._build = build
         self._monotonic_offset = 0.0
         self._inbox: deque[Callable[[], None]] = deque()
@@ -79,7 +81,7 @@ class Process:
         if self.alive:
             return
         self.life += 1
-        self.alive = True
+        self.alive, self.runs_since = True, self.world.now
         self.kill_in = None
         self.kill_on = None
         self._inbox.clear()
@@ -173,7 +175,7 @@ class Process:
     def resume(self) -> None:
         """Go on."""
         if self.paused:
-            self.paused = False
+            self.paused, self.runs_since = False, self.world.now
             waiting, self._inbox = self._inbox, deque()
             for work in waiting:
                 work()

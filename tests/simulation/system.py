@@ -49,6 +49,7 @@ SETTINGS = Settings(
 BORN_WITH: Final = Limits(cpu_limit=1000, memory_limit=512)
 """The containers of a scene."""
 SMALL_CPU: Final = 2000
+SMALL_MEMORY: Final = 2048
 
 
 class System:
@@ -242,6 +243,8 @@ class System:
             total = Amount(cpu=4000, memory=4096)
         elif self.policies.lends:
             total = Amount(cpu=SMALL_CPU, memory=total.memory)  # else nobody would be short of it
+        if self.peaks.is_tight and not self.staged:
+            total = Amount(cpu=total.cpu, memory=SMALL_MEMORY)
         agent = self.settings.node_agent
         kernel = Kernel(self.world, node, total, agent.settle_s, agent.call_timeout_s, self.monitor)
         self.kernels[node] = kernel

@@ -37,7 +37,10 @@ class Truth:
     started_at: int = 0
     usage: Amount = field(default_factory=Amount)
     used_since: float = 0.0
-    """When its use last changed."""
+    """When its usage last jumped, or began to grow."""
+    used_before: int = 0
+    """Its memory usage until then."""
+    growth_mib_s: float = 0.0
     by_hand: set[str] = field(default_factory=set)
     """Limits that somebody else gave it since it started."""
     names: set[str] = field(default_factory=set)
@@ -50,11 +53,30 @@ class Truth:
     instant: dict[str, tuple[int, float]] = field(default_factory=dict)
     """The value and the time of each instant change that the runtime was not told of as a desired limit."""
     throttled_us: int = 0
+    changed_at: float = 0.0
+    """When it last started or stopped, or got another memory limit from somebody else than the watcher."""
+    highest_limit: int = 0
+    """The highest memory limit that it has had, or that a call was to give it."""
+    exposed_at: float = 0.0
+    """When the watcher last raised its memory limit above what systemd knows."""
+    calls: int = 0
+    """How many calls to Podman or systemd the agent is waiting for."""
+    called_at: float = 0.0
+    """When the last of them returned."""
+    broken_at: float = 0.0
+    """When one of them last timed out or lost its agent; 0: never."""
 
     @property
     def limits(self) -> Limits:
         """What the kernel enforces."""
         return self.cgroups.enforced
+
+    @property
+    def exceeds_its_limit(self) -> bool:
+        return self.usage.memory > (self.limits.memory_limit or self.usage.memory)
+
+    def may_have(self, limits: Limits) -> None:
+        self.highest_limit = max(self.highest_limit, limits.memory_limit or 0)
 
     def seen(self) -> Container:
         """What the runtime tells of it."""
@@ -82,6 +104,9 @@ class Write:
     """Whether its caller gave up waiting for it."""
     call: Any = None
     """The greenlet of the agent's update."""
+    began_at: float = 0.0
+    foreseen: float = 0.0
+    """The memory usage that the agent had to expect at the end of the call."""
     repeated: Limits = field(default_factory=Limits)
     """The other limits that were in force when the call began, if this Podman writes them too."""
 

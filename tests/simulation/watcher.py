@@ -1,20 +1,17 @@
-"""A node's real watcher and pool on the simulated kernel, and the peaks that make it act."""
+"""A node's real watcher and pool on the simulated kernel."""
 
-from components.node_agent.permit.pool import SharedPool
+from components.node_agent.permit.claims import SharedPool
 
 from components.node_agent.permit.supervisor import WatcherChanged
-from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
+from components.node_agent.watcher.plan import CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
-from schemas.limits import Amount
-from tests.fixtures.instant import THROTTLED_US, SharedMemory
+from tests.fixtures.instant import SharedMemory
 from tests.simulation.watched import Killed
 
-STEP_S = 0.35
-"""The time between two steps of a peak. It is long enough for the watcher to find the neighbours idle."""
 RESTART_AFTER_S = 1.0
-FULL_SHARE = 0.9
-CALM_MIB = 100
+IDLE_LOOK_S = 1.0
+WAKES_WITHIN_S = 0.01
 
 
 class Cgroup:
@@ -37,38 +34,40 @@ class Cgroup:
     def set_limit(self, name, value):
         self._write(self._truth(), name, value)
 
-    def memory_used(self):
+    def memory_total(self):
         return self._truth().usage.memory
 
-    memory_total = memory_used
+    def memory(self):
+        return Memory(self.memory_total())
 
     def cpu(self):
         self._kernel.meter(truth := self._truth())
         return CpuCounters(int(truth.cpu_time_us), truth.throttled_us)
 
-    def activity(self):
-        return object()
+    def cpu_time_us(self):
+        """It never counts as asleep."""
+        return round(self._kernel.world.now * 1e6)
 
-    group_activity = activity
+    group_cpu_time_us = cpu_time_us
 
     def close(self):
         pass
 
 
 class WatcherProcess:
-    """In place of the watcher's process and its supervisor. To save time, it looks only during a peak."""
+    """In place of the watcher's process and its supervisor. To save time, it seldom looks between peaks."""
 
     def __init__(self, kernel, instant):
         self._kernel, self._world, self._instant = kernel, kernel.world, instant
         self._files = SharedMemory()
-        self._watcher, self._expires_at = None, 0.0
+        self._watcher, self._is_wanted = None, False
         self.dies = None
         """Whether it is killed "before" or "after" its next write to a cgroup; None: it is not."""
 
     def pool_for_agent(self):
         """For a new life of the agent. The shared files outlive both processes."""
         pool = self._pool(lambda *change: self._instant.written_again(self._kernel, *change))
-        return SharedPool(pool, self, self._now, in_use=self._files.plan is not None, sleep=self._sleep)
+        return SharedPool(pool, self, self._now, in_use=self._files.plan is not None)
 
     def _pool(self, write):
         return Pool(self._files, lambda key, _member: Cgroup(self._kernel, key, write))
@@ -76,25 +75,37 @@ class WatcherProcess:
     def _now(self):
         return self._kernel.process.now().monotonic
 
-    def _sleep(self, seconds):
-        self._kernel.process.sleep(seconds)
+    @property
+    def runs(self):
+        return self._watcher is not None
 
-    def permit_until(self, expires_at):
-        self._expires_at = expires_at
+    def start(self):
+        self._is_wanted = True
         self._start()
 
     def _start(self):
-        if self._expires_at:
-            self._watcher = self._watcher or Watcher(self._pool(self._write))
+        if self._is_wanted and not self.runs:
+            self._watcher = Watcher(self._pool(self._write))
+            self._world.after(IDLE_LOOK_S, self._idle, self._watcher)
             self.wake()
+
+    def _idle(self, watcher):
+        if watcher is self._watcher:
+            self.look()
+            self._world.after(IDLE_LOOK_S, self._idle, watcher)
 
     def wake(self):
         """The watcher reads its input a little later, and may look at a container before that."""
-        if self._watcher is not None:
-            self._world.after(self._world.rng.random() * STEP_S, self._watcher.refresh)
+        if self.runs:
+            self._world.after(self._world.rng.random() * WAKES_WITHIN_S, self._refresh)
+
+    def _refresh(self):
+        if self.runs:
+            self._watcher.refresh()
+            self.look()
 
     def close(self):
-        self._watcher, self._expires_at = None, 0.0
+        self._watcher, self._is_wanted = None, False
 
     def _write(self, truth, name, value):
         dies, self.dies = self.dies, None
@@ -108,7 +119,7 @@ class WatcherProcess:
     def look(self):
         """Let the watcher look, and tell the agent what it did."""
         agent = self._kernel.process
-        if self._watcher is None or self._now() >= self._expires_at:
+        if not self.runs:
             return
         try:
             reports = self._watcher.look(self._now())
@@ -122,28 +133,3 @@ class WatcherProcess:
     def _tell(self, agent, life, change):
         if agent.life == life:
             agent.perform(lambda: agent.dispatcher.returned(change))
-
-    def press(self, name, limit):
-        """Let a container nearly fill its memory, or be throttled."""
-        truth = self._kernel.containers_by_name.get(name)
-        if truth is not None and truth.running and (most := truth.limits.number(limit)):
-            if limit == MEMORY:
-                self._kernel.use(truth, Amount(cpu=truth.usage.cpu, memory=int(most * FULL_SHARE)))
-            else:
-                truth.cpu_time_us += most * STEP_S * 1000
-                truth.throttled_us += THROTTLED_US
-        self.look()
-
-    def peak(self, name, limit, steps=1, lasts_s=3.0):
-        """Begin a peak. It presses against a limit after each `STEP_S`, and its memory stays for `lasts_s`."""
-        self._world.note("{}/{} has a peak of {}", self._kernel.node, name, limit)
-        self.look()
-        for step in range(1, steps + 1):
-            self._world.after(step * STEP_S, self.press, name, limit)
-        if limit != CPU:
-            self._world.after(steps * STEP_S + lasts_s, self._calm, self._kernel.containers_by_name.get(name))
-
-    def _calm(self, truth):
-        if truth is not None:
-            self._kernel.use(truth, Amount(cpu=truth.usage.cpu, memory=min(CALM_MIB, truth.usage.memory)))
-            self.look()

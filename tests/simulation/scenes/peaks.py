@@ -3,6 +3,7 @@
 from typing import Final
 
 from components.node_agent.watcher.plan import CPU, MEMORY
+from schemas.limits import Amount, Limits
 from tests.simulation.peaks import MOMENTS
 from tests.simulation.scenes.stage import Scene, Script, Stage
 from tests.simulation.truth import Mood
@@ -103,6 +104,43 @@ def ledger_is_lost_before_the_record(stage: Stage) -> Script:
     yield 2
 
 
+def peaks_overlap(stage: Stage) -> Script:
+    """Peaks take unused raises from each other on a full node, with the broker and without it."""
+    stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=1500), Amount(cpu=100, memory=100))
+    stage.kernel.events()
+    yield 3
+    for turn in range(5):
+        if turn == 3:
+            stage.faults.broker("all", 80)
+            yield 70
+        stage.system.peaks.overlap("n1", ("w1", "w2"), within_s=2)
+        yield stage.rng.uniform(3, 8)
+
+
+def systemd_reloads_during_peaks(stage: Stage) -> Script:
+    """Systemd writes its values again before Podman knows of a raise, also after a restart of the agent."""
+    stage.hold("resources/reconcile")
+    for name in ("w1", "w2"):
+        stage.system.peaks.loads["n1"].grow(name, 1.5, 600, lasts_s=12)
+        yield 8 if name == "w2" else 3
+        stage.kernel.reload_systemd()
+        stage.agent.kill_between("WatcherChanged", 1)
+
+
+def calls_meet_growth(stage: Stage) -> Script:
+    """A slow Podman is to change the CPU of a container that grows. Then a neighbour asks for the unused raise."""
+    stage.runtime(Mood.SLOW)
+    stage.ask("w2", cpu=900)
+    yield 5
+    stage.system.peaks.loads["n1"].grow("w1", 2.5, 300, lasts_s=5)
+    yield 0.6
+    stage.ask(cpu=1500)
+    yield 10
+    stage.runtime(Mood.WELL)
+    stage.ask("w2", memory=2800)
+    yield 3
+
+
 SCENES: Final = tuple(
     Scene(script, instant=True)
     for script in (
@@ -112,5 +150,8 @@ SCENES: Final = tuple(
         death_before_the_record,
         services_take_turns,
         ledger_is_lost_before_the_record,
+        peaks_overlap,
+        systemd_reloads_during_peaks,
+        calls_meet_growth,
     )
 )

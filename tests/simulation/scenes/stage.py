@@ -8,10 +8,10 @@ from schemas.codec import Frame
 from schemas.limits import Amount, Limits
 from schemas.scaling import ScalingAction
 from tests.simulation.faults import Faults
+from tests.simulation.load import STEP_S
 from tests.simulation.processes import Process
 from tests.simulation.system import BORN_WITH
 from tests.simulation.truth import Mood
-from tests.simulation.watcher import STEP_S
 
 Script = Iterator[float | str]
 """Yields what it waits for: seconds, or a cue. That is the end of a topic, on which the broker gets a frame."""
@@ -93,7 +93,7 @@ class Stage:
 
     def peak(self, limit: str, name: str = "w1", *, steps: int = 1, lasts_s: float = 3.0) -> Script:
         """Let a container press against a limit so many times, and wait for the last."""
-        self.system.peaks.watchers["n1"].peak(name, limit, steps, lasts_s)
+        self.system.peaks.loads["n1"].peak(name, limit, steps, lasts_s)
         yield steps * STEP_S
 
     def kill(self, process: Process, away_s: float = 0.5) -> None:
