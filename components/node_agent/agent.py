@@ -98,7 +98,7 @@ class NodeAgent(Component):
         procedure = UpdateProcedure(
             runtime, intents, stamp, margin_mib=mine.memory_margin_mib, clock=clock, pool=pool
         )
-        settling = Settling(runtime, intents, mine.settle_s)
+        settling = Settling(runtime, intents, mine.settle_s, pool)
         self._commands = Commands(
             mine.node, boot_id, procedure, settling, changed=self._updated, settled=self._settled
         )

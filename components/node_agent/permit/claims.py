@@ -23,7 +23,9 @@ from schemas.limits import ROOMS, Limits
 _log = logging.getLogger(__name__)
 
 CLAIM_S: Final = 120.0
-"""A claim ends after this long if its call never does, as when the agent dies in it."""
+"""The claim of an update ends after this long if nothing releases it."""
+REWRITING_S: Final = 10.0
+"""The same for a call to systemd, in which the agent may die."""
 OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
 LASTS_S: Final = (5.0, 30.0)
@@ -222,8 +224,8 @@ class SharedPool:
                 return True
         return False
 
-    def _new_claim(self, key: str, limits: Amounts, found: Amounts) -> shared.Claim:
-        return shared.Claim(container_id=key, limits=limits, found=found, until=self._clock() + CLAIM_S)
+    def _new_claim(self, key: str, limits: Amounts, found: Amounts, lasts_s: float = CLAIM_S) -> shared.Claim:
+        return shared.Claim(container_id=key, limits=limits, found=found, until=self._clock() + lasts_s)
 
     def _tidy_notes(self, state: State, key: str) -> Amounts:
         """Forget the notes that are no longer valid. Returns the values of the others."""
@@ -250,13 +252,20 @@ class SharedPool:
     def release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
         """End an update's claim. `recorded` has the desired limits that Podman has accepted.
 
-        If the call has not `ended`, it may still take effect, and the claim stays.
+        If the call has not `ended`, it may still take effect, and the claim stays until `settled`.
         """
         with self._lock:
             if self._in_use:
                 self._release(container.id, recorded, ended=ended)
             elif ended:
                 self._early_claims.pop(container.id, None)
+
+    def settled(self, container_id: str) -> None:
+        """End the claim of a broken call that can no longer take effect."""
+        with self._lock:
+            self._early_claims.pop(container_id, None)
+            if self._in_use:
+                self._release(container_id, NO_LIMITS, ended=True)
 
     @contextmanager
     def rewriting(self, container: Container) -> Iterator[Limits]:
@@ -265,7 +274,7 @@ class SharedPool:
         with self._state() as state:
             limits = {} if is_claimed(state, key, self._clock()) else self._unrecorded(state, key)
             if limits:
-                state["claims"][claim_id] = self._new_claim(key, limits, self._tidy_notes(state, key))
+                state["claims"][claim_id] = self._new_claim(key, limits, self._tidy_notes(state, key), REWRITING_S)
                 self._pool.store.save(state)
         try:
             yield Limits.model_validate(limits)

@@ -63,7 +63,7 @@ class Permits:
     def due_at(self) -> float:
         """When the permit expires, held changes are published, or a failed plan is tried again."""
         retry_at = self._poller.due_at if self._install_problem else math.inf
-        return min(self._expires_at, self._changes.due_at, retry_at)
+        return min(self._expires_at, self._changes.due_at, self._scopes.due_at, retry_at)
 
     @property
     def _expires_at(self) -> float:
@@ -108,12 +108,12 @@ class Permits:
             self._permit = self._permit.model_copy(update={"workloads": ()})
             self._expired = self._outdated = True
         held = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
-        return [*held, *self._begin(now)]
+        return [*held, *self._scopes.tick(now), *self._begin(now)]
 
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
         """Publish what the watcher did."""
         message = InstantChange(node=self._node, **change.fields)
-        protection = self._scopes.protect({message.runtime_id}, now) if is_raise(message) else ()
+        protection = self._scopes.changed(message.runtime_id, now, is_raise=is_raise(message))
         return [*protection, *self._changes.add(message, now.monotonic), *self._changed(message, now)]
 
     def on_health(self, health: WatcherHealth, _now: Instant) -> list[Output]:
@@ -143,7 +143,9 @@ class Permits:
         self._installed, self._install_problem = (permit, planned), None
         self._moved = {one.runtime_id for one in planned.watched if one.memory and one.most.memory_limit}
         withdrawn = self._withdrawn(now) if before - self._pool.most.keys() else ()
-        return [*self._publish(), *withdrawn, *self._begin(now)]
+        # An earlier agent may have died between a raise and its protection.
+        protection = self._scopes.protect(self._pool.most.keys() - before, now)
+        return [*protection, *self._publish(), *withdrawn, *self._begin(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
         self._install_problem, self._outdated = explain(error), True

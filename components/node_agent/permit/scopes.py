@@ -1,11 +1,13 @@
-"""Keeps systemd from undoing an instant raise before Podman knows of it.
+"""Keeps systemd from undoing an instant change before Podman knows of it.
 
 systemd writes its own values into a container's scope again after `systemctl daemon-reload`. That would kill a
-container that has grown since.
+container that has grown since, or give a donor back what its neighbour has by then.
 """
 
 import logging
+import math
 from functools import partial
+from typing import Final
 
 from components.common.component import Instant, Output
 from components.node_agent.permit.claims import SharedPool
@@ -20,22 +22,41 @@ from schemas.limits import Limits
 
 _log = logging.getLogger(__name__)
 
+QUIET_S: Final = 0.5
+"""A decrease waits until the watcher has rested for this long, because a donor can give nothing during a call."""
+
 
 class Scopes:
     """Makes one call to systemd at a time."""
 
     def __init__(self, runtime: ContainerRuntime, pool: SharedPool) -> None:
         self._runtime, self._pool = runtime, pool
-        self._raised: set[str] = set()
+        self._exposed: set[str] = set()
         self._poller = Poller("scopes")
+        self._lowered: set[str] = set()
+        self.due_at = math.inf
+        """When `tick` must be called."""
+
+    def changed(self, container_id: str, now: Instant, *, is_raise: bool) -> list[Output]:
+        """The watcher has written a limit."""
+        (self._lowered.discard if is_raise else self._lowered.add)(container_id)
+        self.due_at = now.monotonic + QUIET_S if self._lowered else math.inf
+        return self.protect({container_id}, now) if is_raise else []
+
+    def tick(self, now: Instant) -> list[Output]:
+        """Protect the decreases that have waited."""
+        if now.monotonic < self.due_at:
+            return []
+        lowered, self._lowered, self.due_at = self._lowered, set(), math.inf
+        return self.protect(lowered, now)
 
     def protect(self, container_ids: set[str], now: Instant) -> list[Output]:
         """Protect the instant limits of these containers. Each update through Podman ends that protection."""
-        self._raised |= container_ids
-        if not (self._raised and self._poller.due(now)):
+        self._exposed |= container_ids
+        if not (self._exposed and self._poller.due(now)):
             return []
-        raised, self._raised = sorted(self._raised), set()
-        return self._poller.poll(partial(self._protect, raised), lambda _none, now: self.protect(set(), now))
+        exposed, self._exposed = sorted(self._exposed), set()
+        return self._poller.poll(partial(self._protect, exposed), lambda _none, now: self.protect(set(), now))
 
     def _protect(self, container_ids: list[str]) -> None:
         for key in container_ids:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
+from components.node_agent.permit.claims import SharedPool
 from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.updating.store import IntentStore
 from components.node_agent.updating.update import UpdateOrder
@@ -152,7 +153,10 @@ class Settling:
     They are busy until the call has ended. If its end cannot be seen, they are busy for `settle_s`.
     """
 
-    def __init__(self, runtime: ContainerRuntime, intents: IntentStore, settle_s: float) -> None:
+    def __init__(
+        self, runtime: ContainerRuntime, intents: IntentStore, settle_s: float, pool: SharedPool | None
+    ) -> None:
+        self._pool = pool
         self._runtime = runtime
         self._intents = intents
         self._settle_s = settle_s
@@ -213,4 +217,6 @@ class Settling:
             del self._until[container_id]
             self._of_other_origin.discard(container_id)
             self._intents.end(container_id)
+            if self._pool is not None:
+                self._pool.settled(container_id)
         return over
