@@ -1,6 +1,5 @@
 """Invariants 25 to 28, and 30: instant changes fit the node, keep their meaning, and obey their permit."""
 
-
 from greenlet import getcurrent
 
 from schemas.enums import SyncState
@@ -22,8 +21,8 @@ class Instant:
 
     def __init__(self, system, permits):
         self._system, self._world, self._permits = system, system.world, permits
-        self._changed_at = {}
-        """By node."""
+        self.changed_at = {}
+        """When the watcher of each node last wrote."""
         self.values = set()
         """Container id, limit and value of each instant change."""
 
@@ -44,11 +43,13 @@ class Instant:
         """The watcher writes a limit."""
         self._must_fit(kernel, truth, name, value)
         self._must_fit(kernel, truth, name, value, floors=True)
-        self._changed_at[kernel.node] = self._world.now
+        self.changed_at[kernel.node] = self._world.now
         self._set(kernel, truth, name, value)
 
     def written_again(self, kernel, truth, name, value):
         """The agent repeats a raise that came during a call to the runtime, or gives CPU ahead of a call."""
+        if not kernel.process.alive:  # the simulation is over, and unwinds the calls of dead processes
+            return
         order = getattr(getcurrent(), "order", None)
         if (
             name == "cpu_limit"
@@ -65,10 +66,6 @@ class Instant:
         self._set(kernel, truth, name, value)
 
     def _set(self, kernel, truth, name, value):
-        if name == "memory_limit" and value > max(
-            truth.limits.memory_limit, truth.cgroups.properties.memory_limit
-        ):
-            truth.exposed_at = self._world.now
         truth.cgroups.move(name, value)
         truth.may_have(truth.limits)
         truth.instant[name] = (value, self._world.now)
@@ -109,7 +106,7 @@ class Instant:
     def write_begins(self, write, *, first):
         """A write enters the runtime; `first` of its command."""
         kernel, truth = self._system.kernels[write.node], write.truth
-        overtaken = self._world.now - self._changed_at.get(write.node, -OVERTAKES_S) < OVERTAKES_S
+        overtaken = self._world.now - self.changed_at.get(write.node, -OVERTAKES_S) < OVERTAKES_S
         for name, value in write.changes.only(ROOMS).numbers.items() if first else ():
             instant = truth.instant.get(name, (0,))[0]
             reconciles = (write.order.action_id or "").startswith("reconcile")

@@ -172,12 +172,15 @@ class Kernel(ContainerRuntime):
         self.world.note("FAULT systemd of {} ({}) writes its values again", self.node, self.layout)
         for truth in self.containers_by_name.values():
             if truth.running:
-                with self.writes(truth, self._monitor.survival.killed_by_reload, self, truth):
+                before = truth.limits
+                with self.writes(truth, "systemd", foreseen=0):
                     truth.cgroups.set_properties(Limits())
+                    self._monitor.survival.reloaded(self, truth, before)
+                self._attribute(truth, None, truth.limits.unlike(before))
                 self._monitor.instant.reverted(truth)
 
     @contextmanager
-    def writes(self, truth: Truth, judge_kill: Callable[..., None], *arguments: object) -> Iterator[None]:
+    def writes(self, truth: Truth, writer: str, foreseen: float) -> Iterator[None]:
         """Podman or systemd writes limits meanwhile. One below the usage kills, as under cgroup v2."""
         before = truth.limits.memory_limit
         yield
@@ -185,7 +188,7 @@ class Kernel(ContainerRuntime):
         if truth.limits.memory_limit != before:
             self._changed(truth)
         if truth.exceeds_its_limit:
-            judge_kill(*arguments)
+            self._monitor.survival.killed_by_write(truth, writer, foreseen)
             self.kill(truth)
 
     def kill(self, truth: Truth) -> None:
@@ -315,7 +318,7 @@ class Kernel(ContainerRuntime):
 
     def _set_properties(self, truth: Truth, cgroups: Cgroups, limits: Limits, foreseen: float) -> None:
         if truth.running and truth.cgroups is cgroups:
-            with self.writes(truth, self._monitor.survival.killed_by_write, truth, "systemd", foreseen):
+            with self.writes(truth, "systemd", foreseen):
                 cgroups.set_properties(limits)
             self._monitor.instant.reverted(truth)
 
@@ -403,7 +406,7 @@ class Kernel(ContainerRuntime):
         truth = write.truth
         here = self.containers_by_name.get(truth.name) is truth and truth.running
         if here and not applied.empty:
-            with self.writes(truth, self._monitor.survival.killed_by_write, truth, "Podman", write.foreseen):
+            with self.writes(truth, "Podman", write.foreseen):
                 truth.cgroups.update(write.repeated.merged(applied))
             self._monitor.instant.told(write, applied)
             self._attribute(truth, write.order, applied.only(applied.by_name.keys() - write.kept))

@@ -13,8 +13,9 @@ from schemas.limits import ROOMS, Amount, Limits
 from schemas.scaling import VehicleMode
 from tests.simulation.background import JOB
 from tests.simulation.bus import once
+from tests.simulation.floors import check_floors_under_pressure
 
-MODES = {"parking": {"max": Limits(cpu_limit=700)}, "driving": {"min": Limits(cpu_limit=650)}}
+MODES = {"parking": {"max": Limits(cpu_limit=700)}, "driving": {"min": Limits(cpu_limit=650, memory_limit=300)}}
 PRIORITIES = {"w1": 90, "w2": 50, "*": 10}
 BOOST = StartupSettings(cpu=1500, for_s=8)
 RESTORE_AFTER_S = 3.0
@@ -81,6 +82,7 @@ class Policies:
         """Park at rest, have the mode remain in PolicyManager's journal alone, and end it."""
         if not self.has_modes:
             return
+        check_floors_under_pressure(self._system, "driving", MODES["driving"]["min"].cpu_limit)
         self.enter("parking")
         rest(self._system)
         self._system.broker.retained.pop("control/mode")

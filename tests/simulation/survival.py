@@ -1,6 +1,7 @@
 """Invariants 29 and 31: no write kills a container, and growth is not killed while the node has room."""
 
 from components.node_agent.watcher.plan import MEMORY
+from tests.simulation.instant import KEPT
 from tests.simulation.world import Violation
 
 HARMLESS = "29 (no write goes below the usage)"
@@ -13,6 +14,8 @@ NOTICED_S = 0.2
 """The slowest reading of a container takes less than this."""
 PROTECTED_S = 1.0
 """An agent that runs has told systemd of a raise within this time."""
+QUIET_S = 6.0
+"""It has told systemd of each decrease this long after the last change. Idle processes tick slowly here."""
 SEEN_S = 1.0
 """The slowest snapshot takes less than this."""
 SETTLED_S = 10.0
@@ -42,12 +45,20 @@ class Survival:
             text = f"{truth.id}: {writer} wrote {truth.limits.memory_limit} MiB, {truth.usage.memory} are in use"
             raise Violation(HARMLESS, text)
 
-    def killed_by_reload(self, kernel, truth):
-        """Systemd has undone a raise. The agent must prevent that as soon as it can."""
-        agent, since = kernel.process, self._world.now - PROTECTED_S
-        is_able = agent.alive and not agent.paused and max(agent.runs_since, kernel.away_at) < since
-        if is_able and truth.exposed_at < since and not self._is_in_call(kernel, truth, PROTECTED_S):
-            self.killed_by_write(truth, f"systemd ({kernel.layout})", truth.usage.memory)
+    def reloaded(self, kernel, truth, before):
+        """Systemd has written its own values. An agent that was able to has made sure that they undo nothing."""
+        if truth.limits == before or truth.instant.keys().isdisjoint(truth.limits.unlike(before).by_name):
+            return
+        agent, now = kernel.process, self._world.now
+        changed_at = max(at for _, at in truth.instant.values())
+        is_able = not agent.paused and agent.runs_since < now - PROTECTED_S and kernel.away_at < changed_at
+        if not (is_able and self._is_watched(kernel, truth)) or self._is_in_call(kernel, truth, PROTECTED_S):
+            return
+        text = f"{truth.id}: systemd ({kernel.layout}) wrote {truth.limits} over {before}"
+        if truth.exceeds_its_limit and changed_at < now - PROTECTED_S:
+            raise Violation(HARMLESS, text)
+        if max(self._system.monitor.instant.changed_at[kernel.node], agent.runs_since) < now - QUIET_S:
+            raise Violation(KEPT, text)
 
     def is_owed_room(self, kernel, truth):
         """Whether a look of the watcher at this moment must leave a growing container room for its next step."""

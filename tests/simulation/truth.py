@@ -57,8 +57,6 @@ class Truth:
     """When it last started or stopped, or got another memory limit from somebody else than the watcher."""
     highest_limit: int = 0
     """The highest memory limit that it has had, or that a call was to give it."""
-    exposed_at: float = 0.0
-    """When the watcher last raised its memory limit above what systemd knows."""
     calls: int = 0
     """How many calls to Podman or systemd the agent is waiting for."""
     called_at: float = 0.0

@@ -1,7 +1,6 @@
 """A node's real watcher and pool on the simulated kernel."""
 
 from components.node_agent.permit.claims import SharedPool
-
 from components.node_agent.permit.supervisor import WatcherChanged
 from components.node_agent.watcher.plan import CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool

@@ -105,26 +105,33 @@ def ledger_is_lost_before_the_record(stage: Stage) -> Script:
 
 
 def peaks_overlap(stage: Stage) -> Script:
-    """Peaks take unused raises from each other on a full node, with the broker and without it."""
+    """Peaks take unused raises from each other on a full node, also after a broken call and without the broker."""
     stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=1500), Amount(cpu=100, memory=100))
     stage.kernel.events()
     yield 3
     for turn in range(5):
-        if turn == 3:
-            stage.faults.broker("all", 80)
+        if turn == 1:
+            stage.runtime(Mood.HANGING)
+            stage.ask(cpu=900)
+            yield 1
+            stage.faults.broker("all", 110)
+            stage.runtime(Mood.WELL)
             yield 70
         stage.system.peaks.overlap("n1", ("w1", "w2"), within_s=2)
         yield stage.rng.uniform(3, 8)
 
 
 def systemd_reloads_during_peaks(stage: Stage) -> Script:
-    """Systemd writes its values again before Podman knows of a raise, also after a restart of the agent."""
+    """Systemd writes its values again before Podman knows of a raise, a dead agent's raise, or a decrease."""
     stage.hold("resources/reconcile")
     for name in ("w1", "w2"):
         stage.system.peaks.loads["n1"].grow(name, 1.5, 600, lasts_s=12)
         yield 8 if name == "w2" else 3
         stage.kernel.reload_systemd()
         stage.agent.kill_between("WatcherChanged", 1)
+    stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=1900), Amount(cpu=100, memory=100))
+    yield 25
+    stage.kernel.reload_systemd()
 
 
 def calls_meet_growth(stage: Stage) -> Script:

@@ -1,0 +1,42 @@
+"""Invariant 30 after the last fault: a workload gets a new floor while its neighbours want all CPU."""
+
+from components.node_agent.watcher.plan import CPU
+from schemas.enums import SyncState
+from tests.simulation.instant import FLOOR
+from tests.simulation.load import STEP_S
+from tests.simulation.world import Violation
+
+FILLED_AFTER_S = 2.0
+GIVEN_WITHIN_S = 6.0
+
+
+def check_floors_under_pressure(system, mode, floor):
+    """Let the watchers fill their nodes, and then enter a mode whose minimum is `floor` millicores."""
+    world = system.world
+    owed = {kernel: truth for kernel in system.kernels.values() if (truth := _owed(system, kernel, floor))}
+    if not owed:
+        return
+    steps = round((FILLED_AFTER_S + GIVEN_WITHIN_S) / STEP_S) + 1
+    for kernel, truth in owed.items():
+        for name in sorted(kernel.containers_by_name.keys() - {truth.name}):
+            system.peaks.loads[kernel.node].peak(name, CPU, steps)
+    world.run(world.now + FILLED_AFTER_S)
+    system.policies.enter(mode)
+    world.run(world.now + GIVEN_WITHIN_S)
+    for truth in owed.values():
+        if truth.running and truth.limits.cpu_limit < floor:
+            raise Violation(FLOOR, f"{truth.id} has {truth.limits}, {GIVEN_WITHIN_S:g} s into the mode {mode}")
+
+
+def _owed(system, kernel, floor):
+    """A container below the floor, on a healthy node that has room for all floors; None: there is none."""
+    permits, running = system.monitor.permits, [one for one in kernel.truths if one.running]
+    records = [system.monitor.ledger.workloads.get((kernel.node, one.name)) for one in running]
+    is_healthy = all(one and one.sync_state not in (SyncState.FAILED, SyncState.DRIFT_DETECTED) for one in records)
+    if not (is_healthy and permits.possible[kernel.node] and all(one.limits.cpu_limit for one in running)):
+        return None
+    permit = permits.possible[kernel.node][-1]
+    least = {one.runtime_id: one.least_cpu for one in permit.workloads}
+    if sum(max(floor, least.get(one.id) or one.limits.cpu_limit) for one in running) > permit.ceiling.cpu:
+        return None
+    return next((one for one in running if one.limits.cpu_limit < floor), None)
