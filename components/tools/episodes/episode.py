@@ -310,9 +310,11 @@ class Episode(BaseModel):
             self.preallocation_target, self.not_preallocated = demand.preallocation_target, demand.not_preallocated
 
     def note_raise(self) -> None:
-        """Remember the main bottleneck at the moment when a raise came into force."""
+        """Remember the main bottleneck at the moment when a raise came into force. None cures busy threads."""
         short = (one for one in self.findings if one is not Bottleneck.NONE)
-        self.raised_for = max(short, key=lambda one: self.findings[one].late_ms, default=None)
+        self.raised_for = max(
+            short, key=lambda one: (one is not Bottleneck.THREADS, self.findings[one].late_ms), default=None
+        )
 
     def add_effect(self, effect: PerfEffect) -> None:
         """Take a verdict on the raises. If it confirms the previous verdict, the earlier `before` is kept."""

@@ -202,9 +202,7 @@ def _explain(kill: WorkloadHealth, at: float, moments: Sequence[_Moment]) -> Mis
     if permitted := [one for one in relevant if one.most(name)]:
         missed = _despite_permit(permitted, around, name, limit)
     elif at_start:
-        missed = MissedRaise(
-            obstacle=Obstacle.NO_PERMIT, text="it was killed as it started, before any raise could come"
-        )
+        missed = MissedRaise(obstacle=Obstacle.NO_PERMIT, text="it was killed just after its start")
     elif running:
         missed = _without_permit(relevant[0].permit, name)
     else:
