@@ -31,6 +31,10 @@ OVERTAKES_S: Final = 120.0
 LASTS_S: Final = (5.0, 30.0)
 """An instant change goes to Podman when it has stood for the first time, and no memory limit of the node has moved
 meanwhile. On a restless node it goes after the second time. During that call, the container can give nothing."""
+SHARED_QUIET_S: Final = 10.0
+"""Where several containers have had peaks, the next is likely to come soon, and could begin during the call."""
+APART_S: Final = 1.0
+"""A change waits this much longer for each older one. On one processor, six calls at once take far longer."""
 
 
 class Claim(NamedTuple):
@@ -158,8 +162,12 @@ class SharedPool:
         if key in self.revertible or key not in self.most:
             return 0.0
         own_at = max(state["notes"][key][name]["at"] for name in limits)
-        node_at = max([own_at, *(notes[MEMORY]["at"] for notes in state["notes"].values() if MEMORY in notes)])
-        return max(0.0, min(node_at + LASTS_S[0], own_at + LASTS_S[1]) - self._clock())
+        memory = {one: notes[MEMORY] for one, notes in state["notes"].items() if MEMORY in notes}
+        node_at = max([own_at, *(note["at"] for note in memory.values())])
+        others = {one: note for one, note in memory.items() if one != key and node_at - note["at"] < LASTS_S[1]}
+        quiet_s = SHARED_QUIET_S if others and MEMORY in limits else LASTS_S[0]
+        ahead = sum(not note["recorded"] and (note["at"], one) < (own_at, key) for one, note in others.items())
+        return max(0.0, min(node_at + quiet_s + ahead * APART_S, own_at + LASTS_S[1]) - self._clock())
 
     # Calls that write limits.
 

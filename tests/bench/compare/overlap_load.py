@@ -18,7 +18,7 @@ NODE_MIB = len(SERVICES) * CREATED_MIB + POOL_MIB
 PEAKS, SECONDS, PERCENT = 20, 25, 80
 RELEASE_S = 0.05
 """A peak counts for this long after its end, because freeing memory takes time."""
-AFTER_S = 10
+AFTER_S = 15
 """The cost is counted for this long after the load, because limits are recorded late."""
 
 
