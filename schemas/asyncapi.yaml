@@ -4076,6 +4076,9 @@ components:
         instant_waits:
           type: boolean
           description: 'true: `instant` is too young to be reported to Podman'
+        carries_over:
+          type: boolean
+          description: 'true: the agent decides how much of an instant memory raise reaches a new run'
         usage:
           default:
             cpu: 0
@@ -4764,6 +4767,9 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: set if unused capacity was taken for this workload
+        carried_over:
+          type: boolean
+          description: 'true: a new run gets what the last one needed'
         used_memory:
           description: the memory that could not be reclaimed, MiB
           exclusiveMinimum: 0
@@ -5163,6 +5169,19 @@ components:
       - cpu_count
       - used_memory
       - total_memory
+    NodePause:
+      description: A command to pause or resume, as far as it applies to one node.
+      properties:
+        paused:
+          type: boolean
+          description: 'true: pause; false: resume'
+        workload:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'absent: all workloads'
+      required:
+      - paused
+      type: object
     NodeSnapshot:
       description: All containers of a node. If it is `truncated`, a container that is not listed may still exist.
       properties:
@@ -5917,6 +5936,10 @@ components:
               $ref: '#/components/schemas/Limits'
           type: object
           description: limits that workloads are about to get; nobody else gets that room
+        starts:
+          description: 'absent: only the named containers are permitted'
+          allOf:
+          - $ref: '#/components/schemas/StartTerms'
         kept_for_host:
           maximum: 9007199254740992
           minimum: 0
@@ -5975,6 +5998,10 @@ components:
               $ref: '#/components/schemas/Limits'
           type: object
           description: limits that workloads are about to get; nobody else gets that room
+        starts:
+          description: 'absent: only the named containers are permitted'
+          allOf:
+          - $ref: '#/components/schemas/StartTerms'
       type: object
     PermitStatus:
       description: The part of its permit that an agent applies now. It answers a permit, and follows each change.
@@ -6027,6 +6054,9 @@ components:
               maxLength: 4096
               type: string
           type: object
+        covers_starts:
+          type: boolean
+          description: 'true: it also applies to runs that begin later'
         expired:
           default: false
           description: the permit was not renewed in time
@@ -6803,6 +6833,36 @@ components:
       - kind
       - address
       - metric
+      type: object
+    StartTerms:
+      description: Lets the agent store memory bounds, and apply them to a run that the control plane has not seen yet.
+      properties:
+        policy_checksum:
+          description: of PolicyManager's policies; an agent with the same ones applies them to new workloads
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        mode:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the vehicle's mode
+        pauses:
+          default: []
+          description: the last that applies counts
+          items:
+            $ref: '#/components/schemas/NodePause'
+          maxItems: 500
+          type: array
+        excluded:
+          default: []
+          description: running workloads that were refused memory bounds
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          maxItems: 500
+          type: array
+      required:
+      - policy_checksum
       type: object
     StatusReply:
       description: The limits in force. `boot_id` and `seq` say when they were read from the kernel.

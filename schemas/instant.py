@@ -36,6 +36,27 @@ class InstantBounds(Frozen):
     priority: Count | None = Field(None, description="who is served first when several need the last memory")
 
 
+class NodePause(Frozen):
+    """A command to pause or resume, as far as it applies to one node."""
+
+    paused: bool
+    workload: Name | None = Field(None, description="absent: all workloads")
+
+
+class StartTerms(Frozen):
+    """Lets the agent store memory bounds, and apply them to a run that the control plane has not seen yet."""
+
+    policy_checksum: Count = Field(
+        description="of PolicyManager's policies; an agent with the same ones applies them to new workloads"
+    )
+    mode: Name | None = Field(None, description="the vehicle's mode")
+    pauses: tuple[NodePause, ...] = Field((), max_length=PERMITTED_MAX, description="the last that applies counts")
+    excluded: tuple[Name, ...] = Field(
+        (), max_length=PERMITTED_MAX, description="running workloads that were refused memory bounds"
+    )
+
+
+_Starts = Annotated[StartTerms | None, Field(description="absent: only the named containers are permitted")]
 _Workloads = Annotated[
     tuple[InstantBounds, ...], Field(max_length=PERMITTED_MAX, description="each workload with its bounds")
 ]
@@ -53,6 +74,7 @@ class PermitRequest(Message):
     node: Name
     workloads: _Workloads = ()
     owed: _Owed = None
+    starts: _Starts = None
 
 
 class Permit(Message):
@@ -72,6 +94,7 @@ class Permit(Message):
     )
     workloads: _Workloads = ()
     owed: _Owed = None
+    starts: _Starts = None
     kept_for_host: Count | None = Field(None, description="the MiB of `grantable` that no automatic raise takes")
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
@@ -88,6 +111,7 @@ class PermitStatus(Message):
     unwatched: dict[Name, Text] = Field(
         {}, description="permitted workloads with a limit that the agent cannot raise by itself, and why"
     )
+    covers_starts: bool | None = Field(None, description="true: it also applies to runs that begin later")
     expired: bool = Field(False, description="the permit was not renewed in time")
     problem: Text | None = Field(None, description="why the watcher does not work; absent: it does")
 
@@ -101,6 +125,7 @@ class InstantChange(Message):
     before: Limits = Field(description="the limit before the change")
     after: Limits = Field(description="the limit that was written")
     for_workload: Name | None = Field(None, description="set if unused capacity was taken for this workload")
+    carried_over: bool | None = Field(None, description="true: a new run gets what the last one needed")
     used_memory: MiB | None = Field(None, description="the memory that could not be reclaimed, MiB")
     growth_mib_s: Count | None = Field(None, description="how fast that memory grew, MiB per second")
     used_cpu: Count | None = Field(None, description="the recent usage of a lowered container, millicores")

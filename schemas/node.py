@@ -170,6 +170,9 @@ class ContainerReport(Frozen):
     actual: RepeatedLimits | None = None
     instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")
     instant_waits: bool | None = Field(None, description="true: `instant` is too young to be reported to Podman")
+    carries_over: bool | None = Field(
+        None, description="true: the agent decides how much of an instant memory raise reaches a new run"
+    )
     usage: Amount = Amount()
     peak: Amount | None = Field(
         None, description="its peak use in the last minute, CPU per 0.1 s; only for containers that may lend"

@@ -23,9 +23,17 @@ from components.node_agent.oom.store import KillStore
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
+from components.node_agent.permit.store import PermitStore
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherMeasured
 from components.node_agent.permit.validity import RENEWERS
-from components.node_agent.runtime import Container, ContainerRuntime, ContainersChanged, RuntimeFound, RuntimeLost
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntime,
+    ContainersChanged,
+    RunBegins,
+    RuntimeFound,
+    RuntimeLost,
+)
 from components.node_agent.updating.commands import Commands
 from components.node_agent.updating.store import IntentStore
 from components.node_agent.updating.update import UpdateProcedure
@@ -42,8 +50,8 @@ from schemas.topics import Role, topic_of
 
 RESTART_AFTER_S: Final = 10.0
 """The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
-OTHER_CALLS: Final = 10
-"""Calls besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, permit, scopes, status, kills."""
+OTHER_CALLS: Final = 11
+"""Besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, plan, permit, scopes, status, kills."""
 
 
 class NodeAgent(Component):
@@ -52,6 +60,7 @@ class NodeAgent(Component):
     role = Role.NODE_AGENT
     persistent = False
     """A command that was sent while the agent was away must not be carried out later."""
+    ready_without_broker = True
     calls_at_once = ACTIVE_MAX + OTHER_CALLS
 
     def __init__(
@@ -70,6 +79,7 @@ class NodeAgent(Component):
         kill_store: KillStore | None = None,
         check_store: Callable[[], str | None] = lambda: None,
         pool: SharedPool | None = None,
+        permit_store: PermitStore | None = None,
     ) -> None:
         """`node_use` measures the node's usage. `clock` gives calls the seconds of `Instant.monotonic`.
 
@@ -130,19 +140,31 @@ class NodeAgent(Component):
             Done: lambda done, now: done.then(now),
             CallFailed: lambda failed, now: failed.call.run.failed(failed.error, now),
             ContainersChanged: self._containers_changed,
+            RunBegins: lambda run, now: self._permits.on_run(run, now) if self._permits else [],
             RuntimeFound: self._runtime_found,
             RuntimeLost: self._runtime_lost,
         }
         self._metrics = InstantMetrics(mine.node)
         self._permits = (
-            Permits(mine.node, boot_id, runtime, pool, self._changed_instantly, self._changed) if pool else None
+            Permits(
+                settings,
+                boot_id,
+                runtime,
+                pool,
+                permit_store,
+                changed=self._changed_instantly,
+                withdrawn=self._changed,
+            )
+            if pool
+            else None
         )
         if self._permits is not None:
             self.handlers[Permit] = self._permits.on_permit
             self._sampler.watched = self._permits.moves_memory
+            self._reporter.carries_over = self._permits.carries_over
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
-            self.handlers[WatcherMeasured] = lambda one, _now: self._sampler.add_highest(one.highest)
+            self.handlers[WatcherMeasured] = self._measured
             self.handlers[WatcherHealth] = self._permits.on_health
 
     def subscriptions(self) -> Sequence[Subscription]:
@@ -159,8 +181,8 @@ class NodeAgent(Component):
 
     @property
     def starting(self) -> bool:
-        """Until the first snapshot."""
-        return self._snapshots.last is None
+        """Until the first snapshot, and until the watcher applies a stored permit."""
+        return self._snapshots.last is None or (self._permits is not None and self._permits.starting)
 
     @property
     def due_at(self) -> float | None:
@@ -223,6 +245,8 @@ class NodeAgent(Component):
 
     def close(self) -> None:
         """Close connections and files."""
+        if self._permits is not None:
+            self._permits.close()
         self._release()
 
     def _restart_if_behind(self, known: int | None, now: Instant) -> None:
@@ -279,6 +303,11 @@ class NodeAgent(Component):
             if change.after.memory_limit
             else self._changed(now)
         )
+
+    def _measured(self, news: WatcherMeasured, _now: Instant) -> list[Output]:
+        if self._permits is not None:
+            self._permits.measured(news.highest)
+        return self._sampler.add_highest(news.highest)
 
     def _settled(self, now: Instant) -> list[Output]:
         """A call that lost its caller has ended. A fresh snapshot also shows whether the runtime answers."""

@@ -269,6 +269,14 @@ class ContainersChanged:
 
 
 @dataclass(frozen=True)
+class RunBegins:
+    """A container's limits are in force, and its program begins. No observation can show that yet."""
+
+    container: Container
+    reading: Enforced
+
+
+@dataclass(frozen=True)
 class RuntimeFound:
     """The runtime reports changes from now on. Earlier ones may have been missed."""
 
@@ -280,7 +288,7 @@ class RuntimeLost:
     text: str
 
 
-Notice = ContainersChanged | RuntimeFound | RuntimeLost
+Notice = ContainersChanged | RunBegins | RuntimeFound | RuntimeLost
 
 
 class ContainerRuntimeError(Exception):
@@ -410,8 +418,11 @@ class ContainerRuntime(Protocol):
         """Where the watcher finds the container's files. Raises NotRunningError, or QueryFailedError."""
         return Place(version=2, cpu=[], memory=[], cpu_time="", period_us=DEFAULT_PERIOD_US)
 
-    def why_not_instant(self, container: Container, name: str, most: int) -> str | None:
-        """Why the watcher must not raise this limit, or no update could follow. Raises ContainerRuntimeError."""
+    def why_not_instant(self, container: Container, name: str, most: int | None) -> str | None:
+        """Why the watcher must not raise this limit, or no update to `most` could follow.
+
+        Without `most`, only the kernel is asked. Raises ContainerRuntimeError.
+        """
         return None
 
     def widen_scope(self, container: Container, most: Limits) -> bool:

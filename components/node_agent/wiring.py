@@ -13,6 +13,7 @@ from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import runs_in_foreground, scales_unit
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.oom.store import KillStore
+from components.node_agent.permit.store import PermitStore
 from components.node_agent.runtime import ContainerRuntime, CountedKills
 from components.node_agent.updating.store import FileStore, machine_id
 from schemas.metrics import NodeMetrics
@@ -54,6 +55,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         check_store=store.check,
         machine=machine_id(),
         pool=pool,
+        permit_store=PermitStore(state_dir),
     )
 
 

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from components.common._service import is_declared_service
+from components.common._starts import policy_checksum, watches_memory
 from components.common.component import Instant, Output
 from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
@@ -110,6 +111,7 @@ class State:
         self.adopts_until = -math.inf
         """Until this monotonic time, a new journal takes its baselines from the plans that are still retained."""
         self._new_id, self._requests, self._size = new_id, requests, 0
+        self.policy_checksum = policy_checksum(settings)
         self._identity = DECIDER if settings.broker.names_identities else ""
 
     def load(self, now: Instant) -> None:
@@ -178,7 +180,7 @@ class State:
         workload.labels, workload.policy = labels, policy.model_copy(update=changes) if changes else policy
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
-        workload.watches_memory = thresholds is not None and thresholds.memory_percent not in (None, "off")
+        workload.watches_memory = watches_memory(thresholds)
         has_metric = thresholds is not None and bool(thresholds.app_thresholds)
         workload.judged_by_throttling = policy.workload_class is WorkloadClass.SERVICE and not has_metric
         workload.watched = thresholds is not None

@@ -3,8 +3,17 @@
 import math
 from collections import defaultdict
 
-from schemas.instant import Permit, PermitStatus
+from schemas.instant import InstantBounds, Permit, PermitStatus
+from schemas.limits import Limits
 from schemas.node import NodeSnapshot
+
+
+def _leaves_to_agent(permit, truth):
+    """Whether a container may have earlier memory bounds, or those of its policy."""
+    if permit.starts is None or any(one.runtime_id == truth.id for one in permit.workloads):
+        return False
+    pauses = [one.paused for one in permit.starts.pauses if one.workload in (None, truth.name)]
+    return truth.name not in permit.starts.excluded and not any(pauses[-1:])
 
 
 class Permits:
@@ -17,6 +26,7 @@ class Permits:
         self.reported_at = {}
         """When a run was first in a snapshot, by container id and start."""
         self._statuses = {}
+        self._earlier = defaultdict(dict)
         self._snapshot_at = {}
 
     def heard(self, process, item, outputs):
@@ -25,6 +35,9 @@ class Permits:
         permits = self.possible[node]
         if isinstance(item, Permit) and item.boot_id == process.component.boot_id:
             permits.append(item)
+            for one in item.workloads:
+                of_memory = one.model_copy(update={"most": one.most.only(["memory_limit"]), "least_cpu": None})
+                self._earlier[node, one.workload_id][one.most.memory_limit, one.memory] = of_memory
         for said in outputs:
             if isinstance(said, PermitStatus):
                 self._statuses[node] = said
@@ -41,7 +54,15 @@ class Permits:
         """All bounds that the watcher may be applying to a container."""
         status = self._status(kernel)
         permits = () if status and status.expired else self.possible[kernel.node]
-        return [one for permit in permits for one in permit.workloads if one.runtime_id == truth.id]
+        named = [one for permit in permits for one in permit.workloads if one.runtime_id == truth.id]
+        if not any(_leaves_to_agent(permit, truth) for permit in permits):
+            return named
+        policy = kernel.process.component._settings.policy_of(truth.name)
+        most = policy.max.memory_limit or int(
+            policy.max_memory_factor * (kernel.births[truth.id].memory_limit or 1)
+        )
+        of_policy = InstantBounds(workload_id=truth.name, runtime_id=truth.id, most=Limits(memory_limit=most))
+        return [*named, of_policy, *self._earlier[kernel.node, truth.name].values()]
 
     def confirmed(self, kernel, truth):
         """The bounds within which the agent says that it moves this run's memory limit; None: it does not."""

@@ -9,6 +9,9 @@ DIRECTORIES_MAX: Final = 2048
 """Starts in further slices and services are known from Podman's events, a little later."""
 _CONTAINER: Final = re.compile(r"libpod-(?:payload-)?([0-9a-f]{64})(\.scope)?")
 
+Begun = tuple[str, str]
+"""A container's id, and the directory of its cgroup."""
+
 
 class StartWatches:
     """Watches on slices and services. A quadlet's service has a new cgroup at each start. Not thread-safe."""
@@ -30,8 +33,8 @@ class StartWatches:
         for descriptor in list(self._directories):
             self._remove(descriptor)
 
-    def handle(self, event: Any) -> list[str]:
-        """Follow an event. Returns the ids of the containers that have begun."""
+    def handle(self, event: Any) -> list[Begun]:
+        """Follow an event. Returns the containers that have begun."""
         if (parent := self._directories.get(event.wd)) is None:
             return []
         if event.mask & self._deleted:  # the kernel does not free the watch of a removed cgroup
@@ -40,12 +43,12 @@ class StartWatches:
                 self._remove(descriptor)
         return self._visit(parent, event.name) if event.mask & self._created else []
 
-    def _visit(self, parent: str, name: str) -> list[str]:
+    def _visit(self, parent: str, name: str) -> list[Begun]:
         if found := _CONTAINER.fullmatch(name):
-            return [found[1]]
+            return [(found[1], f"{parent}/{name}")]
         return self._add(f"{parent}/{name}") if self._parent.fullmatch(name) else []
 
-    def _add(self, directory: str) -> list[str]:
+    def _add(self, directory: str) -> list[Begun]:
         """Watch a directory. Returns the containers that were quicker than the watch."""
         if len(self._directories) < DIRECTORIES_MAX:
             with suppress(OSError):  # it is gone, or watches have run out

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from components.node_agent.cgroup.starts import StartWatches
+from components.node_agent.cgroup.starts import Begun, StartWatches
 
 _log = logging.getLogger(__name__)
 
@@ -56,7 +56,9 @@ class Watches:
         self._warned = False
         self._lock = threading.Lock()
 
-    def start(self, written: Callable[[], None], begins: Callable[[str], None] = lambda _id: None) -> None:
+    def start(
+        self, written: Callable[[], None], begins: Callable[[str, str], None] = lambda _id, _cgroup: None
+    ) -> None:
         """From now on a thread calls `written` when somebody else wrote a limit, and `begins` for a new cgroup."""
         try:
             from inotify_simple import INotify, flags  # noqa: PLC0415 - the agent works without it
@@ -131,15 +133,15 @@ class Watches:
         stop: int,
         stopped: threading.Event,
         written: Callable[[], None],
-        begins: Callable[[str], None],
+        begins: Callable[[str, str], None],
     ) -> None:
         poller = select.poll()
         poller.register(inotify, select.POLLIN)
         poller.register(stop, select.POLLIN)
         while poller.poll() and not stopped.is_set():
             events = inotify.read(timeout=0)
-            for container_id in self._begun(events):
-                begins(container_id)
+            for container_id, cgroup in self._begun(events):
+                begins(container_id, cgroup)
             heard = {event.wd for event in events if event.mask & self._mask or event.wd < 0}
             with self._lock:
                 descriptors = self._watches if _OVERFLOW in heard else heard
@@ -150,13 +152,13 @@ class Watches:
                 written()
             stopped.wait(PAUSE_S)
 
-    def _begun(self, events: list[Any]) -> set[str]:
+    def _begun(self, events: list[Any]) -> set[Begun]:
         with self._lock:
             if self._starts is None:
                 return set()
             if any(event.wd == _OVERFLOW for event in events):
                 self._starts.reset()
-            return {container_id for event in events for container_id in self._starts.handle(event)}
+            return {begun for event in events for begun in self._starts.handle(event)}
 
     def _warn(self, error: Exception, remedy: str) -> None:
         if not self._warned:

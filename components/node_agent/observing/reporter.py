@@ -42,6 +42,7 @@ class Reporter:
         `most_cpu` returns a container's recent peak in millicores; None: not known.
         `keep_kill` keeps a report of OOM kills for repetition, and gives it an id.
         """
+        self.carries_over: Callable[[Container, Observation], bool] = lambda _container, _seen: False
         self._keep_kill = keep_kill
         self._most_cpu = most_cpu
         self._fence_of = fence_of
@@ -97,6 +98,7 @@ class Reporter:
             paused=container.state is ContainerState.PAUSED or None,
             fence=self._fence_of(container.name),
             busy=self._was_busy(container.name, container.id, began_at),
+            carries_over=(container.alive and self.carries_over(container, seen)) or None,
             created_with=container.created_with,
             options=container.options,
             exit_code=container.exit_code,

@@ -103,8 +103,8 @@ class SharedPool:
             return {key: note["base"] for key in state["notes"] if (note := self._pool.note(state, key, MEMORY))}
         return {}
 
-    def install(self, plan: Plan) -> None:
-        """Replace the watcher's plan. The watcher is started only when it has something to watch."""
+    def install(self, plan: Plan, *, stand_by: bool = False) -> None:
+        """Replace the plan. The watcher is started only when it has something to watch, or must `stand_by`."""
         with self._files():
             self.most = {}
             if self._early_claims:
@@ -115,7 +115,7 @@ class SharedPool:
             self._pool.install(plan, self._clock())
             self.most = {key: member["most"] for key, member in plan["members"].items() if member["most"]}
             self.revertible &= self.most.keys()
-        if self.most:
+        if self.most or stand_by:
             self._watcher.start()
         self._watcher.wake()
 

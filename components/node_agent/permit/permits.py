@@ -2,19 +2,25 @@
 
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
-from components.node_agent.observing.observe import Observation
+from components.common.settings import Settings
+from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.changes import Changes, is_raise
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.permit.planning import Planned, Planner
+from components.node_agent.permit.planning import Planned, Planner, Starts
+from components.node_agent.permit.runs import Runs
+from components.node_agent.permit.saving import Saver
 from components.node_agent.permit.scopes import Scopes
+from components.node_agent.permit.standing import StandingPermit
+from components.node_agent.permit.store import PermitStore
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.permit.validity import Validity
-from components.node_agent.runtime import ContainerRuntime
+from components.node_agent.runtime import Container, ContainerRuntime, RunBegins
 from components.node_agent.work import Poller, explain
 from schemas.instant import InstantChange, Permit, PermitStatus
 from schemas.operations import ComponentStatus
@@ -23,6 +29,8 @@ from schemas.resources import credible
 _log = logging.getLogger(__name__)
 
 RETRY_S: Final = 2.0
+EARLY_S, ENDS_S = 2.0, 0.3
+"""A new run counts for this long although snapshots lack it; for the second time if one reports its end."""
 
 
 class Permits:
@@ -30,19 +38,26 @@ class Permits:
 
     def __init__(
         self,
-        node: str,
+        settings: Settings,
         boot_id: int,
         runtime: ContainerRuntime,
         pool: SharedPool,
+        store: PermitStore | None,
+        *,
         changed: Callable[[InstantChange, Instant], list[Output]],
         withdrawn: Callable[[Instant], list[Output]],
     ) -> None:
         """`changed` is called when the watcher has written a limit, `withdrawn` when it has left a container."""
         self._withdrawn = withdrawn
         self.status: PermitStatus | None = None
-        self._node, self._boot_id = node, boot_id
+        self._node, self._boot_id = settings.node_agent.node, boot_id
         self._pool, self._planner, self._changed = pool, Planner(runtime, pool), changed
-        self._permit: Permit | None = None
+        self._saver = Saver(store, self._node)
+        stored = self._saver.saved
+        self._standing, self._runs = StandingPermit(settings, stored), Runs(stored)
+        self._permit = self._stored_terms = stored.terms if stored else None
+        self._early: dict[str, tuple[ContainerSample, float]] = {}
+        """By container id, the runs that no snapshot has shown yet, and when each began."""
         self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
         self._expired = False
         self._moved: set[str] = set()
@@ -63,12 +78,22 @@ class Permits:
     def due_at(self) -> float:
         """When the permit expires, held changes are published, or a failed plan is tried again."""
         retry_at = self._poller.due_at if self._install_problem else math.inf
-        return min(self._expires_at, self._changes.due_at, self._scopes.due_at, retry_at)
+        return min(self._expires_at, self._changes.due_at, self._scopes.due_at, self._saver.due_at, retry_at)
 
     @property
     def _expires_at(self) -> float:
         """An empty permit is not renewed, so it does not expire either."""
-        return self._validity.expires_at if self._permit and self._permit.workloads else math.inf
+        is_renewed = self._permit and (self._permit.workloads or self._permit.starts)
+        return self._validity.expires_at if is_renewed else math.inf
+
+    @property
+    def starting(self) -> bool:
+        """Whether a stored permit is yet to be put in force."""
+        return self._stored_terms is not None and self.status is None
+
+    def carries_over(self, container: Container, seen: Observation) -> bool:
+        """Whether the agent decides which memory limit a container's runs start with."""
+        return not self.problem and self._standing.bounds(container, seen) is not None
 
     def moves_memory(self, container_id: str) -> bool:
         """Whether the watcher alone moves a container's memory limit."""
@@ -96,7 +121,30 @@ class Permits:
     def seen(self, seen: Observation, now: Instant) -> list[Output]:
         """Learn the containers of a snapshot."""
         self._seen = (seen, now.epoch_ms)
+        self._runs.note_kills(seen)
+        shown = {(one.container.id, one.container.pid) for one in seen.samples if one.reading}
+        ended = {one.id for one in seen.ended}
+        self._early = {
+            key: (sample, at)
+            for key, (sample, at) in self._early.items()
+            if (key, sample.container.pid) not in shown and seen.at - at < (ENDS_S if key in ended else EARLY_S)
+        }
         return self._plan_again(now)
+
+    def on_run(self, run: RunBegins, now: Instant) -> list[Output]:
+        """Watch a run from its beginning."""
+        if self._permit is None or self._permit.starts is None:
+            return []
+        self._early[run.container.id] = (ContainerSample(run.container, run.reading), now.monotonic)
+        return self._plan_again(now)
+
+    def measured(self, highest: Mapping[str, int]) -> None:
+        """Learn the watcher's highest readings."""
+        self._runs.measured(highest)
+
+    def close(self) -> None:
+        """Store what the runs have needed. Blocks."""
+        self._saver.close(self._standing.stored(self._runs.last))
 
     def updated(self, container_id: str, now: Instant) -> list[Output]:
         """An update has ended. Podman has given systemd its own values, which a raise may have passed since."""
@@ -105,14 +153,16 @@ class Permits:
     def tick(self, now: Instant) -> list[Output]:
         """End an expired permit, and publish the changes that were held."""
         if self._permit is not None and now.monotonic >= self._expires_at:
-            self._permit = self._permit.model_copy(update={"workloads": ()})
+            self._permit = self._permit.model_copy(update={"workloads": (), "starts": None})
             self._expired = self._outdated = True
         held = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
-        return [*held, *self._scopes.tick(now), *self._begin(now)]
+        return [*held, *self._scopes.tick(now), *self._begin(now), *self._saver.tick(now)]
 
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
         """Publish what the watcher did."""
         message = InstantChange(node=self._node, **change.fields)
+        if is_raise(message) and message.after.memory_limit:
+            self._runs.raised(message.workload_id, message.after.memory_limit, message.used_memory or 0)
         protection = self._scopes.changed(message.runtime_id, now, is_raise=is_raise(message))
         return [*protection, *self._changes.add(message, now.monotonic), *self._changed(message, now)]
 
@@ -129,13 +179,37 @@ class Permits:
         if not self._outdated or self._permit is None or self._seen is None or not self._poller.due(now):
             return []
         self._outdated = False
-        install = partial(self._install, self._permit, *self._seen)
-        return self._poller.poll(install, partial(self._done, self._permit), self._failed)
+        seen, epoch_ms = self._with_early_runs(*self._seen, now)
+        permit, is_stored = self._permit, self._permit is self._stored_terms
+        if is_stored:
+            permit = self._standing.checked(permit, seen)
+        else:
+            self._standing.learn(permit, seen)
+        permit = self._standing.completed(permit, seen)
+        limits = self._runs.start_limits(
+            permit.workloads if permit.starts else (), seen, now.monotonic, now.epoch_ms
+        )
+        unnamed = frozenset(one.runtime_id for one in permit.workloads[len(self._permit.workloads) :])
+        starts = Starts(limits, frozenset(self._early), unnamed, is_stored)
+        install = partial(self._install, permit, seen, epoch_ms, starts)
+        return [
+            *self._poller.poll(install, partial(self._done, self._permit), self._failed),
+            *self._saver.follow(self._standing.stored(self._runs.last), now),
+        ]
 
-    def _install(self, permit: Permit, seen: Observation, epoch_ms: int) -> Planned:
+    def _with_early_runs(self, seen: Observation, epoch_ms: int, now: Instant) -> tuple[Observation, int]:
+        if not self._early:
+            return seen, epoch_ms
+        early = {sample.container.name: sample for sample, _at in self._early.values()}
+        others = (
+            one for one in seen.samples if one.container.id not in self._early and one.container.name not in early
+        )
+        return replace(seen, seq=seen.seq + 1, at=now.monotonic, samples=(*others, *early.values())), now.epoch_ms
+
+    def _install(self, permit: Permit, seen: Observation, epoch_ms: int, starts: Starts) -> Planned:
         """Blocks."""
-        planned = self._planner.plan(permit, seen, epoch_ms)
-        self._pool.install(planned.plan)
+        planned = self._planner.plan(permit, seen, epoch_ms, starts)
+        self._pool.install(planned.plan, stand_by=permit.starts is not None)
         return planned
 
     def _done(self, permit: Permit, planned: Planned, now: Instant) -> list[Output]:
@@ -161,6 +235,7 @@ class Permits:
             generation=permit.generation if permit else 0,
             workloads=planned.watched if planned and self._pool.most else (),
             unwatched=planned.unwatched if planned else {},
+            covers_starts=bool(permit and permit.starts) or None,
             expired=self._expired and permit is self._permit,
             problem=self.problem and self.problem[:4096],
         )

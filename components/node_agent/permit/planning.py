@@ -15,6 +15,8 @@ OBSTACLES_S: Final = 10.0
 
 So a result is reused for this long.
 """
+ENDED_S: Final = 60.0
+"""While the control plane is away, a container that has ended counts for this long."""
 
 
 class Planned(NamedTuple):
@@ -27,22 +29,36 @@ class Planned(NamedTuple):
     """Why a limit of a permitted workload cannot be raised, by the workload's name."""
 
 
+class Starts(NamedTuple):
+    """What a plan must know about the runs that are just beginning, by container id."""
+
+    limits: Mapping[str, int]
+    """The memory limits that are carried over."""
+    early: frozenset[str]
+    """Those that no snapshot has shown yet. A question to Podman about them would wait for the start."""
+    unnamed: frozenset[str]
+    """Those that ResourceManager's permit does not name. Their floors may be older than their baselines."""
+    is_stored: bool
+    """Whether the permit is from the file. Its ceiling leaves room for the containers that do not run."""
+
+
 class Planner:
     """Remembers the members of the last plan. Its method blocks, and must not run twice at once."""
 
     def __init__(self, runtime: ContainerRuntime, pool: SharedPool) -> None:
         self._runtime, self._pool = runtime, pool
         self._members: Mapping[str, Member] | None = None
-        self._ended: dict[str, int] = {}
-        """The first snapshot that showed each member as no longer running."""
+        self._ended: dict[str, tuple[int, float]] = {}
+        """The first snapshot that showed each member as no longer running, and its time."""
         self._started_at: dict[tuple[str, int], float] = {}
         self._bases: dict[str, tuple[int | None, int]] = {}
         """Each member's last memory limit that the watcher has not set, and the first snapshot that showed it."""
         self._writable_at: dict[tuple[str, int, str], float] = {}
         """When a limit of a run was last found to have no obstacle."""
 
-    def plan(self, permit: Permit, seen: Observation, epoch_ms: int) -> Planned:
+    def plan(self, permit: Permit, seen: Observation, epoch_ms: int, starts: Starts | None = None) -> Planned:
         """The plan for the containers in `seen`. `epoch_ms` is the wall time of that observation."""
+        starts = starts or Starts({}, frozenset(), frozenset(), is_stored=False)
         permitted = {bounds.runtime_id: bounds for bounds in permit.workloads}
         members, watched, unwatched = {}, [], {}
         runs = {(one.id, one.pid): seen.at - max(0, epoch_ms - one.started_at) / 1000 for one in seen.containers}
@@ -54,13 +70,16 @@ class Planner:
                 continue
             members[sample.container.id] = member
             if (bounds := permitted.get(sample.container.id)) and bounds.workload_id == sample.container.name:
-                obstacles = self._obstacles(sample, sample.reading, bounds, seen.at)
+                is_early = sample.container.id in starts.early
+                obstacles = self._obstacles(sample, sample.reading, bounds, seen.at, is_early=is_early)
                 if obstacles:
                     unwatched[bounds.workload_id] = "; ".join(dict.fromkeys(obstacles.values()))[:1000]
                 if not (most := bounds.most.only(ROOMS.keys() - obstacles.keys())).empty:
                     watched.append(bounds.model_copy(update={"most": most}))
                     _permit(member, watched[-1])
-        self._members = members = self._still_counted(members, permit, seen) | members
+                    self._start(sample.container.id, member, starts)
+        counted = self._still_counted(members, permit, seen, 0.0 if starts.is_stored else ENDED_S)
+        self._members = members = counted | members
         plan = Plan(
             ceiling=rooms(permit.ceiling),
             grantable=rooms(permit.grantable),
@@ -69,6 +88,14 @@ class Planner:
             members=members,
         )
         return Planned(plan, tuple(watched), unwatched)
+
+    def _start(self, key: str, member: Member, starts: Starts) -> None:
+        if key in starts.unnamed:
+            member["base"] = None
+        if limit := starts.limits.get(key):
+            member["start_limit"], base = limit, self._bases[key][0]
+            if base and limit < base:
+                member["base"] = base
 
     def _follow_bases(self, seen: Observation) -> None:
         read = {one.container.id: one.reading.limits.memory_limit for one in seen.samples if one.reading}
@@ -105,7 +132,7 @@ class Planner:
         )
 
     def _obstacles(
-        self, sample: ContainerSample, reading: Enforced, bounds: InstantBounds, at: float
+        self, sample: ContainerSample, reading: Enforced, bounds: InstantBounds, at: float, *, is_early: bool
     ) -> Mapping[str, str]:
         """Why the watcher must not write a limit, by the limit's name. An update must be able to follow it."""
         found = {}
@@ -113,29 +140,36 @@ class Planner:
             if (key := (sample.container.id, sample.container.pid, name)) in self._writable_at:
                 continue
             try:
-                why = reading.unchangeable.get(name) or self._runtime.why_not_instant(sample.container, name, most)
+                why = reading.unchangeable.get(name) or self._runtime.why_not_instant(
+                    sample.container, name, None if is_early else most
+                )
             except ContainerRuntimeError as error:
                 why = str(error)
             if why:
                 found[name] = why
-            else:
+            elif not is_early:
                 self._writable_at[key] = at
         return found
 
     def _still_counted(
-        self, running: Mapping[str, Member], permit: Permit, seen: Observation
+        self, running: Mapping[str, Member], permit: Permit, seen: Observation, ended_s: float
     ) -> dict[str, Member]:
         """The earlier members that have no reading now.
 
         One that restarts keeps its capacity. One that has ended keeps all but its memory raise until
         ResourceManager knows of the end, because ResourceManager may hold that capacity, and then lowers the
-        ceiling.
+        ceiling. A re-created container takes the place of its predecessor.
         """
         alive = {one.id for one in seen.containers if one.alive or one.restarting}
         earlier = self._pool.members() if self._members is None else self._members
         unread = earlier.keys() - running.keys()
-        ended = {key: self._ended.get(key, seen.seq) for key in unread - alive}
-        self._ended = {key: at for key, at in ended.items() if at > permit.seq}
+        names = {member["name"] for member in running.values()}
+        ended = {key: self._ended.get(key, (seen.seq, seen.at)) for key in unread - alive}
+        self._ended = {
+            key: (seq, at)
+            for key, (seq, at) in ended.items()
+            if seq > permit.seq and seen.at - at < ended_s and earlier[key]["name"] not in names
+        }
         counted = sorted(self._ended.keys() | unread & alive)
         return {key: _unwatched(earlier[key], ended=key in self._ended) for key in counted}
 

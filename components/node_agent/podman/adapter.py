@@ -36,6 +36,7 @@ from components.node_agent.podman.api.rest import (
     resources_for,
     version_in,
 )
+from components.node_agent.podman.beginnings import Beginnings
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet.scopes import ScopeLimits
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
@@ -109,8 +110,10 @@ class PodmanRuntime(ContainerRuntime):
 
     def watch(self, notify: Callable[[Notice], None]) -> None:
         """Subscribe to Podman's events, and to the kernel's about limits and new cgroups."""
+        beginnings = Beginnings(self._catalog, self._kernel, str(self._proc), notify)
 
-        def begins(container_id: str) -> None:
+        def begins(container_id: str, cgroup: str) -> None:
+            beginnings.follow(container_id, cgroup)
             self._catalog.changed(container_id)
             notify(ContainersChanged(urgent=True))  # Podman answers about it as soon as its start is done
 
@@ -142,9 +145,9 @@ class PodmanRuntime(ContainerRuntime):
         """Where the watcher finds the container's files."""
         return self._kernel.place(container)
 
-    def why_not_instant(self, container: Container, name: str, most: int) -> str | None:
+    def why_not_instant(self, container: Container, name: str, most: int | None) -> str | None:
         """Systemd undoes a direct write later. So it is made only where an update through Podman can follow."""
-        if why := self._kernel.why_not_writable(container, name):
+        if (why := self._kernel.why_not_writable(container, name)) or most is None:
             return why
         refusal = self.refuse_changes(container, Limits.model_validate({name: most}))
         return refusal.message if refusal else None

@@ -32,6 +32,8 @@ HIGHEST_S: Final = 5.0
 """The highest usage is remembered for this long. Usage that drops and returns to it cannot outgrow the limit."""
 STEADY_S: Final = 0.5
 """Growth has ended when the usage has reached no new high for this long."""
+START_S: Final = (1.0, 60.0)
+"""A run that is first read within the second time has grown from zero, in no less than the first time."""
 
 PERIOD_S: Final = (0.01, 0.05)
 """The shortest and the longest time between two readings."""
@@ -44,7 +46,8 @@ FULL_SHARE: Final = 0.9
 class MemoryRule:
     """Follows the memory of one run of a container. Its decisions are about the reading that was added last."""
 
-    def __init__(self) -> None:
+    def __init__(self, started_at: float = -math.inf) -> None:
+        self._started_at = started_at
         self.limit, self.used = 0, math.inf
         self._unwritten = self._at = 0.0
         self._total = -1.0
@@ -111,6 +114,9 @@ class MemoryRule:
         """Add a reading. Returns the growth if the usage has reached a new high."""
         self.set_limit(limit, now)
         used = memory.resident + memory.swapped
+        if self.used == math.inf and now - self._started_at < START_S[1]:
+            self._lowest = 0.0
+            self._rates.append((now, used / max(START_S[0], now - self._started_at)))
         before = (min(self._at, now - PERIOD_S[0] / 2), min(self.used, used))
         self.used, self._unwritten, self._at, self._lowest = used, memory.unwritten, now, min(self._lowest, used)
         while self._rates and now - self._rates[0][0] > RECENT_S:

@@ -1,7 +1,7 @@
 """The data that the agent and its watcher share. CPU is in millicores, memory in MiB, times are monotonic."""
 
 from contextlib import AbstractContextManager
-from typing import Final, NamedTuple, Protocol, TypedDict
+from typing import Final, NamedTuple, NotRequired, Protocol, TypedDict
 
 CPU: Final = "cpu_limit"
 MEMORY: Final = "memory_limit"
@@ -40,6 +40,8 @@ class Member(TypedDict):
     """The limits that the chain is about to give it. Nobody else gets that capacity."""
     base: int | None
     """The memory limit from somebody else than the watcher that `least` takes into account."""
+    start_limit: NotRequired[int]
+    """The memory limit that a run which has just begun gets once, as far as it fits."""
     restore_after_s: float | None
     """None: its memory limit does not step back."""
     priority: int

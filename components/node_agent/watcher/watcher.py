@@ -25,7 +25,9 @@ class _Watched:
 
     def __init__(self, key: str, member: Member, cgroup: Cgroup) -> None:
         self.key, self.member, self.cgroup = key, member, cgroup
-        self.memory = MemoryRule()
+        self.memory = MemoryRule(member["started_at"])
+        self.start_limit: int | None = None
+        """The plan's `start_limit` that was applied last."""
         self.cpu = CpuRule(member["place"]["period_us"] / 1e6, member["started_at"])
         self.due_at = {MEMORY: 0.0, CPU: 0.0}
         self.activity = Activity(cgroup.cpu_time_us)
@@ -122,6 +124,7 @@ class Watcher:
                 one.due_at[name] = now + ENDED_RETRY_S
                 continue
             if name == MEMORY:
+                yield from self._carry_over(one, now)
                 yield from self._raise_memory(one, need, now) if need else self._step_back(one, now)
             elif need:
                 yield from self._raise_cpu(one, need, now)
@@ -162,6 +165,18 @@ class Watcher:
             yield self._memory_report(change, now) | (
                 need.evidence if is_raise else {"for_workload": one.member["name"]}
             )
+
+    def _carry_over(self, one: _Watched, now: float) -> Iterator[Report]:
+        wanted, limit = one.member.get("start_limit"), one.memory.limit
+        if wanted is None or wanted == one.start_limit:
+            return
+        one.start_limit = wanted
+        if wanted > limit:
+            for report in self._raise_memory(one, Need(wanted, limit, {}), now):
+                yield report | {"carried_over": True}
+        elif limit == one.member["base"]:
+            for change in self._pool.step_back(one.key, limit, max(wanted, one.memory.keeps()), now):
+                yield self._memory_report(change, now)
 
     def _step_back(self, one: _Watched, now: float) -> Iterator[Report]:
         member, limit = one.member, one.memory.limit

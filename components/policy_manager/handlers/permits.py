@@ -10,7 +10,7 @@ from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import instant
 from components.policy_manager.state import State, Work
-from schemas.instant import PERMITTED_MAX, InstantBounds, PermitRequest, PermitStatus
+from schemas.instant import PERMITTED_MAX, InstantBounds, NodePause, PermitRequest, PermitStatus, StartTerms
 from schemas.limits import ROOMS, Limits
 
 REPEAT_S: Final = (1.0, 15.0)
@@ -38,10 +38,39 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     )
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
-    if (last := node.permit_request) is None or (workloads, owed) != (last.workloads, last.owed):
-        node.permit_request = PermitRequest(node=node.name, workloads=workloads, owed=owed)
+    starts = _start_terms(state, node, workloads)
+    if (last := node.permit_request) is None or (workloads, owed, starts) != (
+        last.workloads,
+        last.owed,
+        last.starts,
+    ):
+        node.permit_request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts)
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
     return repeat(node, now)
+
+
+def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:
+    """What the agent may do for a run that is not known here yet; None: nothing."""
+    with_memory = {one.workload_id for one in granted if one.memory}
+    pauses = [
+        NodePause(paused=one.paused, workload=one.workload)
+        for one in state.pauses
+        if one.node in (None, node.name)
+    ]
+    excluded = sorted(
+        one.name
+        for one in node.workloads.values()
+        if one.name not in with_memory and (one.watches_memory or node.moves_memory(one))
+        if one.report and one.report.actual and one.reported and one.reported.state.actual
+    )
+    if state.settings.policy_manager.observe or max(len(pauses), len(excluded)) > PERMITTED_MAX:
+        return None
+    return StartTerms(
+        policy_checksum=state.policy_checksum,
+        mode=state.settings.mode,
+        pauses=tuple(pauses),
+        excluded=tuple(excluded),
+    )
 
 
 def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
@@ -65,11 +94,13 @@ def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
 
 
 def repeat(node: Node, now: float) -> Iterator[PermitRequest]:
-    """The node's request if it is due. An empty one is sent only to end a permit, even an expired one."""
+    """The node's request if it is due. An empty one is sent only to an agent that has, or has lost, a permit."""
     request = node.permit_request
     if request is None or now < node.repeat_permit_at:
         return
-    if request.workloads or node.permit_asked or (node.permit and (node.permit.workloads or node.permit.expired)):
+    status = node.permit
+    has_permit = status and (status.workloads or status.covers_starts or status.expired)
+    if request.workloads or node.permit_asked or has_permit:
         node.repeat_permit_s = min(REPEAT_S[1], max(REPEAT_S[0], 2 * node.repeat_permit_s))
         node.repeat_permit_at, node.permit_asked = now + node.repeat_permit_s, bool(request.workloads)
         yield request

@@ -3,6 +3,7 @@
 import math
 from typing import Final, NamedTuple
 
+from components.common._starts import default_memory_max
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning
@@ -168,8 +169,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
     if (most := policy.max.number(name)) is not None:
         untouched = policy.mode is None and limit == baseline
         bounds.append(Ceiling(max(most, baseline) if untouched else most, f"its maximum is {show(most)}"))
-    elif name == MEMORY_LIMIT and policy.max_memory_factor is not None:
-        most = math.floor(baseline * policy.max_memory_factor)
+    elif name == MEMORY_LIMIT and (most := default_memory_max(policy, baseline)) is not None:
         why = f"its maximum is {show(most)}, {policy.max_memory_factor:g} × its baseline (max_memory_factor)"
         bounds.append(Ceiling(max(most, limit), why))
     if name in facts.possible:

@@ -74,6 +74,34 @@ def is_due(record: WorkloadRecord) -> bool:
     return record.unrecorded is not None and not (record.policy is not None and record.policy.untouchable)
 
 
+def follow_new_run(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """An instant memory limit ends with its run. The agent gives the next run as much of it as was needed."""
+    desired, baseline = record.desired_limits.memory_limit, (record.baselines or {}).get("memory_limit")
+    limit = container.actual.memory_limit if container.actual and container.carries_over else None
+    if not (limit and baseline and desired and record.instant and record.instant.memory_limit == desired):
+        return record
+    carried = Limits(memory_limit=min(desired, max(limit, baseline.value)))
+    is_writing = record.reconcile is not None or bool(work.ledger.active_rows(record.key))
+    if record.confirmed_start == record.start or is_writing or carried.memory_limit == desired:
+        return record
+    followed = _desiring(work, record, carried)
+    is_settled = record.confirmed_generation == record.generation
+    return work.save(replace(followed, confirmed_generation=followed.generation) if is_settled else followed)
+
+
+def _desiring(work: UnitOfWork, record: WorkloadRecord, changes: Limits) -> WorkloadRecord:
+    names = frozenset(changes.by_name)
+    return replace(
+        record,
+        desired=record.desired_limits.merged(changes),
+        instant=(record.instant or Limits()).merged(changes),
+        generation=work.ledger.next_generation(record),
+        unlimited=record.unlimited - names,
+        restoring=record.restoring - names,
+        attempt=0,
+    )
+
+
 def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """Make the instant changes desired, under a new generation. They need no grant, because the permit was one.
 
@@ -84,16 +112,7 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     new, is_settled = mismatches(changes, record.desired_limits), record.confirmed_generation == record.generation
     if changes.empty or not (new or (has_lasted and is_settled)):
         return record
-    names = frozenset(changes.by_name)
-    recorded = replace(
-        record,
-        desired=record.desired_limits.merged(changes),
-        instant=(record.instant or Limits()).merged(changes),
-        generation=work.ledger.next_generation(record),
-        unlimited=record.unlimited - names,
-        restoring=record.restoring - names,
-        attempt=0,
-    )
+    recorded = _desiring(work, record, changes)
     if (is_settled or not record.managed) and not has_lasted:
         recorded = replace(recorded, confirmed_generation=recorded.generation)
         if recorded.mismatched:  # another limit has drifted
@@ -107,7 +126,7 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def _desirable(record: WorkloadRecord) -> Limits:
-    """The unrecorded changes, without a memory raise on the way back to a limit that a restart has lost."""
+    """The unrecorded changes, without a memory raise on the way to a limit that a new run is owed."""
     changes, owed = record.unrecorded or Limits(), record.desired_limits.memory_limit or 0
     if record.confirmed_start == record.start:
         baseline = (record.baselines or {}).get("memory_limit")

@@ -12,7 +12,7 @@ from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
 from schemas._capacity import kept_for_host, margin, usable
 from schemas.enums import Reason
-from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest
+from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest, StartTerms
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
 from schemas.resources import NodeCapacity
 
@@ -50,7 +50,13 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     )
     # A ledger that replaces a lost one may not know every reservation yet.
     asked = () if work.ledger.replaces_lost else requested.request.workloads
-    allowed = (_allowed(work, one, running.get(one.workload_id), capacity) for one in asked)
+    allowed = [_allowed(work, one, running.get(one.workload_id), capacity) for one in asked]
+    refused = {
+        one.workload_id
+        for one, granted in zip(asked, allowed, strict=True)
+        if one.memory and not (granted and granted.most.memory_limit)
+        if one.workload_id in running and running[one.workload_id].runtime_id == one.runtime_id
+    }
     terms = Permit(
         node=node,
         boot_id=boot_id,
@@ -62,6 +68,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         borrowers={name: one.borrows_above for name, one in running.items() if one.borrows_above is not None},
         workloads=tuple(filter(None, allowed)),
         owed=dict(islice(((name, one) for name, one in owed.items() if name in running), PERMITTED_MAX)) or None,
+        starts=_start_terms(work, requested.request, refused),
         kept_for_host=kept_for_host(capacity).memory or None,
         host_margin=capacity.host_margin,
     )
@@ -81,6 +88,18 @@ def _ceiling(capacity: NodeCapacity) -> Amount:
     """A memory peak cannot wait, so it may also take the margin of the containers without a limit."""
     unused = margin(capacity).less(kept_for_host(capacity)).memory
     return (capacity.ceiling or capacity.grantable) + Amount(memory=unused - unused % MARGIN_STEP_MIB)
+
+
+def _start_terms(work: UnitOfWork, request: PermitRequest, refused: set[str]) -> StartTerms | None:
+    """The requested terms, which also exclude the workloads that were refused here."""
+    if (
+        request.starts is None
+        or work.ledger.replaces_lost
+        or "memory_limit" in work.node(request.node).unsupported
+    ):
+        return None
+    excluded = tuple(sorted({*request.starts.excluded, *refused}))
+    return request.starts.model_copy(update={"excluded": excluded}) if len(excluded) <= PERMITTED_MAX else None
 
 
 def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> dict[str, Limits]:

@@ -25,6 +25,8 @@ def reason_of(change: InstantChange) -> str:
     if (change.after.memory_limit or 0) < (change.before.memory_limit or 0):
         used = "" if change.used_memory is None else f"it used only {MEMORY.words(change.used_memory)}"
         return listed("" if change.for_workload else "an unused raise went back", used)
+    if change.carried_over:
+        return "its last run needed that"
     if change.used_memory is not None:
         growth = f" and grew by {change.growth_mib_s} MiB/s" if change.growth_mib_s else ""
         return f"it used {MEMORY.words(change.used_memory)}{growth}"

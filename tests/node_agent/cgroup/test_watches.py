@@ -27,7 +27,7 @@ class Watched:
     def __init__(self, directory, monkeypatch):
         self.tree = crun_with_systemd(directory, {"cpu__max": "50000 100000", "memory__high": "max"}, {})
         self.kernel, self.notices, self.files = self.tree.reader(), queue.SimpleQueue(), []
-        self.kernel.watches.start(lambda: self.notices.put("written"), self.notices.put)
+        self.kernel.watches.start(lambda: self.notices.put("written"), lambda key, _cgroup: self.notices.put(key))
         real = paths.read_text
         for module in (paths, formats, reading, runqueue):
             monkeypatch.setattr(module, "read_text", lambda path: self.files.append(Path(path).name) or real(path))

@@ -209,6 +209,11 @@ class Catalog:
         named = (container for container in self.all() if container.name == workload)
         return next(named, self._containers.get(workload))
 
+    def last_known(self, container_id: str) -> Container | None:
+        """What Podman last said about a container, even if something has happened to it since."""
+        listed, inspected = self._containers.get(container_id), self._starts.get(container_id)
+        return replace(inspected, name=listed.name) if listed and inspected else inspected or listed
+
     def listed(self, *, fresh: bool) -> Sequence[Container]:
         """All containers. Unless `fresh`, from the cache if no event reported a change since the last listing."""
         if not fresh and self.complete:

@@ -145,7 +145,7 @@ def test_a_start_in_a_new_unit_is_told_and_its_watch_ends_with_it(tmp_path):
 
     kernel, begun = quadlet(tmp_path), []
     with closing(kernel.watches):
-        kernel.watches.start(lambda: None, begun.append)
+        kernel.watches.start(lambda: None, lambda key, _cgroup: begun.append(key))
         kernel.watch_starts()
         at_first, payload = watches(), tmp_path / f"sys/fs/cgroup/new.slice/nav.service/libpod-payload-{'c' * 64}"
         payload.mkdir(parents=True)

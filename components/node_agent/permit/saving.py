@@ -1,0 +1,79 @@
+"""Decides when the permit is written to its file. Flash wears, so a peak is no reason."""
+
+import math
+from functools import partial
+from typing import Final
+
+from components.common.component import Instant, Output
+from components.node_agent.permit.store import LastRun, PermitStore, StoredPermit
+from components.node_agent.work import Poller
+
+LASTS_S: Final = 60.0
+"""A change of the amounts is written when it has lasted this long. A failed write is repeated after this time."""
+NOTICEABLE: Final = 1 / 8
+"""The share by which the ceiling must change, or a need must grow."""
+
+
+class Saver:
+    """Writes beside the plan, so that a slow or full disk delays no raise."""
+
+    def __init__(self, store: PermitStore | None, node: str) -> None:
+        """Blocks. Without a `store`, the permit ends with the agent."""
+        found = store.load() if store else None
+        self.saved = self._wanted = found if found and found.terms.node == node else None
+        self.due_at = math.inf
+        self._store, self._poller = store, Poller("permit-file")
+
+    def follow(self, wanted: StoredPermit | None, now: Instant) -> list[Output]:
+        """Learn what the file should hold. A change of what is allowed is written at once."""
+        before, self._wanted = self._wanted, wanted
+        if self._store and _rights(wanted) != _rights(before):
+            self.due_at = now.monotonic
+        elif self._store and _is_outdated(self.saved, wanted):
+            self.due_at = min(self.due_at, now.monotonic + LASTS_S)
+        return self.tick(now)
+
+    def tick(self, now: Instant) -> list[Output]:
+        """Begin a write that is due."""
+        if now.monotonic < self.due_at or not self._poller.due(now):
+            return []
+        self.due_at = math.inf
+        if not _is_outdated(self.saved, self._wanted):
+            return []
+        return self._poller.poll(partial(self._save, self._wanted), partial(self._written, self._wanted))
+
+    def close(self, wanted: StoredPermit | None) -> None:
+        """Write what has changed. Blocks."""
+        if wanted != self.saved:
+            self._save(wanted)
+
+    def _save(self, wanted: StoredPermit | None) -> bool:
+        revokes = not _rights(self.saved).items() <= _rights(wanted).items()
+        return self._store is not None and self._store.save(wanted, revokes=revokes)
+
+    def _written(self, stored: StoredPermit | None, worked: bool, now: Instant) -> list[Output]:
+        if worked or (self.saved and not _rights(self.saved).items() <= _rights(stored).items()):
+            self.saved = stored if worked else None
+        return self.follow(self._wanted, now)
+
+
+def _rights(stored: StoredPermit | None) -> dict[str | None, object]:
+    if stored is None:
+        return {}
+    rights: dict[str | None, object] = {None: stored.terms.starts}
+    return rights | {name: (one.identity, one.bounds.most) for name, one in stored.workloads.items()}
+
+
+def _is_outdated(saved: StoredPermit | None, wanted: StoredPermit | None) -> bool:
+    if saved is None or wanted is None:
+        return saved is not wanted
+    return (
+        (saved.terms.starts, saved.workloads, saved.baselines)
+        != (wanted.terms.starts, wanted.workloads, wanted.baselines)
+        or not math.isclose(saved.terms.ceiling.memory, wanted.terms.ceiling.memory, rel_tol=NOTICEABLE)
+        or any(_has_grown(saved.runs.get(name, LastRun()), run) for name, run in wanted.runs.items())
+    )
+
+
+def _has_grown(before: LastRun, run: LastRun) -> bool:
+    return run.raised_to > before.raised_to or run.needed > (1 + NOTICEABLE) * before.needed

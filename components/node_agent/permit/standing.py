@@ -1,0 +1,161 @@
+"""The memory bounds of the runs that the permit does not name yet. Pure.
+
+A program can outgrow its limit before the control plane has heard of its start. So a known workload keeps its last
+bounds, and a new one gets those of its policy, if PolicyManager has the same settings. `StartTerms` ends both.
+"""
+
+from collections.abc import Mapping
+
+from components.common._starts import default_memory_max, policy_checksum, watches_memory
+from components.common.labels.merging import policy_for, stable_name, thresholds_for
+from components.common.messaging.pauses import Pause, pause_of
+from components.common.settings import PolicySettings, Settings
+from components.node_agent.identity import labelled_policy
+from components.node_agent.observing.observe import Observation
+from components.node_agent.permit.store import Identity, Known, LastRun, StoredPermit
+from components.node_agent.runtime import NO_LIMITS, Container
+from components.node_agent.watcher.plan import MEMORY
+from schemas.instant import PERMITTED_MAX, InstantBounds, MemoryBounds, Permit, StartTerms
+from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
+
+_OF_NO_BOOT = {"id": "", "ts": 0, "boot_id": 0, "generation": 0, "valid_ms": 0, "seq": 0}
+
+
+class StandingPermit:
+    """The part of the permits that outlasts a run, the agent and a boot."""
+
+    def __init__(self, settings: Settings, stored: StoredPermit | None) -> None:
+        self._settings, self._checksum, self._stored = settings, policy_checksum(settings), stored
+        self._policies: dict[tuple[str, str], tuple[OwnPolicy | None, PolicySettings | None, bool]] = {}
+        """The arguments and results of `_policy`. There may be thousands of policies to search."""
+
+    def stored(self, runs: Mapping[str, LastRun]) -> StoredPermit | None:
+        """What the next agent needs."""
+        if self._stored is None:
+            return None
+        kept = {name: run for name, run in runs.items() if run.raised_to and name in self._stored.workloads}
+        return self._stored.model_copy(update={"runs": kept})
+
+    def learn(self, permit: Permit, seen: Observation) -> None:
+        """Follow a permit from ResourceManager."""
+        before, starts = self._stored, permit.starts
+        if starts is None:
+            self._stored = None
+            return
+        known = dict(before.workloads) if before else {}
+        if before and _rules(before.terms.starts) != _rules(starts):
+            known, self._policies = {}, {}
+        containers = {one.id: one for one in seen.containers}
+        for bounds in permit.workloads:
+            container = containers.get(bounds.runtime_id)
+            if container and container.alive and bounds.memory and bounds.most.memory_limit:
+                last = known.pop(bounds.workload_id, None)
+                of_memory = bounds.model_copy(update={"most": bounds.most.only([MEMORY]), "least_cpu": None})
+                known[bounds.workload_id] = Known(identity=_identity(container, last), bounds=of_memory)
+        known = {name: known[name] for name in list(known)[-PERMITTED_MAX:] if name not in starts.excluded}
+        baselines = _baselines(seen, known)
+        # Containers stop one by one before a reboot. So only a start shows that the others no longer belong here.
+        if before and baselines.keys() <= before.baselines.keys():
+            baselines = before.baselines | baselines
+        self._stored = StoredPermit(
+            version=1,
+            terms=permit.model_copy(update={**_OF_NO_BOOT, "workloads": (), "owed": None}),
+            node_memory=seen.total.memory,
+            workloads=known,
+            baselines=baselines,
+            runs={},
+        )
+
+    def checked(self, permit: Permit, seen: Observation) -> Permit:
+        """The stored permit for the node as it is now, with room for the containers that have not started yet."""
+        if (stored := self._stored) is None:
+            return permit
+        started = {one.container.name for one in seen.samples if one.reading}
+        awaited = sum(mib for name, mib in stored.baselines.items() if name not in started)
+        lost = max(0, stored.node_memory - seen.total.memory)
+        return permit.model_copy(update={"ceiling": permit.ceiling.less(Amount(memory=awaited + lost))})
+
+    def completed(self, permit: Permit, seen: Observation) -> Permit:
+        """The permit, with bounds for the running containers that it does not name."""
+        named, there = {one.runtime_id for one in permit.workloads}, {one.id for one in seen.containers}
+        self._policies = {key: one for key, one in self._policies.items() if key[0] in there}
+        further = filter(
+            None, (self.bounds(one, seen) for one in seen.containers if one.alive and one.id not in named)
+        )
+        return permit.model_copy(update={"workloads": (*permit.workloads, *further)[:PERMITTED_MAX]})
+
+    def bounds(self, container: Container, seen: Observation) -> InstantBounds | None:
+        """The bounds that a container starts with; None: it must wait for a permit that names it."""
+        stored, name = self._stored, container.name
+        if stored is None or (starts := stored.terms.starts) is None or name in starts.excluded or container.infra:
+            return None
+        known = stored.workloads.get(name)
+        identity = _identity(container, known)
+        labels = seen.member_labels.get(container.id) or identity.labels
+        policy, is_watched = self._policy(container, labels, starts)
+        pauses = tuple(Pause(one.paused, None, one.workload) for one in starts.pauses)
+        if policy is None or pause_of(pauses, stored.terms.node, name, stable_name(labels)):
+            return None
+        if known and known.identity == identity:
+            most = known.bounds.most.at_most(policy.max).only([MEMORY])
+            return known.bounds.model_copy(update={"runtime_id": container.id, "most": most})
+        created = (identity.created_with or NO_LIMITS).memory_limit
+        if not (created and is_watched and starts.policy_checksum == self._checksum):
+            return None
+        maximum = policy.max.memory_limit or default_memory_max(policy, created) or seen.total.memory
+        if (maximum := min(maximum, seen.total.memory)) <= created:
+            return None
+        return InstantBounds(
+            workload_id=name,
+            runtime_id=container.id,
+            most=Limits(memory_limit=maximum),
+            factor=policy.factor,
+            memory=MemoryBounds(),
+            priority=policy.priority,
+        )
+
+    def _policy(
+        self, container: Container, labels: OwnPolicy | None, starts: StartTerms
+    ) -> tuple[PolicySettings | None, bool]:
+        """The agent's own policy for it, unless it forbids instant raises, and whether memory is watched."""
+        key = (container.id, container.name)
+        if key not in self._policies or self._policies[key][0] != labels:
+            settings = self._settings.in_mode(starts.mode)
+            policy, switches = policy_for(settings, container.name, labels), settings.policy_manager
+            is_barred = labels is not None and (labels.untouchable or MEMORY in labels.held)
+            instant = policy.instant if "instant" in policy.model_fields_set else switches.instant
+            allows = instant and not (policy.observe or switches.observe or is_barred)
+            is_watched = watches_memory(thresholds_for(settings, container.name, labels))
+            self._policies[key] = (labels, policy if allows else None, is_watched)
+        return self._policies[key][1:]
+
+
+def _rules(starts: StartTerms | None) -> object:
+    return starts and (starts.policy_checksum, starts.mode)
+
+
+def _identity(container: Container, known: Known | None) -> Identity:
+    """Podman 5.1 and later report updated limits as the created ones, so a container keeps those first seen."""
+    created = container.created_with
+    if known and known.bounds.runtime_id == container.id:
+        if created is None:  # it was not inspected, so its annotations are missing too
+            return known.identity
+        created = known.identity.created_with or created
+    return Identity(image_id=container.image_id, created_with=created, labels=labelled_policy(container))
+
+
+def _baselines(seen: Observation, known: Mapping[str, Known]) -> dict[str, int]:
+    """Those of the running containers. The members of a pod without limits of their own count its limit once."""
+    found, counted = {}, set[str]()
+    for sample in seen.samples:
+        container, reading = sample.container, sample.reading
+        if reading is None or (limit := reading.limits.memory_limit) is None:
+            continue
+        last = known.get(container.name)
+        floor = last.bounds.memory.floor if last and last.bounds.memory else None
+        own = floor or (container.created_with or NO_LIMITS).memory_limit
+        parents = {one.id for one in reading.groups if one.limits.memory_limit == limit}
+        found[container.name] = own or (0 if parents & counted else limit)
+        counted |= set() if own else parents
+    return found

@@ -1,0 +1,111 @@
+"""The file that keeps the permit across restarts of the agent and of the machine."""
+
+import logging
+import os
+import threading
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Literal
+
+from pydantic import Field, ValidationError
+
+from schemas.instant import PERMITTED_MAX, InstantBounds, Permit
+from schemas.labels import OwnPolicy
+from schemas.limits import Limits
+from schemas.message import Count, Frozen, Name
+
+_log = logging.getLogger(__name__)
+
+FILE_NAME: Final = "permit.json"
+BYTES_MAX: Final = 4 << 20
+
+
+class Identity(Frozen):
+    """A re-created container is the same workload if it has the same name and all of this."""
+
+    image_id: str
+    created_with: Limits | None = None
+    labels: OwnPolicy | None = None
+
+
+class Known(Frozen):
+    """A workload's last memory bounds, and the container that they were granted to."""
+
+    identity: Identity
+    bounds: InstantBounds
+
+
+class LastRun(Frozen):
+    """What a run leaves to the next one, in MiB."""
+
+    needed: Count = 0
+    """Its highest usage, unless its limit has stepped back below that since."""
+    raised_to: Count = 0
+    """The highest limit that the watcher gave to its container. Podman 5.1 and later may start it with that."""
+
+
+class StoredPermit(Frozen):
+    """The content of the file."""
+
+    version: Literal[1]
+    terms: Permit
+    """The last permit, without its workloads."""
+    node_memory: Count
+    """The node's size in MiB when the ceiling was granted."""
+    workloads: dict[Name, Known] = Field(max_length=PERMITTED_MAX)
+    baselines: dict[Name, Count]
+    """The memory of the containers that last ran together."""
+    runs: dict[Name, LastRun]
+
+
+class PermitStore:
+    """Thread-safe. Its methods block, and log a failure."""
+
+    def __init__(self, directory: Path) -> None:
+        self._path, self._lock = directory / FILE_NAME, threading.Lock()
+
+    def load(self) -> StoredPermit | None:
+        """None: there is no usable file."""
+        try:
+            with self._path.open("rb") as file:
+                return StoredPermit.model_validate_json(file.read(BYTES_MAX))
+        except FileNotFoundError:
+            return None
+        except OSError as error:
+            why = str(error)
+        except ValidationError as error:
+            first = error.errors()[0]
+            why = f"{'.'.join(map(str, first['loc']))[:200]} {first['msg']}".strip()
+        _log.warning("%s is unreadable (%s); instant raises begin with the next permit", self._path, why)
+        return None
+
+    def save(self, stored: StoredPermit | None, *, revokes: bool = False) -> bool:
+        """Replace or remove the file. Returns whether that worked.
+
+        If the new content `revokes` something and cannot be written, the old file is removed.
+        """
+        with self._lock:
+            try:
+                self._replace(stored)
+            except OSError as error:
+                _log.warning("cannot store the permit, so the next boot may have to wait for a new one: %s", error)
+                if revokes:
+                    with suppress(OSError):
+                        self._replace(None)
+                return False
+        return True
+
+    def _replace(self, stored: StoredPermit | None) -> None:
+        if stored is None:
+            self._path.unlink(missing_ok=True)
+        else:
+            with (fresh := self._path.with_suffix(".new")).open("w", encoding="utf-8") as file:
+                file.write(stored.model_dump_json(exclude_none=True))
+                file.flush()
+                os.fsync(file.fileno())
+            fresh.replace(self._path)
+        directory = os.open(self._path.parent, os.O_RDONLY)
+        try:
+            os.fsync(directory)
+        finally:
+            os.close(directory)
