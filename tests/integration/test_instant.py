@@ -219,7 +219,7 @@ def test_a_permit_expires_only_if_the_control_plane_is_there_and_does_not_renew_
 def test_a_stray_permit_does_not_shut_the_real_ones_out(generation, caplog):
     car = SmallNode()
     car.serve("a")
-    car.publish(car.all(Permit)[-1].model_copy(update={"generation": generation, "workloads": ()}))
+    car.publish(car.all(Permit)[-1].model_copy(update={"generation": generation, "workloads": (), "starts": None}))
     assert ("refused a permit" in caplog.text) == ("a" in car.permitted()) == (generation == 2**53)
     car.serve("b")
     assert car.permitted().keys() == {"a", "b"}

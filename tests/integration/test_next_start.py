@@ -276,3 +276,22 @@ def test_a_raise_that_has_stepped_back_is_not_carried_over(node):
     node.fill("db", 5)
     node.idle(150)
     assert node.restart("db") == 32
+
+
+def test_a_kill_counts_as_reaching_the_limit_although_no_reading_saw_that(node):
+    node.create("app")
+    assert node.fill("app", 60) and node.memory("app") == 128
+    node.runtime.oom_kill("app")
+    node.changed()
+    node.wait(0.25)
+    assert node.restart("app") == 128
+
+
+def test_a_remembered_floor_does_not_undercut_a_later_manual_limit(node):
+    del node.components[2]  # PolicyManager
+    node.create("db")
+    node.wait(10)
+    node.scale("db", memory_limit=300)
+    node.idle(150)
+    assert node.bounds("db") and node.memory("db") == 300
+    assert all(one.before.memory_limit != 300 for one in node.all(InstantChange))

@@ -122,7 +122,7 @@ class Permits:
         """Learn the containers of a snapshot."""
         self._seen = (seen, now.epoch_ms)
         self._runs.note_kills(seen)
-        shown = {(one.container.id, one.container.pid) for one in seen.samples if one.reading}
+        shown = _runs_in(seen)
         ended = {one.id for one in seen.ended}
         self._early = {
             key: (sample, at)
@@ -133,7 +133,8 @@ class Permits:
 
     def on_run(self, run: RunBegins, now: Instant) -> list[Output]:
         """Watch a run from its beginning."""
-        if self._permit is None or self._permit.starts is None:
+        is_shown = self._seen is not None and (run.container.id, run.container.pid) in _runs_in(self._seen[0])
+        if self._permit is None or self._permit.starts is None or is_shown:
             return []
         self._early[run.container.id] = (ContainerSample(run.container, run.reading), now.monotonic)
         return self._plan_again(now)
@@ -241,3 +242,7 @@ class Permits:
         )
         before, self.status = self.status, status
         return [] if status == before else [status]
+
+
+def _runs_in(seen: Observation) -> set[tuple[str, int]]:
+    return {(one.container.id, one.container.pid) for one in seen.samples if one.reading}

@@ -112,7 +112,7 @@ def _start_limit(run: _Run, bounds: InstantBounds) -> int | None:
         return None
     created = (run.origin[1] or NO_LIMITS).memory_limit or run.first_limit
     limit = bounds.memory.floor or created
-    while limit < run.inherited:
+    while limit < min(run.inherited, bounds.most.memory_limit or 0):
         limit = max(limit + 1, math.ceil(limit * bounds.factor))
     is_unused_raise = max(limit, created) < run.first_limit <= run.raised_to and bounds.memory.restore_after_s
     is_due = run.inherited > run.first_limit or is_unused_raise

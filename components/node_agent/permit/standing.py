@@ -27,6 +27,7 @@ class StandingPermit:
 
     def __init__(self, settings: Settings, stored: StoredPermit | None) -> None:
         self._settings, self._checksum, self._stored = settings, policy_checksum(settings), stored
+        self._identities: dict[str, tuple[Container, Identity]] = {}
         self._policies: dict[tuple[str, str], tuple[OwnPolicy | None, PolicySettings | None, bool]] = {}
         """The arguments and results of `_policy`. There may be thousands of policies to search."""
 
@@ -52,7 +53,7 @@ class StandingPermit:
             if container and container.alive and bounds.memory and bounds.most.memory_limit:
                 last = known.pop(bounds.workload_id, None)
                 of_memory = bounds.model_copy(update={"most": bounds.most.only([MEMORY]), "least_cpu": None})
-                known[bounds.workload_id] = Known(identity=_identity(container, last), bounds=of_memory)
+                known[bounds.workload_id] = Known(identity=self._identity(container, last), bounds=of_memory)
         known = {name: known[name] for name in list(known)[-PERMITTED_MAX:] if name not in starts.excluded}
         baselines = _baselines(seen, known)
         # Containers stop one by one before a reboot. So only a start shows that the others no longer belong here.
@@ -80,6 +81,7 @@ class StandingPermit:
         """The permit, with bounds for the running containers that it does not name."""
         named, there = {one.runtime_id for one in permit.workloads}, {one.id for one in seen.containers}
         self._policies = {key: one for key, one in self._policies.items() if key[0] in there}
+        self._identities = {key: one for key, one in self._identities.items() if key in there}
         further = filter(
             None, (self.bounds(one, seen) for one in seen.containers if one.alive and one.id not in named)
         )
@@ -91,7 +93,7 @@ class StandingPermit:
         if stored is None or (starts := stored.terms.starts) is None or name in starts.excluded or container.infra:
             return None
         known = stored.workloads.get(name)
-        identity = _identity(container, known)
+        identity = self._identity(container, known)
         labels = seen.member_labels.get(container.id) or identity.labels
         policy, is_watched = self._policy(container, labels, starts)
         pauses = tuple(Pause(one.paused, None, one.workload) for one in starts.pauses)
@@ -115,6 +117,21 @@ class StandingPermit:
             priority=policy.priority,
         )
 
+    def _identity(self, container: Container, known: Known | None) -> Identity:
+        """Podman 5.1 and later report updated limits as the created ones, so those first seen count."""
+        if known and known.bounds.runtime_id == container.id and known.identity.created_with:
+            if container.created_with is None:  # it was not inspected, so its annotations are missing too
+                return known.identity
+            created: Limits | None = known.identity.created_with
+        else:
+            created = container.created_with
+        if (cached := self._identities.get(container.id)) is None or cached[0] != container:
+            identity = Identity(
+                image_id=container.image_id, created_with=created, labels=labelled_policy(container)
+            )
+            cached = self._identities[container.id] = (container, identity)
+        return cached[1]
+
     def _policy(
         self, container: Container, labels: OwnPolicy | None, starts: StartTerms
     ) -> tuple[PolicySettings | None, bool]:
@@ -133,16 +150,6 @@ class StandingPermit:
 
 def _rules(starts: StartTerms | None) -> object:
     return starts and (starts.policy_checksum, starts.mode)
-
-
-def _identity(container: Container, known: Known | None) -> Identity:
-    """Podman 5.1 and later report updated limits as the created ones, so a container keeps those first seen."""
-    created = container.created_with
-    if known and known.bounds.runtime_id == container.id:
-        if created is None:  # it was not inspected, so its annotations are missing too
-            return known.identity
-        created = known.identity.created_with or created
-    return Identity(image_id=container.image_id, created_with=created, labels=labelled_policy(container))
 
 
 def _baselines(seen: Observation, known: Mapping[str, Known]) -> dict[str, int]:
