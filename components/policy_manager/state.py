@@ -219,7 +219,7 @@ class State:
             node_moves_memory=node.moves_memory(workload),
             lacks_memory=partial(node.lacks_memory, workload, at),
             can_free_memory=partial(node.can_free_memory, workload, at),
-            running_since=at if workload.stopped else workload.started_at,
+            running_since=at if workload.stopped else workload.running_since,
             pool_is_low=node.pool_is_low,
             fills_memory=workload.fills_memory(at),
             default_weight=node.default_weight,

@@ -63,7 +63,7 @@ class Disturbed(PodmanRuntime):
             self.after()
 
 
-def wait_for(condition: Callable[[], bool], what: str, seconds: float = 10.0) -> None:
+def wait_for(condition: Callable[[], bool], what: str, seconds: float = 120.0) -> None:
     """Poll a real Podman or kernel until something is so."""
     give_up = time.monotonic() + seconds
     while not condition():

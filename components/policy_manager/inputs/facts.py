@@ -92,7 +92,7 @@ class Facts:
     lacks_memory: Callable[[], bool] = lambda: False
     can_free_memory: Callable[[], bool] = lambda: False
     running_since: float = -math.inf
-    """When the container's present run was first seen, or `now` if it does not run."""
+    """When the container's present run began, or `now` if it does not run."""
     pool_is_low: bool = False
     """Whether an agent of release 0.6.0 has too little free memory for the next instant peak."""
     fills_memory: bool = False

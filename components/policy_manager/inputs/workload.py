@@ -65,6 +65,8 @@ class Workload:
     """When the agent last answered a status request. Only then does `report` have an up-to-date peak need."""
     started_at: float = LONG_AGO
     """When the container was first seen running."""
+    running_since: float = LONG_AGO
+    """When the container's present run began, which may be before PolicyManager started."""
     sample: ContainerUse | None = None
     sampled_at: float = LONG_AGO
     fills_memory_at: float = LONG_AGO

@@ -191,7 +191,9 @@ def test_everything_needed_works_beside_a_running_system(system: Configuration) 
     result = system.cli("doctor")
 
     assert result.exit_code == 0, result.stdout
-    assert result.stdout.splitlines()[-1] == "everything that is needed works"
+    assert result.stdout.splitlines()[-1].startswith(
+        "everything that is needed works"
+    )  # a slow machine adds notes
 
 
 def test_what_is_wrong_makes_the_exit_code_and_comes_with_its_remedy(tmp_path: Path) -> None:

@@ -100,7 +100,7 @@ def test_more_memory_does_not_wait():
 
 
 def test_a_call_that_would_kill_is_not_made_at_its_deadline_either():
-    app = App(lambda seconds: 10 + 100 * seconds)
+    app = App(lambda seconds: 10 + 50 * seconds)
     app.procedure._call_s = app.runtime.call_s = 16.0
     app.sleep(0.6)
     result, _ = app.update(cpu_limit=800)

@@ -70,10 +70,11 @@ def test_a_stream_that_is_long_silent_is_opened_anew_and_nothing_is_called_lost(
 def test_podman_6_names_the_container_as_the_actor_and_tells_of_the_oom_kill(tmp_path):
     podman = NewerPodman(tmp_path, "6.0.0")
     attributes = {"name": "job", "containerExitCode": "137", "oomKilled": "true"}
+    runtime = PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path)
     podman.events = [
         {"Actor": {"ID": "j1", "Attributes": attributes}, "Action": "died", "timeNano": time.time_ns()}
     ]
-    watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path))
+    watched = Watched(runtime)
     watched.until(ContainersChanged)
     watched.stop()
     podman.close()

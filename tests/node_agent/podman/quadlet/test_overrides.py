@@ -123,6 +123,7 @@ def test_memory_in_use_is_not_taken_away(unit):
     unit.edit("MemoryMax=50M")
     assert (*unit.review().overrides.values(), unit.has["MemoryMax"]) == ("memory_limit", 200 * MIB)
     (unit.root / "sys/fs/cgroup" / UNIT / "memory.current").write_text(str(40 * MIB))
+    (unit.root / "sys/fs/cgroup" / UNIT / "memory.stat").write_text(f"anon {40 * MIB}\n")
     assert (unit.review().overrides, unit.has["MemoryMax"]) == ({}, 50 * MIB)
 
 
