@@ -270,9 +270,11 @@ def test_a_service_that_stays_above_its_created_limit_was_saved_and_depends_on_p
 
 @pytest.mark.extended
 @pytest.mark.parametrize("options", [[], ["--rm"]])
-def test_a_short_job_was_saved(own_podman, options):
+@pytest.mark.parametrize("idle_s", [0, 4])
+def test_a_short_job_was_saved(own_podman, options, idle_s):
     with system_on(own_podman) as system:
-        script, labels = GROWS + "time.sleep(4); grow(110, 800, 0.1)", {"piriscale.class": "background"}
+        await_permit(system, Program(own_podman, "web").name)
+        script, labels = GROWS + f"time.sleep({idle_s}); grow(110, 800, 0.1)", {"piriscale.class": "background"}
         programs.python(own_podman, "job", script, cpus=1, memory_mib=BASELINE, labels=labels, options=options)
         printed(system, "3 s or less", "history")
         text = printed(system, "job on bench-1 peaked at 11", "why", "job")

@@ -137,7 +137,9 @@ def test_its_own_cpu_limit(system, podman):
 
 def test_its_memory(system, podman):
     # More CPU than one thread can use: a throttled start would be a second cause.
-    box = programs.python(podman, "heap", GROWS, cpus=1.5, memory_mib=64, labels=THRESHOLD)
+    # An instant raise would come before the memory is short; test_truth.py has that case.
+    labels = THRESHOLD | {"piriscale.instant": "false"}
+    box = programs.python(podman, "heap", GROWS, cpus=1.5, memory_mib=64, labels=labels)
     with late(system, "heap", slow_until_changed(lambda: box.memory)):
         why(system, "heap", "MEMORY_LIMIT", "RECOVERED")
 
