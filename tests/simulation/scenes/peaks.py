@@ -11,7 +11,7 @@ from tests.simulation.truth import Mood
 
 def peak_overtakes_a_raise(stage: Stage) -> Script:
     """A neighbour's peak takes what was granted: once before the command arrives, once during its write."""
-    stage.hold("/update")
+    stage.hold("/update", "n1/permit")
     stage.ask("w2", memory=2800)
     yield "/update"
     yield from stage.peak(MEMORY, steps=2)
@@ -124,11 +124,14 @@ def peaks_overlap(stage: Stage) -> Script:
 def systemd_reloads_during_peaks(stage: Stage) -> Script:
     """Systemd writes its values again before Podman knows of a raise, a dead agent's raise, or a decrease."""
     stage.hold("resources/reconcile")
-    for name in ("w1", "w2"):
-        stage.system.peaks.loads["n1"].grow(name, 1.5, 600, lasts_s=12)
-        yield 8 if name == "w2" else 3
-        stage.kernel.reload_systemd()
-        stage.agent.kill_between("WatcherChanged", 1)
+    load = stage.system.peaks.loads["n1"]
+    load.grow("w1", 1.5, 600, lasts_s=12)
+    yield 3
+    stage.kernel.reload_systemd()
+    stage.agent.kill_between("WatcherChanged", 1)
+    load.grow("w2", 1.5, 600, lasts_s=12)
+    yield 8
+    stage.kernel.reload_systemd()
     stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=1900), Amount(cpu=100, memory=100))
     yield 25
     stage.kernel.reload_systemd()
