@@ -85,7 +85,7 @@ def uncovered(kernels: Mapping[str, Kernel], ledger: Any, released: set[Key]) ->
             continue  # a new ledger grants nothing there
         for truth in kernel.containers_by_name.values():
             if truth.running and (truth.ours or kernel.writing):
-                forced = [truth.limits.only(set(truth.ours))]
+                forced = [truth.limits.only(truth.ours.keys() - truth.of_watcher)]
                 forced += [_commanded(w) for w in kernel.writing if w.truth is truth]
                 key = known_as(ledger, node, truth)
                 if key not in released or (key in ledger.workloads and ledger.workloads[key].managed):
@@ -119,4 +119,4 @@ def _commanded(write: Write) -> Limits:
     """The part of a write that ResourceManager has asked for."""
     if write.order is None or write.order.generation is None:
         return Limits()
-    return write.changes.only(write.changes.by_name.keys() - write.kept)
+    return write.changes.only(write.changes.by_name.keys() - write.kept - write.of_watcher)

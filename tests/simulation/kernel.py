@@ -275,6 +275,7 @@ class Kernel(ContainerRuntime):
         order, deadline = getattr(call, "order", None), getattr(call, "deadline", None)
         write = Write(self.node, truth, changes, order, self.origin, deadline, call=call, began_at=self.world.now)
         write.foreseen = self._monitor.survival.foreseen(self, truth, self._call_s)
+        write.of_watcher = frozenset(name for name, one in truth.instant.items() if one[0] == changes.number(name))
         truth.may_have(changes)
         if self.stores:
             write.repeated = truth.limits.only(ROOMS.keys() - changes.by_name.keys())
@@ -409,6 +410,7 @@ class Kernel(ContainerRuntime):
             with self.writes(truth, "Podman", write.foreseen):
                 truth.cgroups.update(write.repeated.merged(applied))
             self._monitor.instant.told(write, applied)
+            truth.of_watcher = write.of_watcher
             self._attribute(truth, write.order, applied.only(applied.by_name.keys() - write.kept))
 
     def write_ahead(self, truth: Truth, order: UpdateRequest) -> None:

@@ -80,10 +80,9 @@ class Survival:
 
     def _keeps(self, kernel, truth):
         """The most memory that a neighbour may keep. The rest of its limit is an unused raise."""
-        limit, is_known = (
-            truth.limits.memory_limit or 0,
-            truth.changed_at + SEEN_S < self._permits.known_until(kernel),
-        )
+        # A limit that the watcher has not set may be a new baseline, until a permit has taken it into account.
+        is_known = max(truth.changed_at, kernel.process.runs_since) + SEEN_S < self._permits.known_until(kernel)
+        limit = truth.limits.memory_limit or 0
         if self._is_in_call(kernel, truth) or not is_known:
             limit = max(limit, truth.highest_limit)
         elif not truth.running:

@@ -16,6 +16,7 @@ from components.common.settings import (
 )
 from components.common.shell.status import client_id_of
 from components.node_agent.agent import NodeAgent
+from components.node_agent.permit.store import PermitStore
 from components.node_agent.runtime import ContainersChanged
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.storage.journal import Journal as PolicyJournal
@@ -258,6 +259,7 @@ class System:
                 born_with = born_with.merged(Limits(cpu_shares=USUAL))
             kernel.create(f"w{number}", "image-a", born_with, Amount(cpu=rng.choice((100, 300)), memory=100))
         store = MemoryStore()
+        (self.directory / node).mkdir()
         watcher = self.peaks.add_watcher(kernel)
         machine = Machine(node, keeps_monotonic=True)
 
@@ -281,6 +283,7 @@ class System:
                 node_use=_idle,
                 clock=lambda: process.now().monotonic,
                 pool=watcher.pool_for_agent(),
+                permit_store=PermitStore(self.directory / node),
             )
 
         self.agents[node] = self._process(f"agent {node}", machine, build)

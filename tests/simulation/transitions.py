@@ -343,6 +343,13 @@ class Transitions:
         before, given = (old.desired or Limits()).by_name, self._system.kernels[key[0]].given
         for name, value in (new.desired or Limits()).by_name.items():
             instant = (new.runtime_id, name, value) in self._system.monitor.instant.values
+            # A restart ends an instant raise of memory, so the baseline is desired again.
+            ended = (
+                name == "memory_limit"
+                and old.confirmed_start != new.start
+                and (old.instant or Limits()).memory_limit
+            )
+            instant = instant or (ended and value == new.baselines[name].value)
             if before.get(name) != value and (key[1], name, value) not in given and not instant:
                 self._fail("12 (lost limits return)", f"{key}: {name} {value} was adopted, nobody gave it")
 

@@ -52,6 +52,8 @@ class Truth:
     """Generation of our write that each limit in force comes from; absent: not from us."""
     instant: dict[str, tuple[int, float]] = field(default_factory=dict)
     """The value and the time of each instant change that the runtime was not told of as a desired limit."""
+    of_watcher: frozenset[str] = frozenset()
+    """See `Write.of_watcher`, for the last write that took effect."""
     throttled_us: int = 0
     changed_at: float = 0.0
     """When it last started or stopped, or got another memory limit from somebody else than the watcher."""
@@ -102,6 +104,8 @@ class Write:
     """Whether its caller gave up waiting for it."""
     call: Any = None
     """The greenlet of the agent's update."""
+    of_watcher: frozenset[str] = frozenset()
+    """The limits for which it only repeats an instant value. That may not be allocated yet."""
     began_at: float = 0.0
     foreseen: float = 0.0
     """The memory usage that the agent had to expect at the end of the call."""
