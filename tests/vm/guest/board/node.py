@@ -38,7 +38,6 @@ def _watcher():
 
 def leak(stage, host_mib):
     """A service leaks beside a large store that piriscale does not manage."""
-    stage.await_empty_node()
     store = stage.service("store", 1000, restarting("grow inf 900"), label="role=store")
     leaking = stage.service("leak", 128)
     stage.await_watched(leaking.name)

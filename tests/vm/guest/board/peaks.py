@@ -21,7 +21,6 @@ def six_services(stage, *, writers=False):
 
 def overlap(stage, seed, writers):
     peaks, kills = load.draw(seed), system.kills()
-    stage.await_empty_node()
     services = six_services(stage, writers=writers)
     ballast_mib = stage.leave_only(load.NODE_MIB)
     before = system.cpu_s()
@@ -52,7 +51,6 @@ def overlap(stage, seed, writers):
 
 def reload(stage, broker):
     """After a reload, systemd writes the limits of all scopes again when the next container starts."""
-    stage.await_empty_node(except_mib=512)
     services = [stage.service(f"grower{number}", 64) for number in range(3)]
     stage.await_watched(*(one.name for one in services))
     if not broker:
@@ -72,7 +70,6 @@ def reload(stage, broker):
 
 def hidden_usage(stage, order, line):
     """A service holds 20 MiB that the list of anonymous pages lacks, but this line of memory.stat has."""
-    stage.await_empty_node(except_mib=1024)
     options = ["--cap-add=IPC_LOCK", "--cap-add=SYS_RESOURCE"]
     service = stage.service("holder", 64, restarting(f"{order} 20"), options=options)
     stage.await_watched(service.name)
@@ -82,7 +79,6 @@ def hidden_usage(stage, order, line):
 
 def swap(stage):
     """Part of a raised service is swapped out. A neighbour then wants more than the node has left."""
-    stage.await_empty_node()
     file = stage.folder / "swap"
     run("mkswap", "--file", "--size=512M", file)
     run("swapon", file)

@@ -51,7 +51,6 @@ def define(_stage, mib, ordered):
 
 
 def fill(stage):
-    stage.await_empty_node(except_mib=1024)
     DATA.mkdir()
     (DATA / "redis.conf").write_text('port 0\nunixsocket /data/socket\ndir /data\nsave ""\nrdbcompression no\n')
     AWAKE.write_text(AWAKE_TEXT)

@@ -98,12 +98,6 @@ class Stage(contextlib.ExitStack):
         program.stdout.readline()
         return program
 
-    def await_empty_node(self, except_mib=0):
-        """The removed containers of the last scene keep their capacity for five minutes."""
-        until(lambda: self.last(CAPACITY), "the capacity is known")
-        until(lambda: self.last(CAPACITY)["allocated"]["memory"] <= except_mib, "the node is empty", 400)
-        self.began = time.time()
-
     def leave_only(self, mib):
         """Let an idle container hold the node's memory, except for this much. Returns what it holds."""
         # The ceiling follows the host's usage in steps. After a forced step, the next one is far away.
