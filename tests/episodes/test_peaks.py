@@ -108,6 +108,14 @@ def test_the_episode_that_saw_the_peak_coming_is_no_second_entry(drive):
     assert len(drive.json("history", "--episodes")["episodes"]) == 1, "scripts keep their row"
 
 
+def test_a_rescue_comes_before_lateness_without_a_cause(drive):
+    drive.degrade()
+    play(drive, demand("NONE"), 183)
+    drive.recover()
+    first, *rest = drive.text("why", "web")
+    assert RESCUE in first and "also late for 4.5 s: nothing of its own is short" in rest
+
+
 def test_why_explains_the_later_of_a_peak_and_an_episode(drive):
     play(drive, 183, *CALM)
     drive.relieved_episode()

@@ -137,11 +137,10 @@ def test_its_own_cpu_limit(system, podman):
 
 def test_its_memory(system, podman):
     # More CPU than one thread can use: a throttled start would be a second cause.
-    # An instant raise would come before the memory is short; test_truth.py has that case.
-    labels = THRESHOLD | {"piriscale.instant": "false"}
-    box = programs.python(podman, "heap", GROWS, cpus=1.5, memory_mib=64, labels=labels)
+    box = programs.python(podman, "heap", GROWS, cpus=1.5, memory_mib=64, labels=THRESHOLD)
     with late(system, "heap", slow_until_changed(lambda: box.memory)):
-        why(system, "heap", "MEMORY_LIMIT", "RECOVERED")
+        assert "look into the application" not in printed(system, "raised in time", "why", "heap")
+        assert json.loads(cli(system, "why", "heap", "--json").stdout)["cause"] == "MEMORY_LIMIT"
 
 
 def printed(system, words, *command):

@@ -57,12 +57,14 @@ def outranks(peak: MemoryPeak, episode: Episode | None) -> bool:
     """Whether `why` explains this peak instead of the last episode.
 
     A program that fills memory is often throttled for a moment. That matters less than its rescue, unless it goes
-    on or the program's own metric has suffered.
+    on or the program's own metric has suffered from a measured cause.
     """
     if episode is None or is_part_of(episode, peak):
         return True
     if episode.state is EpisodeState.OPEN:
         return False
     if episode.covers(peak.since):
-        return not (episode.killed or (episode.worst and episode.worst.is_app_metric))
+        return not (
+            episode.killed or (episode.worst and episode.worst.is_app_metric and episode.cause_is_measured)
+        )
     return episode.since < peak.since

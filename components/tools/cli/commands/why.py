@@ -277,7 +277,7 @@ def _past_answer(
 def _peak_answer(key: Key, peak: MemoryPeak, episode: Episode | None) -> Answer:
     """Explain a rescue. `episode` was open at the same time."""
     lines = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)]
-    if episode is not None and episode.cause_is_measured and not is_part_of(episode, peak):
+    if episode is not None and not is_part_of(episode, peak):
         lines.append(("also", f"{how_long(episode)}: {cause_of(episode)}"))
     remedy = Remedy(
         "see the limits that it would need without raises",
