@@ -330,13 +330,13 @@ def _capacity_gauges(live: Live) -> Iterator[Metric]:
             )
     yield gauges(
         "piriscale_node_host_memory_bytes",
-        "Memory that is used outside the containers and cannot be reclaimed; absent: not known",
+        "Memory that is used outside the containers and cannot be reclaimed, bytes; absent: not known",
         ("node",),
         (((node,), room.host_usage * BYTES_PER_MIB) for node, room in live.capacities.items() if room.host_usage),
     )
     yield gauges(
         "piriscale_node_memory_left_bytes",
-        "Memory for automatic raises: what is available, less what the host needs beyond the reserve",
+        "Memory for automatic raises, bytes: what is available, less what the host needs beyond the reserve",
         ("node",),
         (((node,), left(room).memory * BYTES_PER_MIB) for node, room in live.capacities.items()),
     )
