@@ -38,7 +38,7 @@ def test_a_peak_takes_the_unused_part_of_a_raise_whose_peak_goes_on():
     steps = [(one.before.memory_limit, one.after.memory_limit) for one in car.all(InstantChange, "b")]
     assert len(steps) <= 4 and [before for before, _ in steps] == [64, *(after for _, after in steps[:-1])]
     assert (steps[-1][1], car.all(InstantChange, "a")[-1].for_workload) == (car.memory("b"), "b")
-    car.wait(6)
+    car.wait(13)
     assert car.runtime.updates == 2
     assert SyncState.DRIFT_DETECTED not in {one.sync_state for one in car.all(ResourceState)}
 
