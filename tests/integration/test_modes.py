@@ -109,3 +109,16 @@ def test_a_mode_does_not_bring_the_baseline_of_the_policy_into_force(node):
     vehicle = node(policy=[POLICIES[0] | {"baseline": {"cpu": "300m"}}, {"baseline": {"cpu": "300m"}}])
     vehicle.add("media", 500, needs=10)
     assert [enter(vehicle, mode) for mode in ("parking", None)] == [200, 500]
+
+
+def test_the_watcher_leaves_the_cpu_of_a_minimum_that_is_on_its_way(queues):
+    car = queues(policy=[{"workload": "camera", "mode": "driving", "min": {"cpu": "800m"}}])
+    car.serve("camera", load=0.02)
+    greedy = car.serve("greedy", 800, {"class": "service"}, threshold_ms=None, threads=2, load=0.02)
+    car.wait(5)
+    car.update_s = 1.0
+    car.enter("driving")
+    car.until(lambda: car.actions("camera"), 2)
+    greedy.load = 2.0
+    car.wait(1.5)
+    assert (car.cpu("camera"), car.cpu("greedy")) == (800, 1000), car.history()

@@ -9,6 +9,7 @@ from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import instant
+from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
 from schemas.instant import PERMITTED_MAX, InstantBounds, NodePause, PermitRequest, PermitStatus, StartTerms
 from schemas.limits import ROOMS, Limits
@@ -73,12 +74,22 @@ def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> 
     )
 
 
+def _coming_floor(plan: Plan, name: str) -> int:
+    """The part of a planned limit that is the workload's baseline, or the minimum of a mode."""
+    move = None if plan.dry_run else plan.moves.get(name)
+    return min(move.limit, baseline_in_mode(plan.facts, name)) if move else 0
+
+
 def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
-    """The targets of the actions that wait for capacity. One that cannot get it must not stop instant raises."""
+    """The floors that are on their way, and the targets of the actions that wait for capacity.
+
+    An action that cannot get it must not stop instant raises.
+    """
     owed: dict[str, dict[str, int]] = {}
     for name in ROOMS:
         for plan in plans:
-            if (target := plan.workload.waits_for(name)) > plan.facts.limits.get(name, target):
+            target = max(plan.workload.waits_for(name), _coming_floor(plan, name))
+            if target > plan.facts.limits.get(name, target):
                 owed.setdefault(plan.facts.name, {})[name] = target
         if not (waiting := sorted(node.waiting(name, at))):
             continue
