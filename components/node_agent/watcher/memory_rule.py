@@ -84,7 +84,8 @@ class MemoryRule:
         lower = max(floor, math.floor(self.limit / factor))
         if self.used + self._unwritten > (1 - ROOM_SHARE) * lower:
             self._needed_at = self._at
-        if lower >= self.limit or self._at - self._needed_at < after_s or self._margin > LEAST_MARGIN_MIB:
+        grows = len(self._highs) > 1 and self._at - self._highs[-1][0] < STEADY_S
+        if lower >= self.limit or self._at - self._needed_at < after_s or grows:
             return None
         self._needed_at = self._at
         return lower

@@ -81,6 +81,15 @@ def test_a_raise_steps_back_only_as_far_as_leaves_room(used, limit):
     assert node.limits(MEMORY)["donor"] == limit
 
 
+def test_a_raise_does_not_step_back_while_the_next_peak_grows():
+    node = full_node(donor=10)
+    node.run(6)
+    node.members["donor"]["restore_after_s"] = 7.0
+    node.install()
+    assert node.grow("donor", 100, 100)
+    assert node.limits(MEMORY)["donor"] == 256
+
+
 def test_a_raise_leaves_the_host_its_margin_even_if_all_limits_are_filled():
     node = Node(memory=4000)
     node.terms["host_margin"], node.machine_mib = 100, 1300
