@@ -295,3 +295,13 @@ def test_a_remembered_floor_does_not_undercut_a_later_manual_limit(node):
     node.idle(150)
     assert node.bounds("db") and node.memory("db") == 300
     assert all(one.before.memory_limit != 300 for one in node.all(InstantChange))
+
+
+def test_an_action_that_a_stop_interrupts_does_not_bring_an_unused_raise_back(node):
+    node.create("heap", 100)
+    assert node.fill("heap", 90)
+    node.wait(2)
+    node.update_s = 0.5
+    node.scale("heap", cpu_shares=4096)
+    node.stop("heap")
+    assert {node.restart("heap"), *(node.memory("heap") for _ in node.run(10))} == {100}

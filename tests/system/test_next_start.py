@@ -90,6 +90,7 @@ def test_a_program_that_fills_most_of_its_limit_sees_the_same_at_each_start(modu
         return state.get("instant", {}).get("memory_limit", 0) > 100
 
     with running(agent) as system:
+        await_watch(system, start(module_podman, tmp_path, "first", 32, "/bin/busybox", "sleep", "1000"))
         box = start(module_podman, tmp_path, "heap", 100, "/bin/busybox", "sh", "-c", HEAP)
         for run in (1, 2, 3):
             eventually(lambda run=run: len(seen(tmp_path)) == run and box.memory >> 20 > 100, "it is raised")

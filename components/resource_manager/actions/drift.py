@@ -44,7 +44,7 @@ def check_drift(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause)
     """Compare a workload with its desired state after a report. Confirm it, report drift, or start a reconcile."""
     if not _may_judge(work, record):
         return record
-    record = instant.record_changes(work, record)
+    record = instant.record_changes(work, instant.follow_new_run(work, record))
     if record.confirmed_generation < record.generation:
         rows = work.ledger.active_rows(record.key)
         failed = record.last_failure and any(row.rollback_generation == record.generation for row in rows)

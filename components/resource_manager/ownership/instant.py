@@ -16,11 +16,15 @@ A peak takes several raises in a row. A call in between would write a limit that
 
 
 def note_report(work: UnitOfWork, key: Key, container: ContainerReport) -> None:
-    """Note whether a container's instant changes have lasted. Its agent decides that."""
+    """Note whether a container's instant changes have lasted, and who decides its limit at a start."""
     if container.instant is not None and not container.instant_waits:
         work.live.lasted[key] = True
     else:
         work.live.lasted.pop(key, None)
+    if not (container.carries_over and container.actual):
+        work.live.carries_over.pop(key, None)
+    elif key not in work.live.carries_over:
+        work.live.carries_over[key] = True
 
 
 def replaced_by(row: ActionRow, record: WorkloadRecord) -> Limits | None:
@@ -74,14 +78,14 @@ def is_due(record: WorkloadRecord) -> bool:
     return record.unrecorded is not None and not (record.policy is not None and record.policy.untouchable)
 
 
-def follow_new_run(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+def follow_new_run(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     """An instant memory limit ends with its run. The agent gives the next run as much of it as was needed."""
     desired, baseline = record.desired_limits.memory_limit, (record.baselines or {}).get("memory_limit")
-    limit = container.actual.memory_limit if container.actual and container.carries_over else None
+    limit = record.in_force.memory_limit if record.key in work.live.carries_over else None
     if not (limit and baseline and desired and record.instant and record.instant.memory_limit == desired):
         return record
     carried = Limits(memory_limit=min(desired, max(limit, baseline.value)))
-    is_writing = record.reconcile is not None or bool(work.ledger.active_rows(record.key))
+    is_writing = record.reconcile is not None or work.ledger.open_row(record.key) is not None
     if record.confirmed_start == record.start or is_writing or carried.memory_limit == desired:
         return record
     followed = _desiring(work, record, carried)

@@ -171,7 +171,7 @@ def _apply_container_report(
     record = release_if_disabled(work, work.save(_merge_report(work, record, container, stamp)))
     record = _release_unreadable_bounds(work, record)
     record = presence.recognize_unlimited(work, record)
-    record = instant.follow_new_run(work, _check_fence(work, record, known), container)
+    record = instant.follow_new_run(work, _check_fence(work, record, known))
     if container.running:
         work.live.absent.pop(key, None)
     if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):

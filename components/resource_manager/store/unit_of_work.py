@@ -179,6 +179,7 @@ class UnitOfWork:
             live.backoff,
             live.kept,
             live.lasted,
+            live.carries_over,
             live.unmet,
             live.reclaimable,
             live.preallocated,

@@ -189,6 +189,8 @@ class Live:
     permits: Table[str, IssuedPermit] = field(default_factory=Table)
     lasted: Table[Key, bool] = field(default_factory=Table)
     """The workloads whose agent wants an instant change to be reported to Podman now."""
+    carries_over: Table[Key, bool] = field(default_factory=Table)
+    """The containers whose agent decides how much of an instant memory raise reaches a new run."""
     leases: Table[str, Lease] = field(default_factory=Table)
     kept: Table[Key, KeptCapacity] = field(default_factory=Table)
     """The workloads that get freed capacity first."""
