@@ -292,16 +292,20 @@ def test_a_remembered_floor_does_not_undercut_a_later_manual_limit(node):
     node.create("db")
     node.wait(10)
     node.scale("db", memory_limit=300)
+    node.wait(2)
+    node.create("other", labels={})  # the next permit knows of that limit
     node.idle(150)
     assert node.bounds("db") and node.memory("db") == 300
     assert all(one.before.memory_limit != 300 for one in node.all(InstantChange))
 
 
-def test_an_action_that_a_stop_interrupts_does_not_bring_an_unused_raise_back(node):
+@pytest.mark.parametrize("stops", [False, True])
+def test_an_action_that_a_restart_interrupts_does_not_bring_an_unused_raise_back(node, stops):
     node.create("heap", 100)
     assert node.fill("heap", 90)
     node.wait(2)
     node.update_s = 0.5
     node.scale("heap", cpu_shares=4096)
-    node.stop("heap")
+    if stops:
+        node.stop("heap")
     assert {node.restart("heap"), *(node.memory("heap") for _ in node.run(10))} == {100}

@@ -18,6 +18,7 @@ from components.node_agent.watcher.memory_rule import STEADY_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State
 from components.node_agent.watcher.pool import Pool, is_claimed
 from schemas.enums import Reason
+from schemas.instant import PERMITTED_MAX
 from schemas.limits import ROOMS, Limits
 
 _log = logging.getLogger(__name__)
@@ -71,6 +72,8 @@ class SharedPool:
         """The containers whose raises systemd may undo. Podman must learn of those at once."""
         self._pool, self._watcher, self._clock, self._in_use = pool, watcher, clock, in_use
         self._lock = threading.RLock()
+        self._reported: dict[str, int] = {}
+        """By container id, the last instant memory limit that an observation has shown."""
         self._early_claims: dict[str, shared.Claim] = {}
         """The claims from before the files were in use."""
 
@@ -141,6 +144,10 @@ class SharedPool:
             return {}
         with self._state() as state:
             parts = {key: self._unrecorded(state, key, read[key]) for key in state["notes"].keys() & read.keys()}
+            for key in (key for key, limits in parts.items() if MEMORY in limits):
+                self._reported.pop(key, None)
+                self._reported[key] = parts[key][MEMORY]
+            self._reported = dict(list(self._reported.items())[-PERMITTED_MAX:])
             return {
                 key: InstantPart(Limits.model_validate(limits), self._waits_s(state, key, limits))
                 for key, limits in parts.items()
@@ -202,6 +209,8 @@ class SharedPool:
             return Claim(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
 
     def _claim(self, state: State, key: str, target: Limits, replaces: Limits, *, automatic: bool) -> Claim:
+        if target.memory_limit == replaces.memory_limit == self._reported.get(key, 0):
+            self._note_lost_raise(state, key)
         found, instant = self._tidy_notes(state, key), self._unrecorded(state, key)
         limits = target.only(ROOMS).numbers
         limits = limits | {
@@ -222,6 +231,13 @@ class SharedPool:
             frozenset(instant),
             target.only(target.by_name.keys() - kept),
         )
+
+    def _note_lost_raise(self, state: State, key: str) -> None:
+        """A restart has ended the raise that an update repeats, so the new run's limit counts as the watcher's."""
+        limit = self._pool.limit(key, MEMORY) if MEMORY in self.most.get(key, ()) else None
+        if limit and limit < self._reported[key] and not self._pool.note(state, key, MEMORY):
+            note = shared.Note(values=[limit], base=limit, at=self._clock(), recorded=False)
+            state["notes"].setdefault(key, {})[MEMORY] = note
 
     def write_cpu_ahead(self, container: Container) -> bool:
         """Raise the CPU limit to that of the container's claim. Returns whether that was done."""
