@@ -152,3 +152,17 @@ def test_a_raise_whose_use_is_in_doubt_gives_no_instant_cpu(node):
     car.wait(20)
     assert [one.verdict for one in car.all(PerfEffect)] == [RaiseVerdict.CANNOT_TELL]
     assert (car.cpu("app"), car.all(InstantChange)) == (200, []), car.history()
+
+
+def test_a_lender_has_its_baseline_within_a_second_although_its_borrower_wants_all_cpu(queues):
+    car = queues()
+    car.update_s = 0.2
+    lender = car.serve("lender", 800, {"lend": "true"}, load=0.01)
+    borrower = car.serve("borrower", 400, {"class": "service"}, threshold_ms=None, load=0.02, threads=2)
+    car.wait(65)
+    borrower.load = 3.0
+    car.until(lambda: car.cpu("lender") < 200, 10)
+    car.wait(2)
+    lender.load = 0.6
+    car.until(lambda: car.cpu("lender") >= 800, 1)
+    assert min(car.cpu("lender") for _ in car.run(3)) >= 800

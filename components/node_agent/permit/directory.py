@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import shutil
 from contextlib import suppress
 from pathlib import Path
 
@@ -16,8 +17,20 @@ def shared_directory(state_dir: Path) -> Path:
     of_unit = os.environ.get("RUNTIME_DIRECTORY", "").partition(":")[0]
     for parent in (of_unit, "/run", os.environ.get("XDG_RUNTIME_DIR"), f"/run/user/{os.geteuid()}"):
         if parent and os.access(parent, os.W_OK):
-            return Path(parent, "piriscale-watcher", name)
+            return _claimed(Path(parent, "piriscale-watcher", name), state_dir)
     return state_dir / "watcher"
+
+
+def _claimed(directory: Path, state_dir: Path) -> Path:
+    """Link the directory to its agent's state. Remove those whose state is gone, as after `up --temporary`."""
+    with suppress(OSError):
+        directory.mkdir(0o700, parents=True, exist_ok=True)
+        (directory / "state").symlink_to(state_dir.resolve())
+    with suppress(OSError):
+        for other in directory.parent.iterdir():
+            if other != directory and (other / "state").is_symlink() and not (other / "state").exists():
+                shutil.rmtree(other, ignore_errors=True)
+    return directory
 
 
 def migrate(state_dir: Path, files: SharedFiles) -> None:

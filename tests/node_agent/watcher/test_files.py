@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from components.node_agent.permit.directory import migrate
+from components.node_agent.permit.directory import migrate, shared_directory
 from components.node_agent.watcher import files
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
@@ -99,6 +99,13 @@ def test_the_unrecorded_changes_of_release_0_6_are_taken_over(tmp_path):
     shared.close()
     note = stored(tmp_path / "run")["notes"]["id"][MEMORY]
     assert (note["values"], note["recorded"]) == ([128, 256], False)
+
+
+def test_the_shared_files_of_an_agent_whose_state_is_gone_are_removed(tmp_path, monkeypatch):
+    monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
+    (tmp_path / "kept").mkdir()
+    made = [shared_directory(tmp_path / name) for name in ("kept", "gone", "new")]
+    assert [one.exists() for one in made] == [True, False, True]
 
 
 BLOCKED_WRITE = """
