@@ -14,7 +14,7 @@ from tests.vm.columns import CHECKOUT, DEBIAN_13
 from tests.vm.machine import BOOT_TIMEOUT_S, HERE, Machine, build_image
 from tests.vm.reader import blocks, do
 
-SCENE_TIMEOUT_S = 300
+SCENE_TIMEOUT_S = 600
 
 
 class Board(Machine):

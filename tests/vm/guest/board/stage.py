@@ -100,6 +100,8 @@ class Stage(contextlib.ExitStack):
 
     def leave_only(self, mib):
         """Let an idle container hold the node's memory, except for this much. Returns what it holds."""
+        # A container that was killed in an earlier scene keeps its memory for five minutes.
+        until(lambda: self.ceiling_mib() == self.last(CAPACITY)["ceiling"]["memory"], "no memory is held", 400)
         # The ceiling follows the host's usage in steps. After a forced step, the next one is far away.
         self.host_program(64)
         time.sleep(3)
