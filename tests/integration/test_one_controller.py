@@ -4,8 +4,8 @@ import pytest
 
 from components.node_agent.runtime import OomKills
 from schemas.enums import SyncState
-from schemas.instant import InstantChange
-from schemas.limits import Limits
+from schemas.instant import InstantChange, Permit
+from schemas.limits import Amount, Limits
 from schemas.performance import PerfEffect, RaiseVerdict
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
@@ -54,6 +54,20 @@ def test_a_stopped_container_keeps_no_memory_from_a_peak():
     car.changed()
     car.wait(0.25)
     assert car.peak("b", 240)
+
+
+def test_a_stopped_container_without_a_cpu_limit_keeps_no_cpu_from_the_watcher():
+    car = SmallNode()
+    car.serve("app")
+    car.runtime.add("job", Limits(memory_limit=64), Amount(cpu=500, memory=10))
+    car.changed()
+    car.wait(3)
+    car.scale("job", memory_limit=100)
+    car.wait(1)
+    car.runtime.stop("job")
+    car.changed()
+    car.wait(1)
+    assert car.all(Permit)[-1].ceiling.cpu == 2000
 
 
 def test_a_kill_on_a_full_node_does_not_get_the_next_neighbour_killed():

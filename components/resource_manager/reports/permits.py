@@ -7,7 +7,7 @@ renewed, but its terms still follow the node.
 from itertools import islice
 from typing import Final
 
-from components.resource_manager.records import WorkloadRecord
+from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
 from schemas._capacity import kept_for_host, margin, usable
@@ -120,7 +120,7 @@ def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]
 
     Its memory is unused, and a peak cannot wait for its hold to end.
     """
-    held = work.allocated(stopped)
+    held = work.allocated(replace(stopped, usage=Amount()))
     if work.policy(stopped).reclaim:
         held = Amount(
             cpu=held.cpu, memory=min(held.memory, _memory_baseline(stopped)) if stopped.awaits_start else 0
