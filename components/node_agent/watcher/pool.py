@@ -62,7 +62,11 @@ class Pool:
             budget, changes = self._within_host(budget, wanted - before), list[Change]()
             more = min(rounded_up(name, need.needed), wanted) - budget.held[key]
             if more > max(0, budget.free(key)):
-                budget, changes = self._take(state, budget, key, more, keeps, now)
+                if name == MEMORY and before < (first := budget.attainable(key)):
+                    # What is free comes first, because a neighbour may have to give up its page cache.
+                    changes, before = self._write(state, Change(key, name, before, first), now), first
+                budget, taken = self._take(state, budget, key, more, keeps, now)
+                changes += taken
             after = min(wanted, budget.attainable(key))
             if is_worth(name, before, after):
                 changes += self._write(state, Change(key, name, before, after), now)

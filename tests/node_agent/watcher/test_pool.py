@@ -184,3 +184,14 @@ def test_nobody_gets_the_cpu_that_another_workload_is_owed():
     node.add("web").load = 900
     node.run(1)
     assert node.limits(CPU) == {"lender": 50, "web": 400}
+
+
+def test_free_memory_is_given_before_a_neighbour_is_lowered_which_may_take_long():
+    node = Node(memory=128 + 64 + 17)
+    writer = node.add("writer")
+    node.add("app")
+    assert node.grow("writer", 60, 100)
+    writer.used, node.reports = 10, []
+    assert node.grow("app", 70, 800)
+    first, second, *_ = node.reports
+    assert (first["workload_id"], first["after"], second["workload_id"]) == ("app", {MEMORY: 81}, "writer")
