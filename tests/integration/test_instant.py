@@ -157,6 +157,9 @@ def test_preallocation_is_taken_by_a_neighbours_peak():
     car.serve("greedy", preallocate="memory")
     car.wait(10)
     assert car.memory("greedy") == 256
+    assert car.peak("other", 100, mib_s=200)
+    car.wait(2)
+    assert car.plan("greedy").preallocated.memory == car.memory("greedy") - 64 > 0
     assert car.peak("other", 240)
 
 

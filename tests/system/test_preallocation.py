@@ -68,7 +68,7 @@ def test_it_yields_to_a_new_container_and_to_a_manual_action(system, start):
 
     wanted = {"cpu_limit": 800, "memory_limit": NODE_MIB - 128}
     dry_run = system.client.final(system.client.scale(NODE, "newcomer", target=wanted, dry_run=True))
-    assert "reason" not in dry_run and limits(service) == (300, 192), dry_run
+    assert "reason" not in dry_run and limits(service) == (300, 192), str(dry_run)
     final = system.client.final(system.client.scale(NODE, "newcomer", target=wanted))
     assert final["outcome"] == "COMPLETED", final
     assert limits(other) == (800, NODE_MIB - 128)

@@ -123,7 +123,7 @@ def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
             account,
             given=limit,
             need=need,
-            with_spare=account.with_spare if given_up else limit,
+            with_spare=account.with_spare if given_up or (account.preallocated and not rises) else limit,
             why=account.why if given_up else _WHY[name] if rises else _LOWERED[name],
             cause=CauseType.PERF if rises else CauseType.RESTORE,
             lent_to=account.lent_to if limit < account.baseline else None,
