@@ -158,7 +158,7 @@ class PolicyManager(Durable):
             if now.monotonic >= self._informed_at + CHORE_S:  # by then a first plan has found the baselines
                 yield from self.state.sizing.tick(now)
             for node in self.state.nodes.values():
-                yield from permits.repeat(node, now.monotonic)
+                yield from permits.repeat(self.state, node, now.monotonic)
             self._write_pending(now)
         elif self.problem is not None:
             return

@@ -106,6 +106,13 @@ def node(boot):
     return node
 
 
+def test_the_first_container_of_a_node_is_watched_before_its_program_begins(boot):
+    node = boot()
+    node.wait(5)
+    node.create("model", 64)
+    assert node.first_bounds.most.memory_limit == 256
+
+
 def test_after_a_power_cut_the_agent_alone_follows_a_known_workload(node, boot):
     node = boot(alone=True, **OTHER_SETTINGS)
     node.create("db")

@@ -38,6 +38,10 @@ def start(podman, folder, name, mib, *command):
     return programs.program(podman, name, *command, memory_mib=mib, labels=SERVICE, options=options)
 
 
+def await_permit(system):
+    system.client.await_message(f"node/{NODE}/permit/status", lambda status: status.get("covers_starts"))
+
+
 def await_watch(system, box):
     system.client.await_message(
         f"node/{NODE}/permit/status", lambda status: box.id in [one["runtime_id"] for one in status["workloads"]]
@@ -90,7 +94,7 @@ def test_a_program_that_fills_most_of_its_limit_sees_the_same_at_each_start(modu
         return state.get("instant", {}).get("memory_limit", 0) > 100
 
     with running(agent) as system:
-        await_watch(system, start(module_podman, tmp_path, "first", 32, "/bin/busybox", "sleep", "1000"))
+        await_permit(system)
         box = start(module_podman, tmp_path, "heap", 100, "/bin/busybox", "sh", "-c", HEAP)
         for run in (1, 2, 3):
             eventually(lambda run=run: len(seen(tmp_path)) == run and box.memory >> 20 > 100, "it is raised")

@@ -40,14 +40,11 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
-    if (last := node.permit_request) is None or (workloads, owed, starts) != (
-        last.workloads,
-        last.owed,
-        last.starts,
-    ):
-        node.permit_request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts)
+    request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts)
+    if request != node.permit_request:
+        node.permit_request = request
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
-    return repeat(node, now)
+    return repeat(state, node, now)
 
 
 def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:
@@ -104,16 +101,21 @@ def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
     return {name: Limits.model_validate(owed[name]) for name in sorted(owed)[:PERMITTED_MAX]}
 
 
-def repeat(node: Node, now: float) -> Iterator[PermitRequest]:
-    """The node's request if it is due. An empty one is sent only to an agent that has, or has lost, a permit."""
+def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
+    """The node's request if it is due.
+
+    A node without workloads needs a permit too, because its first container can outgrow its limit at once. Where
+    instant raises are off, a request is sent only to an agent that has, or has lost, a permit.
+    """
     request = node.permit_request
     if request is None or now < node.repeat_permit_at:
         return
     status = node.permit
     has_permit = status and (status.workloads or status.covers_starts or status.expired)
-    if request.workloads or node.permit_asked or has_permit:
+    is_wanted = bool(request.workloads or (request.starts and state.settings.policy_manager.instant))
+    if is_wanted or node.permit_asked or has_permit:
         node.repeat_permit_s = min(REPEAT_S[1], max(REPEAT_S[0], 2 * node.repeat_permit_s))
-        node.repeat_permit_at, node.permit_asked = now + node.repeat_permit_s, bool(request.workloads)
+        node.repeat_permit_at, node.permit_asked = now + node.repeat_permit_s, is_wanted
         yield request
 
 

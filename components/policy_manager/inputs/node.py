@@ -61,7 +61,7 @@ class Node:
     """The message about lenders and background jobs that is retained on the broker."""
     permit_request: PermitRequest | None = None
     permit_asked: bool = False
-    """Whether the last request that was sent named any workload."""
+    """Whether the last request that was sent asked for anything."""
     repeat_permit_at: float = LONG_AGO
     repeat_permit_s: float = 0.0
     """The request is sent again at that monotonic time, which is so long after its last sending."""

@@ -25,14 +25,12 @@ from tests.bench.compare.comparison import (
 from tests.bench.compare.limit_sum import LimitSum
 from tests.bench.compare.machine import SHARED_MIB, busy_processors, small_node
 from tests.bench.compare.peak_programs import PROGRAMS, MainProcess, highest_mib
-from tests.bench.compare.worker import Worker, start_all
+from tests.bench.compare.worker import start_all
 from tests.bench.drive.contenders import ONE_LABEL, Contender
 from tests.bench.drive.node import new_podman
 
 NODE_MIB = sum(one.created_mib for one in PROGRAMS.values()) + SHARED_MIB
 STEADY_SHARE = 0.7
-IDLE_MIB = 32
-"""One idle service runs beside the starts, so that the node is never empty."""
 STARTS = ("restart", "first-start")
 
 KILLS = Measure("killed", f"of {len(PROGRAMS)}", Goal())
@@ -60,8 +58,7 @@ def _play_starts(contender, seed, plan):
             return PROGRAMS[name].start(podman, name, MainProcess, known=known, memory_mib=mib, labels=ONE_LABEL)
 
         started = start_all(stack, start, PROGRAMS)
-        stack.enter_context(Worker(podman, "idle", memory_mib=IDLE_MIB))
-        up, messages = start_piriscale(stack, contender, podman, monitoring={}, **small_node(NODE_MIB + IDLE_MIB))
+        up, messages = start_piriscale(stack, contender, podman, monitoring={}, **small_node(NODE_MIB))
         began, told = time.monotonic(), []
         for number in range(plan.peaks):
             endings = {}

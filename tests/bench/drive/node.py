@@ -81,7 +81,11 @@ def await_permit(contender: Contender, up: Up) -> None:
     """Wait until the agent watches containers, if the contender makes instant raises."""
     if contender not in (Contender.V030, Contender.V040, Contender.V050, Contender.NO_INSTANT):
         with ForeignClient(up.port, subscribe=(topic := f"node/{NODE}/permit/status",)) as client:
-            client.await_message(topic, lambda one: one.get("workloads") and "problem" not in one, timeout_s=60)
+            client.await_message(
+                topic,
+                lambda one: (one.get("workloads") or one.get("covers_starts")) and "problem" not in one,
+                timeout_s=60,
+            )
 
 
 def await_preallocation(up: Up) -> None:
