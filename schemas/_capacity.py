@@ -6,10 +6,10 @@ ResourceManager applies it to its ledger, and publishes the result. PolicyManage
 plans, and the tools to what is published.
 """
 
-from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
+from schemas._sharing import Share, sum_of_shares
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS, Amount, amount_of
 from schemas.message import LARGEST_INTEGER
@@ -83,7 +83,8 @@ def together(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> Amount:
 
     The members of a pod or slice take at most its limits.
     """
-    return amount(_sum(members))
+    listed = list(members)
+    return amount([sum_of_shares(_shares(listed, index, name)) for index, name in enumerate(ROOMS)])
 
 
 def amount(numbers: Numbers) -> Amount:
@@ -91,28 +92,6 @@ def amount(numbers: Numbers) -> Amount:
     return amount_of(dict(zip(ROOMS, numbers, strict=True)))
 
 
-class _Member(NamedTuple):
-    taken: Numbers
-    parents: Sequence[Parent]
-
-
-def _sum(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> list[int]:
-    parts: list[Numbers] = [NOTHING]
-    groups: defaultdict[str, list[_Member]] = defaultdict(list)
+def _shares(members: Iterable[tuple[Numbers, Sequence[Parent]]], index: int, name: str) -> Iterator[Share]:
     for taken, parents in members:
-        if parents:
-            groups[parents[0].id].append(_Member(taken, parents))
-        else:
-            parts.append(taken)
-    for group in groups.values():
-        within = zip(ROOMS, _sum((one.taken, one.parents[1:]) for one in group), strict=True)
-        parts.append(
-            [_at_most(taken, [one.parents[0].limits.number(name) for one in group]) for name, taken in within]
-        )
-    return list(map(sum, zip(*parts, strict=True)))
-
-
-def _at_most(taken: int, reported: list[int | None]) -> int:
-    """Cap `taken` at the parent limit that members report. Some reports may be old, so the largest counts."""
-    known = [limit for limit in reported if limit is not None]
-    return min(taken, max(known)) if len(known) == len(reported) else taken
+        yield taken[index], [(one.id, one.limits.number(name)) for one in parents] if parents else ()

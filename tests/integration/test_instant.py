@@ -247,6 +247,20 @@ def test_a_plan_that_could_not_be_stored_is_reported_and_installed_later():
     assert car.peak("app", 200) and not needs(car)
 
 
+@pytest.mark.parametrize(("older", "between"), [(True, 64), (False, 256)])
+def test_unused_memory_returns_early_only_under_a_permit_of_0_6_0(monkeypatch, older, between):
+    if older:
+        monkeypatch.setattr("components.policy_manager.rules.instant._memory_bounds", lambda _facts: None)
+        monkeypatch.setattr("components.policy_manager.handlers.permits._start_terms", lambda *_: None)
+    car = SmallNode(memory=320)
+    car.serve("a", "b")
+    assert car.peak("a", 200)
+    car.need("a", memory=10)
+    car.wait(10)
+    assert car.memory("a") == between
+    assert car.peak("b", 200)
+
+
 def test_an_idle_node_only_renews_its_permit():
     car = SmallNode()
     car.serve("a", "b")

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from components.common.component import Refusal
 from components.node_agent.observing.observe import InstantPart
+from components.node_agent.permit import recording
 from components.node_agent.permit.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
 from components.node_agent.watcher import plan as shared
@@ -29,13 +30,6 @@ REWRITING_S: Final = 10.0
 """The same for a call to systemd, in which the agent may die."""
 OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
-LASTS_S: Final = (5.0, 30.0)
-"""An instant change goes to Podman when it has stood for the first time, and no memory limit of the node has moved
-meanwhile. On a restless node it goes after the second time. During that call, the container can give nothing."""
-SHARED_QUIET_S: Final = 10.0
-"""Where several containers have had peaks, the next is likely to come soon, and could begin during the call."""
-APART_S: Final = 1.0
-"""A change waits this much longer for each older one. On one processor, six calls at once take far longer."""
 
 
 class Claim(NamedTuple):
@@ -168,13 +162,7 @@ class SharedPool:
     def _waits_s(self, state: State, key: str, limits: Amounts) -> float:
         if key in self.revertible or key not in self.most:
             return 0.0
-        own_at = max(state["notes"][key][name]["at"] for name in limits)
-        memory = {one: notes[MEMORY] for one, notes in state["notes"].items() if MEMORY in notes}
-        node_at = max([own_at, *(note["at"] for note in memory.values())])
-        others = {one: note for one, note in memory.items() if one != key and node_at - note["at"] < LASTS_S[1]}
-        quiet_s = SHARED_QUIET_S if others and MEMORY in limits else LASTS_S[0]
-        ahead = sum(not note["recorded"] and (note["at"], one) < (own_at, key) for one, note in others.items())
-        return max(0.0, min(node_at + quiet_s + ahead * APART_S, own_at + LASTS_S[1]) - self._clock())
+        return max(0.0, recording.due_at(state["notes"], key, limits) - self._clock())
 
     # Calls that write limits.
 

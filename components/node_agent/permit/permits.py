@@ -3,15 +3,15 @@
 import logging
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
 from components.common.settings import Settings
-from components.node_agent.observing.observe import ContainerSample, Observation
+from components.node_agent.observing.observe import Observation
 from components.node_agent.permit.changes import Changes, is_raise
 from components.node_agent.permit.claims import SharedPool
+from components.node_agent.permit.early_runs import EarlyRuns
 from components.node_agent.permit.planning import Planned, Planner, Starts
 from components.node_agent.permit.runs import Runs
 from components.node_agent.permit.saving import Saver
@@ -29,8 +29,6 @@ from schemas.resources import credible
 _log = logging.getLogger(__name__)
 
 RETRY_S: Final = 2.0
-EARLY_S, ENDS_S = 2.0, 0.3
-"""A new run counts for this long although snapshots lack it; for the second time if one reports its end."""
 
 
 class Permits:
@@ -56,8 +54,7 @@ class Permits:
         stored = self._saver.saved
         self._standing, self._runs = StandingPermit(settings, stored), Runs(stored)
         self._permit = self._stored_terms = stored.terms if stored else None
-        self._early: dict[str, tuple[ContainerSample, float]] = {}
-        """By container id, the runs that no snapshot has shown yet, and when each began."""
+        self._early = EarlyRuns()
         self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
         self._expired = False
         self._moved: set[str] = set()
@@ -122,21 +119,13 @@ class Permits:
         """Learn the containers of a snapshot."""
         self._seen = (seen, now.epoch_ms)
         self._runs.note_kills(seen)
-        shown = _runs_in(seen)
-        ended = {one.id for one in seen.ended}
-        self._early = {
-            key: (sample, at)
-            for key, (sample, at) in self._early.items()
-            if (key, sample.container.pid) not in shown and seen.at - at < (ENDS_S if key in ended else EARLY_S)
-        }
+        self._early.follow(seen)
         return self._plan_again(now)
 
     def on_run(self, run: RunBegins, now: Instant) -> list[Output]:
         """Watch a run from its beginning."""
-        is_shown = self._seen is not None and (run.container.id, run.container.pid) in _runs_in(self._seen[0])
-        if self._permit is None or self._permit.starts is None or is_shown:
+        if self._permit is None or self._permit.starts is None or not self._early.add(run, now.monotonic):
             return []
-        self._early[run.container.id] = (ContainerSample(run.container, run.reading), now.monotonic)
         return self._plan_again(now)
 
     def measured(self, highest: Mapping[str, int]) -> None:
@@ -180,7 +169,9 @@ class Permits:
         if not self._outdated or self._permit is None or self._seen is None or not self._poller.due(now):
             return []
         self._outdated = False
-        seen, epoch_ms = self._with_early_runs(*self._seen, now)
+        seen, epoch_ms = self._seen
+        if self._early.container_ids:
+            seen, epoch_ms = self._early.added_to(seen, now.monotonic), now.epoch_ms
         permit, is_stored = self._permit, self._permit is self._stored_terms
         if is_stored:
             permit = self._standing.checked(permit, seen)
@@ -191,21 +182,12 @@ class Permits:
             permit.workloads if permit.starts else (), seen, now.monotonic, now.epoch_ms
         )
         unnamed = frozenset(one.runtime_id for one in permit.workloads[len(self._permit.workloads) :])
-        starts = Starts(limits, frozenset(self._early), unnamed, is_stored)
+        starts = Starts(limits, self._early.container_ids, unnamed, is_stored)
         install = partial(self._install, permit, seen, epoch_ms, starts)
         return [
             *self._poller.poll(install, partial(self._done, self._permit), self._failed),
             *self._saver.follow(self._standing.stored(self._runs.last), now),
         ]
-
-    def _with_early_runs(self, seen: Observation, epoch_ms: int, now: Instant) -> tuple[Observation, int]:
-        if not self._early:
-            return seen, epoch_ms
-        early = {sample.container.name: sample for sample, _at in self._early.values()}
-        others = (
-            one for one in seen.samples if one.container.id not in self._early and one.container.name not in early
-        )
-        return replace(seen, seq=seen.seq + 1, at=now.monotonic, samples=(*others, *early.values())), now.epoch_ms
 
     def _install(self, permit: Permit, seen: Observation, epoch_ms: int, starts: Starts) -> Planned:
         """Blocks."""
@@ -242,7 +224,3 @@ class Permits:
         )
         before, self.status = self.status, status
         return [] if status == before else [status]
-
-
-def _runs_in(seen: Observation) -> set[tuple[str, int]]:
-    return {(one.container.id, one.container.pid) for one in seen.samples if one.reading}

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member
+from schemas._sharing import Share, sum_of_shares
 
 WORTH: Final = 0.1
 """A change of a CPU limit by less than this share is not made."""
@@ -32,17 +33,13 @@ class Budget:
 
     @property
     def total(self) -> int:
-        """The capacity that all take. The members of a pod or slice take at most its limit together."""
-        name, total, inside, bounds = self.name, 0, dict[str, int](), dict[str, int]()
-        for key, limit in self.held.items():
-            member = self.members[key]
-            counted = min(limit, member["counts_up_to"].get(name, limit))
-            parent = next((one for one, limits in member["parents"].items() if name in limits), None)
-            if parent is None:
-                total += counted
-            else:
-                inside[parent], bounds[parent] = inside.get(parent, 0) + counted, member["parents"][parent][name]
-        return total + sum(min(taken, bounds[parent]) for parent, taken in inside.items())
+        """The capacity that all members take together."""
+        return sum_of_shares(map(self._share, self.held))
+
+    def _share(self, key: str) -> Share:
+        member, limit = self.members[key], self.held[key]
+        parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
+        return min(limit, member["counts_up_to"].get(self.name, limit)), parents
 
     def free(self, taker: str | None) -> int:
         """What is left on the node, and in each pod, unit and slice around `taker`. It may be negative.

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import WORTH
 from components.node_agent.watcher.plan import CpuCounters, Need
+from schemas._sharing import BUSY_MARGIN
 
 CPU_PERIOD_S: Final = 0.025
 HELD_BACK_SHARE: Final = 0.1
@@ -27,8 +28,6 @@ WHOLE_CPU: Final = 1000
 START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 IDLE_WINDOW_S: Final = 0.3
-BUSY_MARGIN: Final = 2.0
-"""On a busy node a container waits for a processor, so its load can be this multiple of its usage."""
 BURSTS_S: Final = 60.0
 """A container's busiest period is remembered for this long."""
 QUEUE_PERIODS: Final = 2.5

@@ -32,11 +32,13 @@ HIGHEST_S: Final = 5.0
 """The highest usage is remembered for this long. Usage that drops and returns to it cannot outgrow the limit."""
 STEADY_S: Final = 0.5
 """Growth has ended when the usage has reached no new high for this long."""
-START_S: Final = (1.0, 60.0)
-"""A run that is first read within the second time has grown from zero, in no less than the first time."""
+NEW_RUN_S: Final = 60.0
+"""A run that is this young at its first reading counts as having grown from zero since its start."""
+SHORTEST_START_S: Final = 1.0
+"""That growth is spread over at least this time, because the moment of the start is not known exactly."""
 
-PERIOD_S: Final = (0.01, 0.05)
-"""The shortest and the longest time between two readings."""
+SHORTEST_PERIOD_S, LONGEST_PERIOD_S = 0.01, 0.05
+"""The bounds of the time between two readings."""
 FASTEST_MIB_S: Final = 4000.0
 """A container is read before it could fill its room at this rate. One thread fills about 1500 MiB a second."""
 FULL_SHARE: Final = 0.9
@@ -99,8 +101,7 @@ class MemoryRule:
     @property
     def period_s(self) -> float:
         """The time until the next reading."""
-        shortest, longest = PERIOD_S
-        return min(longest, max(shortest, (self.limit - self.used) / FASTEST_MIB_S))
+        return min(LONGEST_PERIOD_S, max(SHORTEST_PERIOD_S, (self.limit - self.used) / FASTEST_MIB_S))
 
     def may_have_grown(self, total: float) -> bool:
         """Whether the usage must be read, which costs ten times as much as reading the total with the cache."""
@@ -115,10 +116,10 @@ class MemoryRule:
         """Add a reading. Returns the growth if the usage has reached a new high."""
         self.set_limit(limit, now)
         used = memory.resident + memory.swapped
-        if self.used == math.inf and now - self._started_at < START_S[1]:
+        if self.used == math.inf and now - self._started_at < NEW_RUN_S:
             self._lowest = 0.0
-            self._rates.append((now, used / max(START_S[0], now - self._started_at)))
-        before = (min(self._at, now - PERIOD_S[0] / 2), min(self.used, used))
+            self._rates.append((now, used / max(SHORTEST_START_S, now - self._started_at)))
+        before = (min(self._at, now - SHORTEST_PERIOD_S / 2), min(self.used, used))
         self.used, self._unwritten, self._at, self._lowest = used, memory.unwritten, now, min(self._lowest, used)
         while self._rates and now - self._rates[0][0] > RECENT_S:
             self._rates.popleft()

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from components.node_agent.watcher.activity import Activity, Siblings
 from components.node_agent.watcher.cpu_rule import CPU_PERIOD_S, CpuRule
-from components.node_agent.watcher.memory_rule import PERIOD_S, MemoryRule
+from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, SHORTEST_PERIOD_S, MemoryRule
 from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Growth, Member, Need, Plan
 from components.node_agent.watcher.pool import Change, Pool
 
@@ -38,7 +38,7 @@ class _Watched:
     @property
     def period_s(self) -> float:
         is_raisable = self.memory.limit < self.member["most"].get(MEMORY, 0)
-        return self.memory.period_s if is_raisable else PERIOD_S[1]
+        return self.memory.period_s if is_raisable else LONGEST_PERIOD_S
 
     @property
     def has_raise(self) -> bool:
@@ -90,7 +90,7 @@ class Watcher:
             self._pool.note_growth(*self._growth.popitem())
         self._rest_s = self._rest_s or min((one.period_s for one in self._watched.values()), default=math.inf)
         due = (one.due_at[name] for one in awake for name in one.member["most"])
-        self.due_at = max(min([now + self._rest_s, *due]), now + PERIOD_S[0])
+        self.due_at = max(min([now + self._rest_s, *due]), now + SHORTEST_PERIOD_S)
         return reports
 
     def _regroup(self) -> None:

@@ -10,6 +10,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation, used_preallocation
+from schemas._sharing import BUSY_MARGIN
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -91,7 +92,7 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool)
         service=True,
         use=min(need, usage),
         search=tried if facts.record.search else 0,
-        busy=round(facts.usage.cpu.use * tuning.BUSY_MARGIN) if facts.sampled else 0,
+        busy=round(facts.usage.cpu.use * BUSY_MARGIN) if facts.sampled else 0,
         need=min(need, limit, limit if present is None else present),
         peak=need,
     )

@@ -9,27 +9,8 @@ from collections.abc import Sequence
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import MEMORY_LIMIT
-from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import ceiling
 from schemas.units import LARGEST_QUANTITY
-
-
-def is_low(node: Node, now: float) -> bool:
-    """Whether the free memory is too little for the largest peak that an agent of release 0.6.0 may have to serve.
-
-    A peak takes several raises within milliseconds. So it counts whole, up to the default bound on memory.
-    """
-    peak = 0
-    for name, bounds in node.instant.items():
-        if (
-            (workload := node.workloads.get(name))
-            and (most := bounds.most.memory_limit)
-            and not node.moves_memory(workload)
-        ):
-            limit = workload.holds(MEMORY_LIMIT, now)
-            peak = max(peak, min(most, round(limit * tuning.PREALLOCATION_FACTOR)) - limit)
-    free = node.free(MEMORY_LIMIT, now) if peak else None
-    return free is not None and free - node.margin(MEMORY_LIMIT) < peak
 
 
 def next_raises(node: Node, plans: Sequence[Plan], now: float) -> dict[str, int]:

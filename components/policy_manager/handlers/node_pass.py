@@ -6,7 +6,7 @@ from typing import Final
 
 from components.common.component import Output
 from components.common.messaging.repeater import request_id
-from components.policy_manager.allocation import background, free_memory
+from components.policy_manager.allocation import background
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.preallocation import is_contended
@@ -21,8 +21,8 @@ from components.policy_manager.ownership import guessing
 from components.policy_manager.ownership.accounts import must_store
 from components.policy_manager.rules import (
     control_law,
+    early_return,
     episodes,
-    instant,
     memory_growth,
     preallocation,
     spare,
@@ -56,7 +56,7 @@ _RULES: Final = (
     memory_growth.forget_growth,
     spare.release,
     spare.step_back,
-    instant.return_unused_memory,
+    early_return.release,
 )
 """The rules that update a record for new samples and for the passing of time. They run in this order."""
 
@@ -67,7 +67,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
     dependencies.propagate(state, node, work)
-    node.pool_is_low = free_memory.is_low(node, work.at)
+    node.needs_early_return = early_return.is_needed(node, work.at)
     involved = _update_involved(state, node, work)
     if involved and informed:
         node.calibrate(work.at)

@@ -93,8 +93,8 @@ class Facts:
     can_free_memory: Callable[[], bool] = lambda: False
     running_since: float = -math.inf
     """When the container's present run began, or `now` if it does not run."""
-    pool_is_low: bool = False
-    """Whether an agent of release 0.6.0 has too little free memory for the next instant peak."""
+    returns_memory_above: int | None = None
+    """The memory usage that it keeps under `rules/early_return.py`; None: that rule does not apply."""
     fills_memory: bool = False
     """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
@@ -291,30 +291,16 @@ class Facts:
         return max(self.usage.cache_need, int(used * tuning.MEMORY_MARGIN * 100 / self.policy.memory_percent) + 1)
 
     @property
-    def returns_memory_above(self) -> int | None:
-        """The present memory usage, if the workload should give the rest back to its node's pool; otherwise None.
-
-        It must be able to get its last peak back instantly, and must have been sampled since it last grew.
-        """
-        if not (self.pool_is_low and MEMORY_LIMIT in self.instant & self.limits.keys() and self.policy.reclaim):
-            return None
-        sampled_at, most = self.usage.cpu.sampled_at, self.policy.max.memory_limit or math.inf
-        changed_at = max(self.usage.grew_at, self.account(MEMORY_LIMIT).instant_at or -math.inf)
-        is_calm = self.sampled and sampled_at - changed_at >= tuning.RELIEVED_S
-        return (
-            self.usage.memory.since(sampled_at - tuning.RELIEVED_S)
-            if is_calm and (self.memory_peak or 0) <= most
-            else None
-        )
+    def present_memory(self) -> int | None:
+        """The highest memory usage of the newest samples in MiB; None: not known."""
+        return self.usage.memory.since(self.usage.cpu.sampled_at - tuning.RELIEVED_S)
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that causes no OOM kill; None: not known."""
-        if self.node_moves_memory and this_run:  # it gets its last peak back at the moment of need
-            used = self.usage.memory.since(self.usage.cpu.sampled_at - tuning.RELIEVED_S)
-            return None if used is None else self._with_margin(used, baseline)
-        if (used := self.returns_memory_above) is None:
+        regains_peak = (self.node_moves_memory and this_run) or self.returns_memory_above is not None
+        if not regains_peak:
             return self.memory_for_peak(baseline, this_run=this_run)
-        return self._with_margin(used, baseline)
+        return None if (used := self.present_memory) is None else self._with_margin(used, baseline)
 
     def memory_for_peak(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that holds the workload's peaks; None: not known.

@@ -71,8 +71,8 @@ class Node:
     """The boot of the agent that sent the newest snapshot."""
     instant: dict[str, InstantBounds] = field(default_factory=dict)
     """The workloads whose limits the agent raises by itself now."""
-    pool_is_low: bool = False
-    """Whether the free memory was too little for a peak at the last pass; see `allocation/free_memory.py`."""
+    needs_early_return: bool = False
+    """As of the last pass; see `rules/early_return.py`."""
 
     def follow_permit(self) -> None:
         """Update `instant`. The retained status of an agent's earlier boot promises nothing."""

@@ -38,11 +38,6 @@ SHORT_MARGIN: Final = 1.25
 Its usage equals its limit, so its claim grows with each raise. On a full node, the service with the higher
 priority therefore gets the CPU in the end.
 """
-BUSY_MARGIN: Final = 2.0
-"""A service keeps this multiple of its usage against the search of an equal, up to an equal share.
-
-On a busy node a service waits for a processor, so its usage can be far below its load.
-"""
 DEADBAND: Final = 0.1
 """A change of a need or a limit by less than this share is not worth an action."""
 

@@ -12,7 +12,6 @@ from typing import Final
 
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, Record, Search
-from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules.demand import baseline_in_mode, ceiling
 from schemas.enums import CauseType
@@ -28,7 +27,6 @@ _LOWERED: Final = {
     CPU_LIMIT: "another service took the CPU that it did not use",
     MEMORY_LIMIT: "it gave back memory that it did not use",
 }
-_RETURNED: Final = "its unused memory returns to the node, which needs it for the next peak"
 
 
 def bounds(
@@ -133,19 +131,3 @@ def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
         record = record.with_accounts(**{name: account})
         record = replace(record, held_since=at, needed_baseline_at=at) if rises else record
     return record
-
-
-def return_unused_memory(facts: Facts) -> Record:
-    """The record in which a workload keeps only the memory that it uses, while the node's pool is low.
-
-    This is only for an agent of release 0.6.0, which raises memory at the moment of need but never lowers it.
-    """
-    account = facts.record.accounts.get(MEMORY_LIMIT)
-    if account is None or (used := facts.returns_memory_above) is None:
-        return facts.record
-    kept = max(account.baseline, facts.memory_limit_for(used), facts.safe_memory(account.baseline) or 0)
-    if max(account.with_spare, account.need if account.on_trial_from else 0) * (1 - tuning.DEADBAND) <= kept:
-        return facts.record
-    need = min(account.need, kept) if account.on_trial_from else account.need
-    account = replace(account, need=need, with_spare=min(account.with_spare, kept), why=_RETURNED)
-    return facts.record.with_accounts(memory_limit=account)

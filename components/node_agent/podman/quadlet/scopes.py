@@ -11,7 +11,12 @@ from typing import Final
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.quadlet import systemd
-from components.node_agent.runtime import Container, NotRunningError, RuntimeUnavailableError
+from components.node_agent.runtime import (
+    Container,
+    ContainerRuntimeError,
+    NotRunningError,
+    RuntimeUnavailableError,
+)
 from components.node_agent.watcher.cgroup import CgroupFiles
 from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.limits import ROOMS, Limits
@@ -44,7 +49,7 @@ class ScopeLimits:
         self._widened[container.id] = (container.pid, most)
         try:
             self.set(container, carried.at_least(most))  # systemd writes all its limits whenever one is set
-        except Exception:
+        except ContainerRuntimeError:
             self._widened.pop(container.id, None)
             raise
         return True
