@@ -4,6 +4,7 @@ import errno
 
 import pytest
 
+from components.node_agent.permit.validity import Validity
 from schemas.codec import Cleared
 from schemas.enums import CauseType, ConnectionState, SyncState
 from schemas.instant import InstantChange, Permit, PermitRequest
@@ -23,8 +24,8 @@ STEP_S = 0.01
 class SmallNode(Vehicle):
     """Its containers share `memory` MiB."""
 
-    def __init__(self, memory=1024, **sections):
-        rules = {"reserved": {"cpu": "0m", "memory": 0}}
+    def __init__(self, memory=1024, drift="enforce", **sections):
+        rules = {"reserved": {"cpu": "0m", "memory": 0}, "drift": drift}
         super().__init__(Amount(cpu=2000, memory=memory), resource_manager=rules, **sections)
         self.start().wait(3)
 
@@ -313,6 +314,24 @@ def test_an_instant_raise_right_after_a_restart_does_not_replace_a_higher_desire
     car.changed()
     car.wait(1)
     assert (car.memory("app"), car.changes("app", "memory_limit")) == (200, [200])
+
+
+@pytest.mark.parametrize("drift", ["enforce", "report", "adopt"])
+def test_a_step_below_a_new_baseline_under_an_old_permit_is_no_drift_and_is_mended(drift, monkeypatch):
+    car = SmallNode(drift=drift, policy=[{"restore_after_s": 10}])
+    car.serve("app")
+    assert car.peak("app", 180)
+    car.wait(7)
+    with monkeypatch.context() as patch:
+        patch.setattr(Validity, "accept", lambda *_: False)
+        car.scale("app", memory_limit=256)
+        car.need("app", memory=10)
+        car.until(
+            lambda: any(one.after.memory_limit < one.before.memory_limit for one in car.all(InstantChange)), 55
+        )
+    car.wait(20)
+    assert SyncState.DRIFT_DETECTED not in {one.sync_state for one in car.all(ResourceState)}
+    assert (car.memory("app"), car.state("app").baselines["memory_limit"].value) == (256, 256)
 
 
 def turns(car, services, rounds, load=0.7):

@@ -130,9 +130,10 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
 
 
 def _desirable(record: WorkloadRecord) -> Limits:
-    """The unrecorded changes, without a memory raise on the way to a limit that a new run is owed."""
+    """The unrecorded changes, without a memory raise on the way to a limit that a new run is owed.
+
+    Under an earlier permit, the watcher may go below a new baseline. That is no drift, and PolicyManager mends it.
+    """
     changes, owed = record.unrecorded or Limits(), record.desired_limits.memory_limit or 0
-    if record.confirmed_start == record.start:
-        baseline = (record.baselines or {}).get("memory_limit")
-        owed = min(owed, baseline.value if baseline else 0)
-    return changes.only(["cpu_limit"]) if (changes.memory_limit or owed) < owed else changes
+    is_on_the_way = record.confirmed_start != record.start and (changes.memory_limit or owed) < owed
+    return changes.only(["cpu_limit"]) if is_on_the_way else changes
