@@ -1,7 +1,7 @@
 """A node's real watcher and pool on the simulated kernel."""
 
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.permit.supervisor import WatcherChanged
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
 from components.node_agent.watcher.plan import CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
@@ -117,18 +117,27 @@ class WatcherProcess:
 
     def look(self):
         """Let the watcher look, and tell the agent what it did."""
-        agent = self._kernel.process
         if not self.runs:
             return
         try:
             reports = self._watcher.look(self._now())
         except Killed:
             self._watcher = None
-            self._world.after(RESTART_AFTER_S, self._start)
+            self._post(WatcherHealth("the watcher was killed"))
+            self._world.after(RESTART_AFTER_S, self._restart)
             return
         for report in reports:
-            self._world.after(0.001, self._tell, agent, agent.life, WatcherChanged(report))
+            self._post(WatcherChanged(report))
 
-    def _tell(self, agent, life, change):
+    def _restart(self):
+        self._start()
+        if self.runs:
+            self._post(WatcherHealth(None))
+
+    def _post(self, news):
+        agent = self._kernel.process
+        self._world.after(0.001, self._tell, agent, agent.life, news)
+
+    def _tell(self, agent, life, news):
         if agent.life == life:
-            agent.perform(lambda: agent.dispatcher.returned(change))
+            agent.perform(lambda: agent.dispatcher.returned(news))

@@ -156,10 +156,10 @@ class Permits:
         protection = self._scopes.changed(message.runtime_id, now, is_raise=is_raise(message))
         return [*protection, *self._changes.add(message, now.monotonic), *self._changed(message, now)]
 
-    def on_health(self, health: WatcherHealth, _now: Instant) -> list[Output]:
-        """Publish that the watcher has failed, or works again."""
+    def on_health(self, health: WatcherHealth, now: Instant) -> list[Output]:
+        """Publish that the watcher has failed, or works again. It may not have reported its last change."""
         self._watcher_problem = health.problem
-        return self._publish()
+        return [*self._scopes.protect(set(self._pool.most), now), *self._publish()]
 
     def _plan_again(self, now: Instant) -> list[Output]:
         self._outdated = True

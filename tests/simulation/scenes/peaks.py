@@ -4,6 +4,7 @@ from typing import Final
 
 from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.limits import Amount, Limits
+from tests.simulation.cgroups import Cgroups, Layout
 from tests.simulation.peaks import MOMENTS
 from tests.simulation.scenes.stage import Scene, Script, Stage
 from tests.simulation.truth import Mood
@@ -122,7 +123,11 @@ def peaks_overlap(stage: Stage) -> Script:
 
 
 def systemd_reloads_during_peaks(stage: Stage) -> Script:
-    """Systemd writes its values again before Podman knows of a raise, a dead agent's raise, or a decrease."""
+    """Systemd writes its values again before Podman knows of a raise, an unreported raise, or a decrease."""
+    if stage.kernel.layout is Layout.PLAIN:
+        stage.kernel.layout = Layout.RUNC
+        for truth in stage.kernel.truths:
+            truth.cgroups = Cgroups(Layout.RUNC, truth.limits)
     stage.hold("resources/reconcile")
     load = stage.system.peaks.loads["n1"]
     load.grow("w1", 1.5, 600, lasts_s=12)
@@ -134,6 +139,13 @@ def systemd_reloads_during_peaks(stage: Stage) -> Script:
     stage.kernel.reload_systemd()
     stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=1900), Amount(cpu=100, memory=100))
     yield 25
+    stage.kernel.reload_systemd()
+    stage.kernel.remove("w3")
+    stage.kernel.create("w4", "image-a", Limits(cpu_limit=500, memory_limit=200), Amount(cpu=100, memory=100))
+    yield 12
+    stage.system.peaks.watchers["n1"].dies = "after"
+    load.grow("w4", 1.5, 600, lasts_s=12)
+    yield 3
     stage.kernel.reload_systemd()
 
 
