@@ -88,6 +88,8 @@ def _update_involved(state: State, node: Node, work: Work) -> dict[Workload, Fac
     for workload in node.workloads.values():
         if workload.foreign:
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
+        if workload.reported is None and workload.awaits_run(work.at):
+            continue  # it holds no capacity, and its record may stay for months
         outranks = weighted and workload.is_service and workload.priority > weighted.priority
         if workload.involved or workload.has_preallocation or workload.outgrown_mib or outranks:
             facts = _update_record(state, workload, work)
@@ -99,7 +101,8 @@ def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
     """Whether only a new input can change a node's plan. Unused preallocation then costs no work each second."""
     waits = bool(plans) and not all(node.is_calm(name, now) for name in ROOMS)
     busy = (
-        plan.workload.involved or plan.workload.refusals or not plan.workload.has_preallocation for plan in plans
+        one.refusals or ((one.involved or not one.has_preallocation) and not one.awaits_run(now))
+        for one in (plan.workload for plan in plans)
     )
     return not (waits or any(busy))
 

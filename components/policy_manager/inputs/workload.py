@@ -24,6 +24,8 @@ from schemas.scaling import ScalingAction
 
 BEHIND_S: Final = 5.0
 """How long a workload's state may lag behind the final status of an action. The two have different senders."""
+RESTS_AFTER_S: Final = tuning.STALE_S + tuning.SETTLED_S
+"""By then, the last sample of a run is stale, and its last raise has become spare."""
 _DEFAULT: Final = PolicySettings()
 
 
@@ -160,13 +162,29 @@ class Workload:
 
         Other workloads only hold capacity or unused preallocation, so they need not be planned each second.
         """
-        record, policy = self.record, self.policy
+        record = self.record
         changed = not all(account.at_rest for account in record.accounts.values()) or self.uses_preallocation
+        unaccounted = self.reported and self.reported.off_baseline - record.accounts.keys()
+        instant = self.reported.instant.items() if self.reported else ()
+        changed |= any(name in record.accounts and record.accounts[name].given != limit for name, limit in instant)
+        return bool(changed or record.growth or unaccounted or self._has_open_work)
+
+    def awaits_run(self, now: float) -> bool:
+        """Whether its container is stopped or gone, and time changes nothing for it until its next run."""
+        if self.reported is not None and not self.stopped:
+            return False
+        record = self.record
+        last_at = max(self.sampled_at, record.ended_at, record.recovered_at, record.held_since)
+        return now - last_at > RESTS_AFTER_S and not (self._has_open_work or self.foreign)
+
+    @property
+    def _has_open_work(self) -> bool:
+        """Whether something is under way, or a rule applies to it, even while its container does not run."""
+        record, policy = self.record, self.policy
         pending = (
             record.episode
             or record.pending_event_id
             or record.results
-            or record.growth
             or record.headroom
             or record.boost_until > LONG_AGO
         )
@@ -177,10 +195,7 @@ class Workload:
             or policy.observe
             or (policy.background and self.reported)
         )
-        unaccounted = self.reported and self.reported.off_baseline - record.accounts.keys()
-        instant = self.reported.instant.items() if self.reported else ()
-        changed |= any(name in record.accounts and record.accounts[name].given != limit for name, limit in instant)
-        return bool(changed or pending or self.actions or has_standing_rule or unaccounted)
+        return bool(pending or self.actions or has_standing_rule)
 
     @property
     def stopped(self) -> bool:

@@ -275,7 +275,8 @@ def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
         return record
     noted = record.key in work.live.absent
     work.live.absent.setdefault(record.key, work.now.monotonic + work.rules.absent_hold_s)
-    record = work.save(replace(record, actual_known=False))
+    if record.actual_known:  # each save makes the node's capacity and permit be computed again
+        record = work.save(replace(record, actual_known=False))
     if record.reconcile is not None or work.ledger.open_row(record.key) is not None:
         return record  # the open action or reconcile will end with the reason
     reason, word = (Reason.UNKNOWN_WORKLOAD, "gone") if gone else (Reason.NOT_RUNNING, "stopped")

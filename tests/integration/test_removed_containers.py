@@ -1,0 +1,39 @@
+"""Containers that have come and gone cost no work while nothing happens."""
+
+from unittest.mock import patch
+
+from components.policy_manager.handlers import node_pass
+from components.resource_manager.reports import permits
+from tests.integration.test_instant import SmallNode
+
+
+def after_a_raised_job():
+    car = SmallNode()
+    car.serve("app", "job")
+    assert car.peak("job", 100)
+    car.wait(7)
+    car.runtime.remove("job")
+    del car.needs["job"]
+    car.wait(70)
+    return car
+
+
+def counting(module, name):
+    return patch.object(module, name, wraps=getattr(module, name))
+
+
+def test_a_hold_does_not_make_the_node_be_planned_each_second():
+    car = after_a_raised_job()
+    with counting(node_pass, "reconcile") as plans, counting(permits, "_grant") as grants:
+        car.wait(30)
+    assert car.state("job").desired.memory_limit > 64
+    assert (plans.call_count <= 5, grants.call_count <= 5) == (True, True)
+
+
+def test_after_its_hold_a_workload_is_not_planned_with_its_neighbours():
+    car = after_a_raised_job()
+    car.wait(300)
+    with counting(node_pass, "reconcile") as plans:
+        assert car.peak("app", 100)
+        car.wait(2)
+    assert {one.name for call in plans.call_args_list for one in call.args[1]} == {"app"}
