@@ -19,6 +19,13 @@ def board(tmp_path_factory):
         yield running
 
 
+def test_the_first_container_of_a_node_can_outgrow_its_limit_at_once(board):
+    """It must stay the first test, because it needs a node that has never had a workload."""
+    found = board.play("starts.very_first")
+    assert found["earlier_containers"] == 0
+    assert found["survived"], found["log"]
+
+
 class TestIdle:
     @pytest.fixture(scope="class")
     @staticmethod
@@ -57,6 +64,14 @@ def test_all_memory_that_cannot_be_reclaimed_counts_as_usage(board, order, line)
     assert found["survived"], found["log"]
 
 
+def test_only_a_raise_that_was_used_reaches_the_next_start(board):
+    found = board.play("starts.restarts")
+    assert found["heap"]["stored_mib"][0] > 100, "the scene needs an unused raise that Podman knows"
+    assert found["heap"]["seen_mib"] == [100] * 4, found["log"]
+    assert found["model"]["seen_mib"] == [100, 200, 200, 200], found["log"]
+    assert not found["kills"], found["log"]
+
+
 def test_swapped_memory_is_not_given_to_a_neighbour(board):
     found = board.play("peaks.swap")
     assert found["swapped_mib"] >= 40
@@ -69,6 +84,13 @@ def test_a_leak_is_killed_at_its_own_limit_and_nothing_else_is(board, host_mib):
     found = board.play("node.leak", host_mib=host_mib)
     assert found["others_survived"] and not found["kills_by_the_node"], found["log"]
     assert not found["leak_survived"]
+
+
+def test_kills_while_the_agent_was_stopped_are_reported_once(board):
+    """It comes after the scenes that fill the node, because memory is held for a killed container."""
+    found = board.play("starts.unwatched_kills")
+    assert found["kills"] == 2
+    assert found["reported"] == {"main": 1, "worker": 1}, found["log"]
 
 
 class TestRedisThatHasOutgrownItsLimit:

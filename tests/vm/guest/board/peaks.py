@@ -83,6 +83,7 @@ def swap(stage):
     run("mkswap", "--file", "--size=512M", file)
     run("swapon", file)
     stage.callback(run, "swapoff", file)
+    stage.callback(stage.remove_containers)  # first, because swapoff would push the neighbour over its limit
     sleeper, neighbour = stage.service("sleeper", 64), stage.service("neighbour", 64)
     stage.await_watched(sleeper.name, neighbour.name)
     stage.leave_only(384)

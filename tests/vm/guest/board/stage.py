@@ -17,8 +17,8 @@ IMAGE = "localhost/busybox"
 SHARED = tuple(f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64"))
 SERVICE = "piriscale.class=service"
 PERMIT, PERMIT_STATUS = "node/piriscale/permit", "node/piriscale/permit/status"
-CAPACITY = "resources/capacity/piriscale"
-TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", CAPACITY)
+CAPACITY, HEALTH = "resources/capacity/piriscale", "perf/health/piriscale"
+TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", CAPACITY, f"{HEALTH}/+")
 HOLD = "import signal; held = b'x' * ({} << 20); print(); signal.pause()"
 _NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "id", "source"}
 
@@ -66,12 +66,12 @@ class Stage(contextlib.ExitStack):
         self.folder.mkdir()
         self.callback(shutil.rmtree, self.folder)
         (self.folder / "main.py").write_text(PROGRAM)
-        self.callback(self._remove_containers)
+        self.callback(self.remove_containers)
         self._heard, self._read = os.memfd_create("messages"), 0
         topics = (word for topic in TOPICS for word in ("-t", topic))
         self.spawn("mosquitto_sub", "-F", "%U %t %x", *topics, stdout=self._heard)
 
-    def _remove_containers(self):
+    def remove_containers(self):
         if self._names:
             run("podman", "rm", "--force", "--ignore", "--time=0", *self._names)
 
@@ -87,6 +87,15 @@ class Stage(contextlib.ExitStack):
     def service(self, name, mib, script=None, *, label=SERVICE, options=()):
         options = (f"--memory={mib}m", f"--label={label}", *options)
         return self.enter_context(Service(self.folder / self._name(name), script or restarting(), options))
+
+    def main_process(self, name, mib, program):
+        """Start a service whose only process is this Python program. Returns its name."""
+        name, volume = self._name(name), f"--volume={self.folder}:/srv"
+        (self.folder / f"{name}.py").write_text(program)
+        _start(
+            name, f"exec {PYTHON} -uS /srv/{name}.py", *SHARED, volume, f"--memory={mib}m", f"--label={SERVICE}"
+        )
+        return name
 
     def idle_container(self, name, mib):
         _start(
