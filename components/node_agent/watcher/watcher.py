@@ -30,7 +30,6 @@ class _Watched:
         """The plan's `start_limit` that was applied last."""
         self.cpu = CpuRule(member["place"]["period_us"] / 1e6, member["started_at"])
         self.due_at = {MEMORY: 0.0, CPU: 0.0}
-        self.activity = Activity(cgroup.cpu_time_us)
         self.looked_at = -math.inf
         self.is_outdated = True
         """Whether its usage must be read even if its total is unchanged."""
@@ -79,7 +78,7 @@ class Watcher:
             self._regroup()
         elif now < self.due_at:
             return []
-        awake = [self._by_activity[one] for group in self._groups for one in group.awake(now)]
+        awake = [one for group in self._groups for one in map(self._by_activity.get, group.awake(now)) if one]
         awake.sort(key=lambda one: -one.member["priority"])
         reports = [report for one in awake for report in self._look_at(one, now)]
         self._looked_at = now
@@ -94,22 +93,18 @@ class Watcher:
         return reports
 
     def _regroup(self) -> None:
-        self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[_Watched]]()
-        self._watched, self._rest_s, self._review_at = {}, None, -math.inf
+        """Unwatched containers are followed too, so that their CPU time does not cause a reading of all others."""
+        self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[Activity]]()
+        self._watched, self._by_activity, self._rest_s, self._review_at = {}, {}, None, -math.inf
         for key, member in self._plan["members"].items():
+            cgroup, known = self._pool.cgroups[key], before.get(key)
+            groups.setdefault(cgroup.group, []).append(activity := Activity(cgroup.cpu_time_us))
             if member["most"]:
-                cgroup, known = self._pool.cgroups[key], before.get(key)
-                one = self._watched[key] = (
-                    known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
-                )
-                one.member, one.activity = member, Activity(cgroup.cpu_time_us)
-                one.due_at[MEMORY], one.is_outdated = 0.0, True
-                groups.setdefault(cgroup.group, []).append(one)
-        self._by_activity = {one.activity: one for one in self._watched.values()}
-        self._groups = [
-            Siblings(group[0].cgroup.group_cpu_time_us, [one.activity for one in group])
-            for group in groups.values()
-        ]
+                one = known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
+                one.member, one.due_at[MEMORY], one.is_outdated = member, 0.0, True
+                self._watched[key] = self._by_activity[activity] = one
+        parents = {one.cgroup.group: one.cgroup.group_cpu_time_us for one in self._watched.values()}
+        self._groups = [Siblings(cpu_time_us, groups[name]) for name, cpu_time_us in parents.items()]
 
     def _look_at(self, one: _Watched, now: float) -> Iterator[Report]:
         one.slept_until(self._looked_at)

@@ -46,10 +46,13 @@ def play(plan):
         nodes = {one: start_piriscale(stack, one, podman, agent_apart=True) for one in plan.contenders}
         asleep = [_measure(nodes, stats, seed, plan.seconds, "all asleep") for seed in plan.seeds]
         yield from (result for results in asleep for result in results)
-        podman.run("awake", *AWAKE)
-        time.sleep(1)  # the agents' work for the new container is not part of their idle cost
-        for seed in plan.seeds:
-            yield from _measure(nodes, stats, seed, plan.seconds, "one more container awake")
+        service = {"cpus": 0.5, "memory_mib": 64, "options": ["--label=piriscale.class=service"]}
+        for kind, how in (("container", {}), ("service", service)):
+            podman.run(kind, *AWAKE, **how)
+            time.sleep(3)  # the agents' work for the new container is not part of their idle cost
+            for seed in plan.seeds:
+                yield from _measure(nodes, stats, seed, plan.seconds, f"one more {kind} awake")
+            podman.command("rm", "--force", "--time=0", kind)
 
 
 def _measure(nodes, stats, seed, seconds, setup):

@@ -102,9 +102,10 @@ def test_a_raise_leaves_the_host_its_margin_even_if_all_limits_are_filled():
     assert leak.limits[MEMORY] == 128, "the host has grown, so the unused raise goes back"
 
 
-def test_sleeping_containers_are_not_read_beside_a_busy_one():
+@pytest.mark.parametrize("permitted", [True, False])
+def test_sleeping_containers_are_not_read_beside_a_busy_one(permitted):
     node = Node()
-    node.add("busy").load = 100
+    node.add("busy", permitted=permitted).load = 100
     sleeper = node.add("sleeper")
     node.run(0.5)
     polls = sleeper.polls
