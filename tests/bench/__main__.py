@@ -26,6 +26,7 @@ BENCHMARKS = {
     "overlap": "compare.overlap",
     "leak": "compare.leak",
     "reaction": "compare.reaction",
+    "interference": "compare.interference",
     "fastest-growth": "compare.fastest_growth",
     "idle-services": "compare.idle_services",
     "bursts": "compare.bursts",

@@ -79,9 +79,11 @@ def approach(limit_mib):
     while (room := limit_mib - used_mib()) > 3 and not select.select([go], [], [], 0.002)[0]:
         take(max(room, 8) / 50)
 
-def spin():
+def spin(mib_per_s=0):
+    began = time.monotonic()
     while not select.select([go], [], [], 0)[0]:
-        pass
+        if len(kept) < mib_per_s * (time.monotonic() - began):
+            take(1)
 
 def bursts(seed, least_s, most_s):
     chance = random.Random(seed)

@@ -1,7 +1,6 @@
 """The time from the sign in the kernel to the higher limit. This process takes both times from the cgroup's files.
 
-The services take turns, and each begins at its created limit. Unused memory returns there by itself, because the
-pool is low. A service keeps the CPU of its peaks, so manual actions take that back after each round.
+The services take turns, and each begins at its created limit. Manual actions restore that limit after each round.
 """
 
 import contextlib
@@ -25,9 +24,7 @@ from tests.system.foreign import ForeignClient
 
 CREATED_MIB, CREATED_CPUS = 64, 0.1
 GROWERS, SPINNERS = 10, 6
-LARGE_MIB = 512
-"""One more service stays idle. Its possible peak exceeds the free memory, so the pool is always low."""
-NODE_MIB = (2 * GROWERS + SPINNERS + 1) * CREATED_MIB + LARGE_MIB
+NODE_MIB = (2 * GROWERS + SPINNERS + 1) * CREATED_MIB
 LOOK_S = 0.001
 GAP_S = 0.1
 """A random part of this lies before each sample, so that it begins at any moment of the kernel's period."""
@@ -117,10 +114,10 @@ def _sample(resource, worker, gaps_s):
     return Sample(sign_s, raised_s)
 
 
-def _take_cpu_back(up, workers):
+def _restore(up, workers, **target):
     with ForeignClient(up.port, subscribe=("scaling/status",)) as client:
         for worker in workers:
-            client.final(client.scale(NODE, worker.box.name, target={"cpu_limit": round(CREATED_CPUS * 1000)}))
+            client.final(client.scale(NODE, worker.box.name, target=target))
     time.sleep(AFTER_ROUND_S)
 
 
@@ -147,7 +144,6 @@ def play(contender, seed, plan):
             names = [f"{kind}-{number}" for number in range(count)]
             return list(start_all(stack, lambda name: Worker(podman, name, **limits), names).values())
 
-        start("large", 1, memory_mib=LARGE_MIB)
         growers = start("grower", GROWERS, memory_mib=CREATED_MIB)
         spinners = start("spinner", SPINNERS, memory_mib=CREATED_MIB, cpus=CREATED_CPUS)
         up, messages = start_piriscale(stack, contender, podman, **small_node(NODE_MIB))
@@ -155,8 +151,8 @@ def play(contender, seed, plan):
             stack.enter_context(busy_processors())
         began = time.monotonic()
         for resource, workers, undo in (
-            (CPU, spinners, lambda: _take_cpu_back(up, spinners)),
-            (MEMORY, growers, lambda: None),
+            (CPU, spinners, lambda: _restore(up, spinners, cpu_limit=round(CREATED_CPUS * 1000))),
+            (MEMORY, growers, lambda: _restore(up, growers, memory_limit=CREATED_MIB)),
         ):
             with _highest_priority():
                 samples = _series(resource, workers, plan.peaks, chance, gaps_s, after_round=undo)
