@@ -1,3 +1,3 @@
-"""Who says it: the components of the scaling chain, their common shell, the settings and the command line."""
+"""The components of the scaling chain, their common shell, the settings and the command line."""
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
