@@ -9,6 +9,7 @@ from components.policy_manager.storage.journal import Journal
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, decode, encode
 from schemas.enums import ActionOutcome, Phase, Reason, SyncState, TaskState
+from schemas.instant import PermitRequest
 from schemas.limits import Amount, Limits
 from schemas.message import Wire
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -45,7 +46,10 @@ def state(
 
 
 class PolicyDriver(Driver):
-    """`restart` is a crash: only the journal survives. Retained plans are in `retained`, not in the answers."""
+    """`restart` is a crash: only the journal survives.
+
+    Plans and requests for permits are not among the answers.
+    """
 
     in_use: ClassVar[list["PolicyDriver"]] = []
     """To be closed when the test is over."""
@@ -73,7 +77,7 @@ class PolicyDriver(Driver):
         return self.start(self._new())
 
     def take(self, outputs):
-        return [one for one in super().take(outputs) if not isinstance(one, (Cleared, *PLANS))]
+        return [one for one in super().take(outputs) if not isinstance(one, (Cleared, PermitRequest, *PLANS))]
 
     def arrived(self, message, wire=Wire.MSGPACK):
         frame = encode(message, wire)
