@@ -7,8 +7,9 @@ import pytest
 
 from schemas.codec import Cleared
 from schemas.enums import CauseType
-from schemas.limits import Amount
+from schemas.limits import Amount, Limits
 from schemas.metrics import Strain
+from schemas.node import StatusRequest
 from schemas.performance import PerfDegraded
 from schemas.scaling import Loan, NodeLoans, ScalingAction
 from tests.integration.marks import both_ways
@@ -60,6 +61,28 @@ def test_a_lender_has_its_room_back_before_anybody_who_waits_gets_more(vehicle: 
     vehicle.need("sleeper", 700)
     vehicle.until(lambda: vehicle.cpu("sleeper") == 800 or vehicle.cpu("app-small") > 200, 1)
     assert (vehicle.cpu("sleeper"), vehicle.cpu("app-small")) == (800, 200)
+
+
+def test_what_a_lender_gives_for_a_container_without_a_limit_is_a_loan() -> None:
+    vehicle = Vehicle(Amount(cpu=2000, memory=2048), resource_manager=SECTIONS["resource_manager"])
+    vehicle.add("big", 200, 512, priority="95", **{"class": "service"})
+    vehicle.add("sleeper", 200, 512, needs=5, lend="true", priority="10")
+    vehicle.runtime.add("unlimited", Limits(cpu_limit=200))
+    vehicle.need("unlimited", memory=10)
+    vehicle.start().wait(3)
+    for mib in (400, 500, 900):
+        vehicle.need("big", memory=mib)
+        vehicle.wait(1)
+    sleeps(vehicle)
+    vehicle.need("big", memory=1100)
+    vehicle.need("unlimited", memory=300)
+    sleeps(vehicle, 10)
+    vehicle.publish(StatusRequest(id="look", node=NODE))  # a lender is lowered only after a fresh report
+    sleeps(vehicle, 5)
+    assert vehicle.memory("sleeper") < 512
+    (loan,) = vehicle.retained[f"scaling/loans/{NODE}"].loans
+    assert (loan.lender, loan.lent.memory) == ("sleeper", 512 - vehicle.memory("sleeper"))
+    assert "it lends to the node" in vehicle.plan("sleeper").message
 
 
 def test_what_a_borrower_does_not_use_any_more_comes_back(vehicle: Vehicle) -> None:

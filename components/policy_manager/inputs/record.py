@@ -62,7 +62,7 @@ class Account:
     cause: CauseType | None = None
     """The cause of the action that set `given`; None: no action has changed the limit yet."""
     lent_to: str | None = None
-    """The borrower for which this limit was lowered below its baseline."""
+    """The borrower for which this limit was lowered below its baseline; the lender itself if none is known."""
     preallocated: bool = False
     """Whether the part of `given` above the workload's demand is preallocated."""
     instant_at: float | None = None

@@ -256,7 +256,8 @@ def _explanation(plan: Plan, changed: Sequence[str]) -> str:
     """Why the `changed` limits are not at their baseline, and what the workload lacks."""
     account, demands = plan.facts.account, plan.demands
     reasons = (demands[name].why for name in changed if demands[name].limit != account(name).baseline)
-    lent = (f"it lends to {borrower}" for name in changed if (borrower := account(name).lent_to))
+    borrowers = filter(None, (account(name).lent_to for name in changed))
+    lent = (f"it lends to {'the node' if one == plan.facts.name else one}" for one in borrowers)
     lacks = (text for name, text in plan.lacks.items() if not account(name).lent_to)
     return _joined([*reasons, *lent, *lacks, *filter(None, [plan.overbooked])])
 

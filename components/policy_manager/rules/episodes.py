@@ -29,7 +29,7 @@ from components.policy_manager.rules.bottlenecks import (
 from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling, demand
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, Reason
-from schemas.limits import KINDS
+from schemas.limits import KINDS, ROOMS
 from schemas.performance import PerfEvent
 from schemas.scaling import Cause, ScalingAction
 
@@ -234,7 +234,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
     for name in before:
         account = replace(facts, limits=before).account(name)
-        lent_to = cause.for_workload if cause.type is CauseType.LEND else account.lent_to
+        unnamed = facts.name if name in ROOMS and target[name] < baseline_in_mode(facts, name) else None
+        lent_to = (cause.for_workload or unnamed) if cause.type is CauseType.LEND else account.lent_to
         lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.baseline
         with_spare = max(account.with_spare, target[name] if cause.type is CauseType.PERF else 0)
         account = replace(

@@ -30,7 +30,7 @@ def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     for loan in loans.loans if loans else ():
         lent = ", ".join(kind.words(value) for kind in ROOMS.values() if (value := kind.room(loan.lent)))
         if loan.lender == workload:
-            parts.append(f"lends {lent} to {loan.borrower}")
+            parts.append(f"lends {lent} to {'the node' if loan.borrower == workload else loan.borrower}")
         elif loan.borrower == workload:
             parts.append(f"has {lent} lent by {loan.lender}")
     return listed(*parts) or None
