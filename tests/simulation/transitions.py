@@ -274,7 +274,7 @@ class Transitions:
         elif (
             old is not None
             and old.desired
-            and new.confirmed_generation == old.generation != old.confirmed_generation
+            and new.confirmed_generation >= old.generation != old.confirmed_generation
         ):
             self._synchronized[key] = dict(old.desired.by_name)  # the same report has recorded an instant change
         proved = old is not None and new.fence is not None and new.fence.generation >= new.generation
