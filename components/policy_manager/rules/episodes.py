@@ -232,9 +232,10 @@ def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
 def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     """The record after an action came into force."""
     record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
+    earlier = replace(facts, limits=before)
     for name in before:
-        account = replace(facts, limits=before).account(name)
-        unnamed = facts.name if name in ROOMS and target[name] < baseline_in_mode(facts, name) else None
+        account = earlier.account(name)
+        unnamed = facts.name if name in ROOMS and target[name] < baseline_in_mode(earlier, name) else None
         lent_to = (cause.for_workload or unnamed) if cause.type is CauseType.LEND else account.lent_to
         lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.baseline
         with_spare = max(account.with_spare, target[name] if cause.type is CauseType.PERF else 0)
