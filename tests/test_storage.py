@@ -349,3 +349,12 @@ def test_a_small_commit_writes_little_also_in_a_file_converted_as_the_upgrade_pa
             connection.execute("INSERT INTO t VALUES (1)")
         assert 0 < log.stat().st_size - before < 2048
         database.close()
+
+
+def test_the_log_soon_stops_growing(tmp_path: Path) -> None:
+    database = Database(tmp_path / "state", ("CREATE TABLE t (x)",))
+    for _ in range(100):
+        with database.transaction() as connection:
+            connection.execute("INSERT INTO t VALUES (zeroblob(8000))")
+    assert (tmp_path / "state-wal").stat().st_size < 300 * 1024
+    database.close()

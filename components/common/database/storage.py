@@ -22,6 +22,8 @@ CACHE_KIB: Final = 256
 """SQLite's own cache would grow with the file, up to 2 MB. The kernel caches the same pages, and can free them."""
 PAGE_BYTES: Final = 1024
 """Of a new file. Each commit writes whole pages, for each table and index, and most rows are smaller than this."""
+LOG_PAGES: Final = 256
+"""The log is reused at this size. While it grows, each sync also writes the file system's journal."""
 PRIVATE: Final = 0o600
 _REFUSALS: Final = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
 _REMEDY: Final = "; free space, or make it writable"
@@ -126,6 +128,7 @@ class Database:
             connection.execute(f"PRAGMA page_size = {PAGE_BYTES}")
             connection.execute("PRAGMA journal_mode = WAL")
             connection.execute("PRAGMA synchronous = NORMAL")
+            connection.execute(f"PRAGMA wal_autocheckpoint = {LOG_PAGES}")
             connection.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
             _check(connection)
             self._migrate(connection)

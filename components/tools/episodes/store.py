@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from components.common.clock_steps import corrected
 from components.common.database.readonly import open_readonly
-from components.common.database.storage import Database, DiskRefusedError, StorageError
+from components.common.database.storage import LOG_PAGES, Database, DiskRefusedError, StorageError
 
 _MIGRATIONS: Final = (
     """
@@ -37,7 +37,7 @@ _SELECT: Final = (
 )
 _LAST_SEQ: Final = "SELECT ifnull(max(seq), 0) FROM entry"
 LOG_SHARE: Final = 16
-"""The write-ahead log is emptied at this fraction of `max_size`. Twice as much is kept free for it."""
+"""The write-ahead log takes at most this fraction of `max_size`. Twice as much is kept free for it."""
 BATCH_BYTES: Final = 256 * 1024
 """Kept free for one transaction, which is written before old entries are dropped."""
 DROPPED_SHARE: Final = 100
@@ -161,7 +161,7 @@ class Store:
         page_bytes = self._number("PRAGMA page_size")
         pages = max_bytes // page_bytes
         self._pages_max = pages - 2 * pages // LOG_SHARE - BATCH_BYTES // page_bytes
-        self.database.query(f"PRAGMA wal_autocheckpoint = {pages // LOG_SHARE}")
+        self.database.query(f"PRAGMA wal_autocheckpoint = {min(LOG_PAGES, pages // LOG_SHARE)}")
         self.database.query(f"PRAGMA journal_size_limit = {max_bytes // LOG_SHARE}")
         if self._number("PRAGMA page_count") > pages:  # `max_size` was lowered
             self.write(())
