@@ -316,3 +316,13 @@ def test_an_action_that_a_restart_interrupts_does_not_bring_an_unused_raise_back
     if stops:
         node.stop("heap")
     assert {node.restart("heap"), *(node.memory("heap") for _ in node.run(10))} == {100}
+
+
+def test_an_unused_raise_that_podman_has_stored_ends_with_a_restart_that_no_snapshot_saw(node):
+    seen = [node.create("heap", 100)]
+    for _ in range(3):
+        assert node.fill("heap", 90)
+        node.wait(12)
+        assert node.memory("heap") == 200
+        seen.append(node.restart("heap", podman_stores=200))
+    assert seen == [100] * 4

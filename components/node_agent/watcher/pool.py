@@ -86,6 +86,12 @@ class Pool:
             is_due = after < before == self.limit(key, MEMORY)
             return self._write(state, Change(key, MEMORY, before, after), now) if is_due else []
 
+    def is_from_last_run(self, key: str) -> bool:
+        """Whether the watcher set a memory limit before this run. Podman 5.1 and later restart with that limit."""
+        with self.locked() as state:
+            note = self.note(state, key, MEMORY)
+            return note is not None and note["at"] < self.plan["members"][key]["started_at"]
+
     def note_growth(self, key: str, growth: Growth) -> None:
         """Let the agent know that a container's memory grows."""
         with self.locked() as state:

@@ -169,7 +169,7 @@ class Watcher:
         if wanted > limit:
             for report in self._raise_memory(one, Need(wanted, limit, {}), now):
                 yield report | {"carried_over": True}
-        elif limit == one.member["base"]:
+        elif limit == one.member["base"] or self._pool.is_from_last_run(one.key):
             for change in self._pool.step_back(one.key, limit, max(wanted, one.memory.keeps()), now):
                 yield self._memory_report(change, now)
 
