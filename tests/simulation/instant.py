@@ -25,6 +25,13 @@ class Instant:
         """When the watcher of each node last wrote."""
         self.values = set()
         """Container id, limit and value of each instant change."""
+        self._last_memory = {}
+        """By container id, the watcher's last memory limit, and the limit from which it had set out."""
+
+    def base(self, truth):
+        """A container's last memory limit that the watcher has not set."""
+        last, base = self._last_memory.get(truth.id, (None, None))
+        return base if last == truth.limits.memory_limit else truth.limits.memory_limit
 
     # What the watcher and the agent write to a cgroup.
 
@@ -44,6 +51,8 @@ class Instant:
         self._must_fit(kernel, truth, name, value)
         self._must_fit(kernel, truth, name, value, floors=True)
         self.changed_at[kernel.node] = self._world.now
+        if name == "memory_limit":
+            self._last_memory[truth.id] = (value, self.base(truth))
         self._set(kernel, truth, name, value)
 
     def written_again(self, kernel, truth, name, value):

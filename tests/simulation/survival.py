@@ -89,6 +89,10 @@ class Survival:
             return 0
         elif (bounds := self._permits.confirmed(kernel, truth)) and truth.growth_mib_s <= FOLLOWS_MIB_S:
             floor = bounds.memory.floor if bounds.memory else None
+            if floor and all(
+                one.runtime_id != truth.id for one in self._permits.possible[kernel.node][-1].workloads
+            ):
+                floor = max(floor, self._system.monitor.instant.base(truth) or 0)  # a stored floor may be outdated
             limit = min(limit, max(floor or limit, truth.usage.memory + MARGIN_MIB))
         return max(limit, *self._permits.owed(kernel, truth, MEMORY))
 
