@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.simulation.scenes import scene_of
+
 ROOT = Path(__file__).parents[3]
 SEEDS = 400
 """At most so many are tried; the run ends at the first violation."""
@@ -26,6 +28,8 @@ class Rule(NamedTuple):
     old: str
     """Once in that function, as `ast.unparse` writes it: on one line, with single quotes."""
     new: str
+    scene: str = ""
+    """The scene that is likely to notice it. Its seeds are tried first."""
 
 
 RULES = {
@@ -175,6 +179,7 @@ RULES = {
         "_lacks",
         "state['changed_at'] is None",
         "True",
+        "peak_overtakes_a_raise",
     ),
     "instant-change-is-kept": Rule(
         "an update undoes an instant raise that it did not know of",
@@ -182,6 +187,7 @@ RULES = {
         "resolve",
         "max(target, instant)",
         "target",
+        "peak_meets_a_write",
     ),
     "noted-before-written": Rule(
         "an instant change is written before it is noted",
@@ -189,6 +195,7 @@ RULES = {
         "_write",
         "state['changed_at'] = now",
         "state['changed_at'] = now; self.cgroups[key].set_limit(name, after)",
+        "death_before_the_record",
     ),
     "neighbours-give": Rule(
         "a peak gets only free memory",
@@ -196,6 +203,7 @@ RULES = {
         "give",
         "more > max(0, budget.free(key))",
         "False",
+        "peaks_overlap",
     ),
     "donor-keeps-its-usage": Rule(
         "a donor is lowered to its floor, whatever it uses",
@@ -203,6 +211,7 @@ RULES = {
         "_take",
         "keeps(key) or held[key]",
         "0",
+        "peaks_overlap",
     ),
     "donor-keeps-its-floor": Rule(
         "a donor is lowered to its usage, whatever its floor is",
@@ -210,6 +219,7 @@ RULES = {
         "_floor",
         "member['least'][name]",
         "1",
+        "peaks_overlap",
     ),
     "floors-are-reserved": Rule(
         "the watcher gives away capacity that another workload is owed",
@@ -217,6 +227,7 @@ RULES = {
         "give",
         ".with_floors(key)",
         "",
+        "peak_overtakes_a_raise",
     ),
     "call-waits-for-growth": Rule(
         "Podman is called while a container outgrows its limit",
@@ -224,6 +235,7 @@ RULES = {
         "could_outgrow",
         "growth is None",
         "True",
+        "calls_meet_growth",
     ),
     "systemd-learns-of-raises": Rule(
         "systemd undoes a raise",
@@ -231,6 +243,7 @@ RULES = {
         "changed",
         "self.protect({container_id}, now)",
         "[]",
+        "systemd_reloads_during_peaks",
     ),
     "systemd-learns-of-decreases": Rule(
         "systemd undoes a decrease",
@@ -238,6 +251,7 @@ RULES = {
         "tick",
         "self.protect(lowered, now)",
         "[]",
+        "systemd_reloads_during_peaks",
     ),
     "settled-claim-ends": Rule(
         "a container gives nothing long after a broken call",
@@ -245,6 +259,7 @@ RULES = {
         "settled",
         "if self._in_use",
         "if False",
+        "peaks_overlap",
     ),
     "synced-before-said": Rule(
         "what a turn says leaves before its changes are on disk",
@@ -261,6 +276,13 @@ RULES = {
         "self._outbox._bus.ack(delivery); self._route(self._decoded(delivery), delivery); return",
     ),
 }
+
+
+def seeds_for(rule):
+    seeds = range(1, SEEDS + 1)
+    likely = [seed for seed in seeds if (scene := scene_of(seed)) and scene.script.__name__ == rule.scene]
+    assert likely or not rule.scene, f"there is no scene {rule.scene}"
+    return [*likely, *(seed for seed in seeds if seed not in likely)]
 
 
 def without(rule, source):
@@ -289,7 +311,7 @@ def test_the_simulation_notices_that_a_rule_is_gone(rule, tmp_path):
     file.write_text(without(rule, file.read_text(encoding="utf-8")), encoding="utf-8")
 
     done = subprocess.run(
-        [sys.executable, "-m", "tests.simulation", "--seeds", str(SEEDS), "--jobs", "1"],
+        [sys.executable, "-m", "tests.simulation", "--seed", *map(str, seeds_for(rule))],
         cwd=tmp_path,  # comes first in sys.path
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,
