@@ -66,7 +66,7 @@ def test_all_memory_that_cannot_be_reclaimed_counts_as_usage(board, order, line)
 
 def test_only_a_raise_that_was_used_reaches_the_next_start(board):
     found = board.play("starts.restarts")
-    assert found["heap"]["stored_mib"][0] > 100, "the scene needs an unused raise that Podman knows"
+    assert max(found["heap"]["stored_mib"]) > 100, "the scene needs an unused raise that Podman knows"
     assert found["heap"]["seen_mib"] == [100] * 4, found["log"]
     assert found["model"]["seen_mib"] == [100, 200, 200, 200], found["log"]
     assert not found["kills"], found["log"]

@@ -41,6 +41,7 @@ def very_first(stage):
 
 def restarts(stage):
     """One program sizes its heap by its limit. The other really needs more than it was created with."""
+    until(lambda: stage.last(PERMIT_STATUS), "the node has a permit")
     kills, sizes = system.kills(), {"heap": "0.85 * limit", "model": 130}
     names = {kind: stage.main_process(kind, 100, FILLS.format(mib=mib)) for kind, mib in sizes.items()}
     stored = {name: [] for name in names.values()}
