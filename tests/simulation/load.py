@@ -1,6 +1,6 @@
 """The peaks of one node's containers. Memory grows in small steps, and is killed at its limit."""
 
-from components.node_agent.watcher.plan import CPU
+from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.limits import Amount
 from tests.fixtures.instant import THROTTLED_US
 
@@ -10,6 +10,8 @@ GROWTH_STEP_S = 0.0101
 """That is just above the watcher's shortest period."""
 LOOKS = 3
 """The watcher needs this many looks to learn of a plan, to measure growth, and to raise a limit."""
+UNANNOUNCED_S = 0.05
+"""Nothing wakes the watcher for a limit that is lowered by hand. Its next reading can be this far away."""
 FULL_SHARE = 0.9
 CALM_MIB = 100
 
@@ -64,7 +66,8 @@ class Load:
         used = min(mib, truth.used_before + int(truth.growth_mib_s * (self._world.now - began_at)))
         truth.usage = Amount(cpu=truth.usage.cpu, memory=used)
         if truth.exceeds_its_limit:
-            is_undisturbed = truth.changed_at < self._world.now - LOOKS * GROWTH_STEP_S
+            seen_at = truth.changed_at + (UNANNOUNCED_S if MEMORY in truth.by_hand else 0)
+            is_undisturbed = seen_at < self._world.now - LOOKS * GROWTH_STEP_S
             if owed_looks >= LOOKS and is_undisturbed and self._watcher.runs:
                 self._survival.killed_by_growth(self._kernel, truth)
             self._kernel.kill(truth)
