@@ -85,6 +85,16 @@ def test_what_a_lender_gives_for_a_container_without_a_limit_is_a_loan() -> None
     assert "it lends to the node" in vehicle.plan("sleeper").message
 
 
+def test_an_idle_lender_gets_the_minimum_of_a_mode_on_a_full_node() -> None:
+    modes = [{"mode": "driving", "workload": "sleeper", "min": {"cpu": "650m"}}]
+    vehicle = Vehicle(Amount(cpu=2000, memory=4096), policy=modes, **SECTIONS)
+    vehicle.add("app-busy", 1000, needs=2000, priority="95")
+    vehicle.add("sleeper", 500, needs=5, lend="true")
+    vehicle.start().until(lambda: vehicle.cpu("app-busy") == 1300, 10)
+    vehicle.enter("driving")
+    vehicle.until(lambda: vehicle.cpu("sleeper") == 650, 2)
+
+
 def test_what_a_borrower_does_not_use_any_more_comes_back(vehicle: Vehicle) -> None:
     """Else the next one that is short finds nobody who can lend."""
     vehicle.need("app-busy", 1200)

@@ -32,7 +32,7 @@ class Claim:
     floor: int
     """The limit that the workload keeps whatever others need."""
     baseline: int = 0
-    """Its baseline, unless it is a lender that does not need the baseline now."""
+    """Its baseline. A lender that does not need the baseline now claims only its `min`."""
     kept: int = 0
     """The limit that it gives up only for another workload's baseline, as with `reclaim = false` or in a pause."""
     use: int = 0

@@ -59,6 +59,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
         priority=policy.priority,
         service=facts.account(name).urgent or facts.boosted,
         floor=min(limit, wanted, max(least, kept - owed)),
+        baseline=min(baseline, policy.min.number(name) or 0),
         idle=baseline,
         spare=min(limit, wanted),
     )
