@@ -334,6 +334,19 @@ def test_a_step_below_a_new_baseline_under_an_old_permit_is_no_drift_and_is_mend
     assert (car.memory("app"), car.state("app").baselines["memory_limit"].value) == (256, 256)
 
 
+def test_an_update_waits_until_systemd_has_written_an_instant_limit():
+    car = SmallNode()
+    car.serve("app")
+    assert car.peak("app", 70, mib_s=200)
+    car.wait(1)
+    with car.components[-1]._permits._pool.rewriting(car.runtime.resolve("app")):
+        car.scale("app", memory_limit=300)
+        car.wait(0.5)
+        assert car.memory("app") == 128
+    car.wait(0.5)
+    assert car.memory("app") == 300
+
+
 def turns(car, services, rounds, load=0.7):
     for service in services * rounds:
         service.load = load

@@ -48,3 +48,17 @@ def test_a_plan_that_cannot_be_read_does_not_prevent_the_next_one():
     node.add("app")
     node.files.load_plan = missing
     assert node.new_agent(in_use=True).members() == {}
+
+
+@pytest.mark.parametrize("repeated", [128, 256])
+def test_a_late_update_does_not_bring_back_any_raise_of_an_earlier_run(repeated):
+    node = Node(memory=1000)
+    node.add("app")
+    pool = node.new_agent(in_use=True)
+    pool.install(plan_of(node.size, node.members))
+    for used, limit in ((100, 128), (200, 256)):
+        node.grow("app", used, 100)
+        assert pool.instant_parts({"app": Limits()})["app"].limits.memory_limit == limit
+    node.cgroups["app"].limits[MEMORY] = 64
+    late = Limits(memory_limit=repeated)
+    assert pool.claim(running("app"), late, late).target.memory_limit == 64

@@ -17,7 +17,7 @@ from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
 from components.node_agent.watcher import plan as shared
 from components.node_agent.watcher.memory_rule import STEADY_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State
-from components.node_agent.watcher.pool import Pool, is_claimed
+from components.node_agent.watcher.pool import VALUES_KEPT, Pool, is_claimed
 from schemas.enums import Reason
 from schemas.instant import PERMITTED_MAX
 from schemas.limits import ROOMS, Limits
@@ -66,8 +66,10 @@ class SharedPool:
         """The containers whose raises systemd may undo. Podman must learn of those at once."""
         self._pool, self._watcher, self._clock, self._in_use = pool, watcher, clock, in_use
         self._lock = threading.RLock()
-        self._reported: dict[str, int] = {}
-        """By container id, the last instant memory limit that an observation has shown."""
+        self._reported: dict[str, list[int]] = {}
+        """By container id, the last instant memory limits that observations have shown. An update can be late."""
+        self._rewritten: str | None = None
+        """The container whose limits systemd is writing."""
         self._early_claims: dict[str, shared.Claim] = {}
         """The claims from before the files were in use."""
 
@@ -139,8 +141,8 @@ class SharedPool:
         with self._state() as state:
             parts = {key: self._unrecorded(state, key, read[key]) for key in state["notes"].keys() & read.keys()}
             for key in (key for key, limits in parts.items() if MEMORY in limits):
-                self._reported.pop(key, None)
-                self._reported[key] = parts[key][MEMORY]
+                earlier = (one for one in self._reported.pop(key, ()) if one != parts[key][MEMORY])
+                self._reported[key] = [*earlier, parts[key][MEMORY]][-VALUES_KEPT:]
             self._reported = dict(list(self._reported.items())[-PERMITTED_MAX:])
             return {
                 key: InstantPart(Limits.model_validate(limits), self._waits_s(state, key, limits))
@@ -197,8 +199,9 @@ class SharedPool:
             return Claim(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
 
     def _claim(self, state: State, key: str, target: Limits, replaces: Limits, *, automatic: bool) -> Claim:
-        if target.memory_limit == replaces.memory_limit == self._reported.get(key, 0):
-            self._note_lost_raise(state, key)
+        memory = target.memory_limit
+        if memory and memory == replaces.memory_limit and memory in self._reported.get(key, ()):
+            self._note_lost_raise(state, key, memory)
         found, instant = self._tidy_notes(state, key), self._unrecorded(state, key)
         limits = target.only(ROOMS).numbers
         limits = limits | {
@@ -220,10 +223,10 @@ class SharedPool:
             target.only(target.by_name.keys() - kept),
         )
 
-    def _note_lost_raise(self, state: State, key: str) -> None:
+    def _note_lost_raise(self, state: State, key: str, raised_to: int) -> None:
         """A restart has ended the raise that an update repeats, so the new run's limit counts as the watcher's."""
         limit = self._pool.limit(key, MEMORY) if MEMORY in self.most.get(key, ()) else None
-        if limit and limit < self._reported[key] and not self._pool.note(state, key, MEMORY):
+        if limit and limit < raised_to and not self._pool.note(state, key, MEMORY):
             note = shared.Note(values=[limit], base=limit, at=self._clock(), recorded=False)
             state["notes"].setdefault(key, {})[MEMORY] = note
 
@@ -288,10 +291,16 @@ class SharedPool:
             if limits:
                 state["claims"][claim_id] = self._new_claim(key, limits, self._tidy_notes(state, key), REWRITING_S)
                 self._pool.store.save(state)
+                self._rewritten = key
         try:
             yield Limits.model_validate(limits)
         finally:
             self._release(claim_id, NO_LIMITS, ended=True)
+            self._rewritten = None
+
+    def is_rewriting(self, container: Container) -> bool:
+        """Whether such a call is under way. It could end after an update that begins now, and undo it."""
+        return self._rewritten == container.id
 
     def _release(self, claim_id: str, recorded: Limits, *, ended: bool) -> None:
         """A raise that the call has overwritten is written again. If the files fail, the claim just expires."""

@@ -78,7 +78,7 @@ class Updated:
     restarted: bool = False
     """Whether the container restarted by itself during the write. `container` is then its new run."""
     postponed: bool = False
-    """Whether the call must wait until the container's memory is steady. The order is then to be run again."""
+    """Whether the call must wait for steady memory, or for systemd. The order is then to be run again."""
 
     def failed(self, why: Refusal) -> "Updated":
         """A copy that reports a failure."""
@@ -240,6 +240,8 @@ class UpdateProcedure:
         try:
             if refusal := self._refuse(order, container, changes, present):
                 return seen.failed(refusal)
+            if self._pool is not None and self._pool.is_rewriting(container):
+                return replace(seen, postponed=True)
             if self._pool is not None and self._pool.could_outgrow(container, memory, self._call_s):
                 if self._pool.write_cpu_ahead(container):
                     self._interrupted.add(container.id)
