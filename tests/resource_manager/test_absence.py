@@ -144,6 +144,17 @@ def test_a_container_that_returns_after_the_hold_gets_its_desired_limits_if_they
     assert bench.capacity().allocated.cpu == 5500
 
 
+def test_a_container_that_returns_must_fit_beside_a_raise_in_the_same_report(bench: ResourceManagerDriver) -> None:
+    bench.scaled(cpu_limit=4000)
+    vanish(bench)
+    bench.advance(HOLD_S + 1)
+
+    raised = container("nav", 4500, 2048, instant=Limits(cpu_limit=4500))
+    bench.snapshot(container("cam", runtime_id="cam-id-2", started_at=9), raised)
+
+    assert bench.state().reason is Reason.INSUFFICIENT_CPU
+
+
 def returned_without_room(bench: ResourceManagerDriver) -> None:
     """Cam, at 4000m, went for longer than the hold; nav took its room; cam is back."""
     bench.scaled("a-1", cpu_limit=4000)

@@ -142,7 +142,10 @@ def _apply_report(
     known = {
         one.workload_id: work.ledger.last_generation((report.node, one.workload_id)) for one in report.containers
     }
-    for container in _apply_renames(work, report, stamp):
+    containers = _apply_renames(work, report, stamp)
+    # A container that returns comes last, so that it must fit beside the instant raises in the same report.
+    returning = {one.name for one in work.ledger.workloads_of(report.node) if one.dormant or one.withheld}
+    for container in sorted(containers, key=lambda one: one.workload_id in returning):
         _apply_container_report(work, report.node, container, stamp, cause, known[container.workload_id])
     return cause
 
