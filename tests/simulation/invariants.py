@@ -217,7 +217,9 @@ class Monitor:
         if record.busy or any(row.open for row in rows_of(self.ledger, key)):
             self.fail(invariant, f"{key}: judged while busy or with an open action")
         generation, stamp = self._confirmed.get(key, (0, NEVER))
-        if record.stamp <= stamp and generation == record.generation:
+        # A contest outlasts the reconcile that reports an instant change to Podman.
+        goes_on = record.reason == "CONTESTED" and not record.mismatched and record.instant is not None
+        if record.stamp <= stamp and generation == record.generation and not goes_on:
             self.fail(invariant, f"{key}: judged from {record.stamp}, confirmed by {stamp}")
         if record.confirmed_generation not in (old.generation, record.generation):
             self.fail(invariant, f"{key}: generation {record.generation} was never confirmed")
