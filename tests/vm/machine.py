@@ -170,9 +170,17 @@ class Machine:
         environment: Mapping[str, str] | None = None,
     ) -> Finished:
         """Run a command in a login of `user`, and wait for it. Raises MachineError, whatever the command does."""
-        number = next(self._ids)
+        order = self._send(argv, user, timeout_s, stdin, environment)
+        answer = self._receive(timeout_s + ANSWER_GRACE_S)
+        if answer.get("id") != order["id"]:
+            raise self._error(f"answered {answer} to {order}")
+        return Finished(argv, answer["exit_code"], answer["stdout"], answer["stderr"])
+
+    def _send(
+        self, argv: Sequence[str], user: str, timeout_s: float, stdin: str, environment: Mapping[str, str] | None
+    ) -> dict[str, Any]:
         order = {
-            "id": number,
+            "id": next(self._ids),
             "argv": argv,
             "user": user,
             "timeout_s": timeout_s,
@@ -182,10 +190,7 @@ class Machine:
         if self._socket is None:
             raise MachineError("the machine is off")
         self._socket.sendall(json.dumps(order).encode() + b"\n")
-        answer = self._receive(timeout_s + ANSWER_GRACE_S)
-        if answer.get("id") != number:
-            raise self._error(f"answered {answer} to {order}")
-        return Finished(argv, answer["exit_code"], answer["stdout"], answer["stderr"])
+        return order
 
     def check(self, *argv: str, **options: Any) -> str:
         """Run a command as `run` does, and return its output. Raises CommandError when it fails."""
@@ -196,8 +201,11 @@ class Machine:
 
     def reboot(self) -> None:
         """Let the system end in order and boot again, from the disk as it left it."""
-        self.check("systemctl", "reboot", "--no-block")
-        self._receive(BOOT_TIMEOUT_S)  # its greeting
+        self._send(("systemctl", "reboot", "--no-block"), "root", BOOT_TIMEOUT_S, "", None)
+        # systemd may stop the guest's server before it has answered. Its next greeting comes in any case.
+        while not (answer := self._receive(BOOT_TIMEOUT_S)).get("ready"):
+            if answer["exit_code"] != 0:
+                raise self._error(f"does not reboot: {answer}")
 
     def stop(self) -> None:
         """Take away the power: there is nothing to be kept."""
