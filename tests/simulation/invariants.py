@@ -142,6 +142,14 @@ class Monitor:
         if changed:
             self._kernel_is_covered()
 
+    def _follow_release(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
+        if item == Cleared(ResourceState, {"node": key[0], "workload_id": key[1]}) and new.desired is None:
+            self.released.add(key)  # the deletion may arrive after a later generation
+        if key in self.released and new.desired is None:
+            self._release_took_effect(key, old)
+        elif key in self.released and new.generation != (old.generation if old else 0):
+            self.released.discard(key)
+
     def _release_took_effect(self, key: Key, old: WorkloadRecord | None) -> None:
         self.wished[key].clear()
         kernel = self.system.kernels[key[0]]
@@ -164,10 +172,7 @@ class Monitor:
                 self.images[key, new.generation] = new.image_id
                 self.births[key, new.generation] = self._birth(key, new)
             self.generations[key] = max(self.generations[key], new.generation)
-        if key in self.released and new.desired is None:
-            self._release_took_effect(key, old)
-        elif key in self.released and new.generation != before:
-            self.released.discard(key)
+        self._follow_release(key, old, new, item)
         if old is not None and waits(old) and new.managed and not waits(new):
             self._returned.add(key)
         if old is not None and old.desired is not None:
