@@ -54,11 +54,13 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
 
     The event is either the workload's own, or the event of a late caller with this workload's usage filled in.
     """
-    if facts.record.pending_event_id is not None or (
-        raising is not None and not _killed_at_requested_limit(facts, event)
-    ):
+    pending, is_news = facts.record.pending_event_id, _killed_at_requested_limit(facts, event)
+    if pending is not None or (raising is not None and not is_news):
+        # The action for the pending event then also covers this kill.
+        unanswered = replace(facts, record=replace(facts.record, pending_event_id=None))
+        record = degraded(unanswered, event).record if is_news else _record_event(facts, event)
         text = f"action {raising or 'for its last event'} has not ended yet"
-        return Decision(_record_event(facts, event), Reason.COOLDOWN, text)
+        return Decision(replace(record, pending_event_id=pending), Reason.COOLDOWN, text)
     if _is_lending(facts) and (facts.paused is not None or not memory_ran_out(facts, event)):
         # A lender first gets its baseline back. A later event shows whether it needs more than that.
         return Decision(replace(facts.record, needed_baseline_at=facts.now, pending_event_id=event.event_id))

@@ -1,0 +1,23 @@
+"""A container that restarts at once is killed again before the chain has dealt with its last kill."""
+
+from schemas.enums import ActionOutcome, Reason
+from schemas.limits import Amount, Limits
+from schemas.scaling import ScalingAction
+from tests.fixtures.driver import of_type
+from tests.policy_manager.driver import PolicyDriver, degraded, final, recovered, state
+
+
+def killed(event_id, mib, **fields):
+    return degraded(event_id, usage=Amount(), limits=Limits(memory_limit=mib), strain={"oom_kills": 1}, **fields)
+
+
+def test_a_kill_counts_although_an_earlier_event_still_waits_for_its_action(tmp_path):
+    driver = PolicyDriver(tmp_path, {"workload": "nav"})
+    driver.using = None
+    driver.deliver(state(actual=Limits(memory_limit=16)))
+    first = driver.action(killed("first", 16))
+    for event in (killed("second", 32), recovered("new-run"), killed("third", 32, episode_id="next")):
+        driver.deliver(event)
+    driver.deliver(final(first, ActionOutcome.FAILED, Reason.NOT_RUNNING))
+    driver.wait(1)
+    assert [one.target.memory_limit for one in of_type(driver.published, ScalingAction)] == [32, 64]
