@@ -115,7 +115,7 @@ class Comparison:
     """The default plan."""
     short: Plan
     """Enough to see that it runs."""
-    further: Sequence[Contender] = (Contender.NO_INSTANT, Contender.PREALLOCATE)
+    further: Sequence[Contender] = (Contender.V060, Contender.NO_INSTANT, Contender.PREALLOCATE)
     """The contenders that it takes beside those of the default plan."""
 
     def results(self, plan: Plan) -> Iterator[Result]:
