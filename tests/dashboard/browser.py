@@ -149,7 +149,7 @@ def watched(browser: Browser, url: str, *, expect_live: bool = True) -> Iterator
     try:
         page.goto(url)
         if expect_live:
-            expect(page.locator("#live")).to_have_text("live")
+            expect(page.locator("#live"), f"not live; faults so far: {one.faults}").to_have_text("live")
         yield one
     finally:
         context.close()
