@@ -1,4 +1,4 @@
-"""Instant raises under systemd, crun, cgroup v2 and Podman 5.4; as root and as a user."""
+"""Instant raises under systemd, cgroup v2 and Podman 5.4: as root with crun and with runc, and as a user."""
 
 from dataclasses import replace
 
@@ -16,9 +16,14 @@ BOOT = replace(DEBIAN_13, kernel_arguments=f"{DEBIAN_13.kernel_arguments} system
 """A machine of its own: the containers of other jobs would take the node's free memory."""
 AGENT_UNIT = (ROOT / "compose/systemd/piriscale-agent.service").read_text()
 CASES = [
-    pytest.param(Job(replace(one, boot=BOOT), "instant", (AGENT_UNIT,)), step, expected, id=f"{one.name}-{step}")
+    pytest.param(
+        Job(replace(one, boot=BOOT), "instant", (AGENT_UNIT, *one.options)),
+        step,
+        expected,
+        id=f"{one.name}-{step}",
+    )
     for one in COLUMNS
-    if one.name in WHERE
+    if one.name in WHERE or one.runtime == "runc"
     for step, (_, expected) in (STEPS | ({} if one.rootless else ROOT_STEPS)).items()
 ]
 

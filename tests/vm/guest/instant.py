@@ -1,7 +1,7 @@
 """Instant raises under systemd, which undoes a direct write of a cgroup unless it is told of the change.
 
 As root, piriscale runs in the sandbox of the agent's unit.
-Prints JSON: python -m tests.vm.guest.instant URL IMAGE TEXT-OF-THAT-UNIT
+Prints JSON: python -m tests.vm.guest.instant URL IMAGE TEXT-OF-THAT-UNIT [OPTION-OF-PODMAN...]
 """
 
 import json
@@ -262,5 +262,5 @@ def drive(bench, agent_unit):
 
 
 if __name__ == "__main__":
-    url, image, agent_unit = sys.argv[1:]
-    print(json.dumps(drive(Bench(url, partial(run, "podman"), image), agent_unit)))
+    url, image, agent_unit, *options = sys.argv[1:]
+    print(json.dumps(drive(Bench(url, partial(run, "podman", *options), image), agent_unit)))
