@@ -56,7 +56,7 @@ class TestRealPodman:
         box = Box(own_podman, "app", own_podman.run("app", cpus=0.5))
         assert box.quota_and_period == (50_000, 100_000)  # the first look is slow: it asks Podman for the cgroup
         update = Updater(own_podman.url, timeout_s=4.0)
-        update.runtime._rest.version()
+        update.runtime._rest.info()  # as the agent does at its start
         update.runtime.resolve("app")
         own_podman.freeze()
         results: list[Updated] = []

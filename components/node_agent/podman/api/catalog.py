@@ -21,6 +21,7 @@ from components.node_agent.heaps import program_of
 from components.node_agent.podman.api.deployment import deployment_of
 from components.node_agent.podman.api.devices import DeviceSetup
 from components.node_agent.podman.api.rest import PodmanRest
+from components.node_agent.podman.api.ulimits import RunUlimits
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,
@@ -168,6 +169,10 @@ def epoch_ms(text: str) -> int:
     return max(0, int(moment.timestamp() * 1000)) if moment.year > 1 else 0
 
 
+def _setup_from(body: Mapping[str, Any]) -> tuple[DeviceSetup, RunUlimits]:
+    return DeviceSetup.from_inspect(body), RunUlimits.from_inspect(body)
+
+
 class Catalog:
     """Asks Podman for its containers, and remembers them. Thread-safe."""
 
@@ -189,7 +194,7 @@ class Catalog:
         """By id."""
         self._starts: dict[str, Container] = {}
         """The last inspected run of each container, by id."""
-        self._device_setups: dict[str, DeviceSetup] = {}
+        self._setups: dict[str, tuple[DeviceSetup, RunUlimits]] = {}
         """By id, from the same inspections."""
         self._complete = False
         self._watchers = 0
@@ -226,7 +231,7 @@ class Catalog:
         with self._lock:
             self._containers = {container.id: container for container in containers}
             self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
-            self._device_setups = {key: one for key, one in self._device_setups.items() if key in self._starts}
+            self._setups = {key: one for key, one in self._setups.items() if key in self._starts}
             self._complete = changes == self._changes
         return containers
 
@@ -294,16 +299,24 @@ class Catalog:
             others = {key: one for key, one in self._containers.items() if one.name != container.name}
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
-            self._device_setups[container.id] = DeviceSetup.from_inspect(body)
+            self._setups[container.id] = _setup_from(body)
         return container
 
     def device_setup(self, container: Container) -> DeviceSetup:
-        """What Podman says about the devices of a run. Podman is asked only if that run was not inspected yet."""
+        """What Podman says about the devices of a run."""
+        return self._setup(container)[0]
+
+    def ulimits(self, container: Container) -> RunUlimits:
+        """What Podman says about the ulimits of a run."""
+        return self._setup(container)[1]
+
+    def _setup(self, container: Container) -> tuple[DeviceSetup, RunUlimits]:
+        """Podman is asked only if the run was not inspected yet, because a raise must not wait for its answer."""
         with self._lock:
-            run, known = self._starts.get(container.id), self._device_setups.get(container.id)
+            run, known = self._starts.get(container.id), self._setups.get(container.id)
         if known is not None and run is not None and run.pid == container.pid:
             return known
-        return DeviceSetup.from_inspect(self._rest.inspect(container.id))
+        return _setup_from(self._rest.inspect(container.id))
 
     def renew_addresses(self, container_id: str) -> None:
         """A container has joined or left a network. Those with the same address may share its network."""

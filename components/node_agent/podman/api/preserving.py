@@ -17,7 +17,7 @@ from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resource
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.devices import DeviceSetup, RunSpec, without_repeats
 from components.node_agent.podman.api.rest import PodmanRest, full_set, is_rootless
-from components.node_agent.podman.api.ulimits import Ulimit, stored_ulimits
+from components.node_agent.podman.api.ulimits import Ulimit
 from components.node_agent.runtime import Container, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
@@ -104,10 +104,10 @@ class Preserver:
         return loses and not is_rootless(self._host())
 
     def _ulimits(self, container: Container) -> list[Ulimit]:
-        return stored_ulimits(self._rest.inspect(container.id), self._root, rootless=is_rootless(self._host()))
+        return self._catalog.ulimits(container).stored(self._root, rootless=is_rootless(self._host()))
 
     def _host_config(self, container: Container) -> Mapping[str, Any]:
         return self._rest.inspect(container.id).get("HostConfig") or {}
 
     def _host(self) -> Mapping[str, Any]:
-        return self._rest.info(self._timeout_s)[1]
+        return self._rest.host(self._timeout_s)

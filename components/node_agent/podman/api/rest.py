@@ -199,6 +199,10 @@ class PodmanRest:
                 known = self._info = str((info.get("version") or {}).get("Version", "")), info.get("host") or {}
             return known
 
+    def host(self, timeout_s: float) -> dict[str, Any]:
+        """The service's report of its host. Unlike `info`, it makes no request once that is known."""
+        return (self._info or self.info(timeout_s))[1]
+
     def forget_info(self) -> None:
         """The service was lost, and may return with another version or configuration."""
         self._info = None

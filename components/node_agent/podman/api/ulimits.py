@@ -7,7 +7,7 @@ own, which conmon inherits. If an update stored that value, the container could 
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, Self
 
 Ulimit = Mapping[str, Any]
 """An entry of the OCI `process.rlimits`."""
@@ -18,17 +18,30 @@ _ROWS: Final = {"RLIMIT_NOFILE": "Max open files", "RLIMIT_NPROC": "Max processe
 _CAP_SYS_RESOURCE: Final = 1 << 24
 
 
-def stored_ulimits(inspected: Mapping[str, Any], root: Path, *, rootless: bool) -> list[Ulimit]:
-    """The ulimits of `containers/{id}/json` without Podman's defaults. /proc is read below `root`."""
-    shown = (inspected.get("HostConfig") or {}).get("Ulimits") or ()
-    conmon = root / "proc" / str((inspected.get("State") or {}).get("ConmonPid"))
-    defaults = _defaults(conmon, rootless=rootless)
-    named = _named_in((inspected.get("Config") or {}).get("CreateCommand") or ())
-    return [
-        {"type": one["Name"], "soft": one["Soft"] % 2**64, "hard": one["Hard"] % 2**64}  # no limit is shown as -1
-        for one in shown
-        if one["Name"] in named or (one["Soft"], one["Hard"]) != defaults.get(one["Name"])
-    ]
+class RunUlimits(NamedTuple):
+    """What Podman shows of a run's ulimits."""
+
+    shown: Sequence[Mapping[str, Any]]
+    named: set[str]
+    conmon_pid: int | None
+
+    @classmethod
+    def from_inspect(cls, body: Mapping[str, Any]) -> Self:
+        """Read the answer of `containers/{id}/json`."""
+        return cls(
+            (body.get("HostConfig") or {}).get("Ulimits") or (),
+            _named_in((body.get("Config") or {}).get("CreateCommand") or ()),
+            (body.get("State") or {}).get("ConmonPid"),
+        )
+
+    def stored(self, root: Path, *, rootless: bool) -> list[Ulimit]:
+        """The ulimits without Podman's defaults. /proc is read below `root`."""
+        defaults = _defaults(root / "proc" / str(self.conmon_pid), rootless=rootless)
+        return [
+            {"type": one["Name"], "soft": one["Soft"] % 2**64, "hard": one["Hard"] % 2**64}  # -1 means no limit
+            for one in self.shown
+            if one["Name"] in self.named or (one["Soft"], one["Hard"]) != defaults.get(one["Name"])
+        ]
 
 
 def _defaults(conmon: Path, *, rootless: bool) -> dict[str, tuple[int, ...]]:
