@@ -14,7 +14,7 @@ from components.node_agent.runtime import OomKills
 from components.tools.cli.commands.why import answer
 from components.tools.episodes.recorder import in_memory
 from components.tools.episodes.store import Filter
-from schemas.limits import Amount
+from schemas.limits import MEMORY, Amount
 from schemas.metrics import AppMetrics, OomCause
 from schemas.scaling import ScalingControl
 from tests.fixtures.driver import Driver
@@ -227,7 +227,7 @@ def oom_kill_and_restart(play):
     for share in (0.7, 0.85, 0.97)[: play.rng.choice((0, 3))]:
         play.use_memory(round(256 * share))
         play.wait(0.02)
-    play.use_memory(256)
+    play.use_memory(limit := play.memory("web"))  # the watcher may have raised it
     play.kill("restarts", then_mib=play.rng.randrange(5, 60))
     web.load, slow_start_ms = play.rng.choice(((0.04, 0), (0.6, 0), (0.04, 2000)))
     play.added_ms = lambda: slow_start_ms
@@ -235,11 +235,14 @@ def oom_kill_and_restart(play):
     web.load, play.added_ms = 0.04, lambda: 0
     play.wait(play.rng.uniform(8, 20))
     verdict = "result: cannot tell"
-    if play.rng.random() < 0.5 and play.memory("web") == 512:
-        play.use_memory(play.rng.randrange(270, 380))
+    if play.rng.random() < 0.5 and play.memory("web") == 2 * limit:
+        play.use_memory(play.rng.randrange(270, 380) * limit // 256)
         verdict = "result: helped"
     play.wait(play.rng.choice((5, 90)))
-    return [(*KILL_FIRST, "cause: its own memory limit\n", "the next run has 512 MiB", verdict, "recommend")]
+    next_run = f"the next run has {MEMORY.words(2 * limit)}"
+    return [
+        (*KILL_FIRST[:2], f"of {limit} MiB\n", "cause: its own memory limit\n", next_run, verdict, "recommend")
+    ]
 
 
 CAUSES = (own_limit, neighbours, slow_dependency, hung, noise, load_ends, silent_sender)
