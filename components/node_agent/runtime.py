@@ -192,6 +192,18 @@ class Enforced:
         return max(self.memory_peak, -(-held // BYTES_PER_MIB))
 
 
+class MemoryStep(NamedTuple):
+    """One change of a memory limit by the watcher, in MiB."""
+
+    before: int
+    after: int
+    used: int
+    oom_kills: int
+    """The run's counter right after the change."""
+    at: float
+    """Epoch seconds."""
+
+
 class OomKills(NamedTuple):
     """Processes of a container that were killed for lack of memory."""
 
@@ -397,6 +409,10 @@ class ContainerRuntime(Protocol):
     def thread_names(self, container: Container) -> frozenset[str]:
         """The names of the first threads of the container's processes; empty: they cannot be seen."""
         return frozenset()
+
+    def note_step(self, container_id: str, step: MemoryStep) -> None:
+        """Learn of a limit that a kill may end before it is read. Does not block."""
+        return
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills that `read` and `ended` have found since the last call."""

@@ -194,6 +194,8 @@ def check_why(system, program, peaks, kills):
     if "raised in time" in text.partition("\n")[0] or "near its limit" in text:
         assert kills or not peaks or not any(words in text for words in DENIALS), text
     killed_under = re.search(r"^killed: \d.* limit of (\d+) MiB", text, re.MULTILINE)
+    last_kill = next((one for one in reversed(program.orders) if one.kills), None)
+    assert not killed_under or int(killed_under[1]) >= last_kill.highest, (text, last_kill)
     assert not (killed_under and int(killed_under[1]) > BASELINE and "done: no raise" in text), text
     return text
 
@@ -279,6 +281,20 @@ def test_a_short_job_was_saved(own_podman, options, idle_s):
         printed(system, "3 s or less", "history")
         text = printed(system, "job on bench-1 peaked at 11", "why", "job")
         assert not any(words in text for words in (*DENIALS, "no raise"))
+
+
+@pytest.mark.parametrize("restart", ["no", pytest.param("on-failure", marks=pytest.mark.extended)])
+def test_a_kill_just_after_a_raise_is_reported_at_the_raised_limit(own_podman, restart):
+    with system_on(own_podman) as system:
+        port, labels = free_port(), SERVICE | {"piriscale.memory-max": "140Mi"}
+        waits = f"server = socket.create_server(('127.0.0.1', {port}))\nwhile not server.accept()[0].recv(1): pass"
+        how = {"port": port, "labels": labels, "options": [f"--restart={restart}"]}
+        programs.python(own_podman, "web", f"{GROWS}{waits}\ngrow(400, 500, 0)", memory_mib=BASELINE, **how)
+        await_permit(system, "web")
+        with socket.create_connection(("127.0.0.1", port)) as connection:
+            connection.sendall(b"!")
+        text = printed(system, "piriscale.memory-max=", "why", "web")
+        assert "limit of 140 MiB" in text and "no raise came" not in text
 
 
 @pytest.mark.extended

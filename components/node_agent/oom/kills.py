@@ -21,7 +21,16 @@ from typing import Final
 
 from components.node_agent.meters import YOUNG_MS
 from components.node_agent.oom.causes import TOGETHER_S, Suspect, Witness
-from components.node_agent.runtime import NO_LIMITS, Container, ContainerState, CountedKills, Enforced, OomKills
+from components.node_agent.oom.limits import STALE_S, STEPS_KEPT, limit_at_kill
+from components.node_agent.runtime import (
+    NO_LIMITS,
+    Container,
+    ContainerState,
+    CountedKills,
+    Enforced,
+    MemoryStep,
+    OomKills,
+)
 from schemas.limits import Limits
 from schemas.node import Parent
 
@@ -73,6 +82,8 @@ class _History:
     """In any run."""
     signalled_at: float = -SIGNAL_S
     """In the present run."""
+    ended_at: float = 0.0
+    """When the last run ended."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +178,7 @@ class OomDeaths:
         self._histories: OrderedDict[str, _History] = OrderedDict()
         self._deaths: deque[_Death] = deque(maxlen=CONTAINERS_MAX)
         self._kills: deque[OomKills] = deque(maxlen=CONTAINERS_MAX)
+        self._steps: deque[tuple[str, MemoryStep]] = deque(maxlen=STEPS_KEPT)
         self._lock = threading.Lock()
 
     def inspected(self, container: Container) -> None:
@@ -194,6 +206,18 @@ class OomDeaths:
             run.spared_under = run.spared_under if kills else reading.limits.memory_limit
             self._watch(run, reading)
 
+    def note_step(self, container_id: str, step: MemoryStep) -> None:
+        """Note that the watcher has changed a memory limit."""
+        with self._lock:
+            self._steps.append((container_id, step))
+
+    def _moved_limits(self, run: _Run, killed_at: float) -> Limits | None:
+        """The limits at a new kill in `run`; None: the watcher has not moved them since they were read."""
+        since = max(run.read_at - STALE_S, self._history(run.container).ended_at)
+        steps = (step for key, step in self._steps if key == run.container.id and since <= step.at <= killed_at)
+        limit = limit_at_kill(run.limits.memory_limit, run.kills, steps)
+        return None if limit is None else run.limits.merged(Limits(memory_limit=limit))
+
     def _known_kills(self, container: Container, kills: int) -> int:
         """How many of the `kills` in the first reading of a run are no news."""
         pid, known = self._earlier.runs.get(container.id, (None, 0))
@@ -204,6 +228,7 @@ class OomDeaths:
     def _note_kills(self, run: _Run, container: Container, number: int, reading: Enforced) -> None:
         raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
         limits, now = run.limits if raised and run.limits.memory_limit else reading.limits, self._clock()
+        limits = self._moved_limits(run, now) or limits
         missed = min(number, self._missed) if not run.read_at and container.started_at < self._began * 1000 else 0
         if missed:  # the counter shows neither their time nor their cause
             self._kills.append(OomKills(container, number, limits))
@@ -318,6 +343,7 @@ class OomDeaths:
         runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
         last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
         evidence = self._evidence(death, last, history)
+        limits, history.ended_at = self._moved_limits(last, death.at) or last.limits, death.at
         for run in runs:
             run.ended = True
             run.dismiss_witness()
@@ -339,14 +365,14 @@ class OomDeaths:
             if evidence.unclaimed:
                 self._unclaimed.remove(evidence.unclaimed[0])
             history.killed_at = death.at
-            self._kills.append(_attributed(container, 1, last.limits, evidence.suspects, death.at))
+            self._kills.append(_attributed(container, 1, limits, evidence.suspects, death.at))
         elif evidence.likely_killed_child and not any(_by_sigkill(other) for other in self._deaths):
             # The kill stays unclaimed, because Podman may yet report a death by SIGKILL that explains it better.
             history.killed_at = evidence.unclaimed[-1]
-            kill = _attributed(container, 1, last.limits, evidence.suspects, death.at)
+            kill = _attributed(container, 1, limits, evidence.suspects, death.at)
             self._kills.append(kill._replace(likely=True))
         elif _by_sigkill(death) and not evidence.run_killed_lately and self._was_missed(last, evidence):
-            self._note_unwatched(container, last.limits, death.at)
+            self._note_unwatched(container, limits, death.at)
         return container
 
     def _was_missed(self, run: _Run, evidence: _Evidence) -> bool:

@@ -46,7 +46,7 @@ class Permits:
         withdrawn: Callable[[Instant], list[Output]],
     ) -> None:
         """`changed` is called when the watcher has written a limit, `withdrawn` when it has left a container."""
-        self._withdrawn = withdrawn
+        self._withdrawn, self._runtime = withdrawn, runtime
         self.status: PermitStatus | None = None
         self._node, self._boot_id = settings.node_agent.node, boot_id
         self._pool, self._planner, self._changed = pool, Planner(runtime, pool), changed
@@ -151,6 +151,8 @@ class Permits:
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
         """Publish what the watcher did."""
         message = InstantChange(node=self._node, **change.fields)
+        if change.step:
+            self._runtime.note_step(message.runtime_id, change.step)
         if is_raise(message) and message.after.memory_limit:
             self._runs.raised(message.workload_id, message.after.memory_limit, message.used_memory or 0)
         protection = self._scopes.changed(message.runtime_id, now, is_raise=is_raise(message))

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 import components
+from components.node_agent.runtime import MemoryStep
 
 _log = logging.getLogger(__name__)
 
@@ -33,6 +34,7 @@ class WatcherChanged:
     """The watcher has changed a limit. `fields` are those of the message `InstantChange`."""
 
     fields: dict[str, Any]
+    step: MemoryStep | None = None
 
 
 @dataclass(frozen=True)
@@ -143,7 +145,8 @@ class Supervisor:
                 elif "highest" in fields:
                     self._post(WatcherMeasured(fields["highest"]))
                 else:
-                    self._post(WatcherChanged(fields))
+                    step = fields.pop("step", None)
+                    self._post(WatcherChanged(fields, step and MemoryStep(**step)))
         return patience_s
 
     def _report(self, problem: str | None) -> None:

@@ -50,6 +50,7 @@ from components.node_agent.runtime import (
     Enforced,
     Host,
     MachineMemory,
+    MemoryStep,
     Notice,
     NotRunningError,
     OomKills,
@@ -353,6 +354,10 @@ class PodmanRuntime(ContainerRuntime):
             return thread_names(self._proc, container.pid, self._kernel.cgroups.of(container))
         except ContainerRuntimeError:
             return frozenset()
+
+    def note_step(self, container_id: str, step: MemoryStep) -> None:
+        """Learn of a limit that a kill may end before it is read."""
+        self._deaths.note_step(container_id, step)
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills since the last call."""

@@ -108,6 +108,12 @@ class CgroupFiles:
             os.close(self._open.popitem()[1])
 
 
+def oom_kills(place: Place) -> int:
+    """How many processes of a run were killed for lack of memory."""
+    file = "memory.oom_control" if place["version"] == 1 else "memory.events"
+    return field(_read(f"{place['memory'][0]}/{file}"), b"oom_kill")
+
+
 def _move_swap(directory: str, more: int) -> None:
     """Cgroup v1 limits memory and swap together. That limit moves too, so the swap allowance stays the same."""
     file = f"{directory}/memory.memsw.limit_in_bytes"

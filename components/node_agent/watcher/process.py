@@ -2,7 +2,8 @@
 
 Each line on its input has it read the plan again. It ends with its input, so it never outlives the agent. Each
 line of its output is a JSON object: a change, the highest memory usages under the key `highest`, or a heartbeat,
-which has the key `problem`.
+which has the key `problem`. A change of a memory limit also has the fields of a `MemoryStep`, under the key
+`step`.
 """
 
 import json
@@ -16,10 +17,11 @@ from contextlib import suppress
 from typing import Any, Final
 
 from components.node_agent.watcher import memory_usage, reclaiming
-from components.node_agent.watcher.cgroup import MIB, CgroupFiles
+from components.node_agent.watcher.cgroup import MIB, CgroupFiles, oom_kills
 from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.plan import MEMORY, Plan
 from components.node_agent.watcher.pool import Pool
-from components.node_agent.watcher.watcher import Watcher
+from components.node_agent.watcher.watcher import Report, Watcher
 
 HEARTBEAT_S: Final = 1.0
 HIGHEST_S: Final = 0.25
@@ -36,7 +38,8 @@ def main() -> None:
     """Watch until the input ends."""
     _prepare()
     files = SharedFiles(sys.argv[1])
-    watcher = Watcher(Pool(files, lambda _id, member: CgroupFiles(member["place"]), _available_mib))
+    pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]), _available_mib)
+    watcher = Watcher(pool)
     beat_at = retry_at = highest_at = 0.0
     outdated, problem = True, None
     while True:
@@ -46,7 +49,7 @@ def main() -> None:
                 watcher.refresh()
                 outdated, problem = False, None
             for report in watcher.look(now):
-                _say(report)
+                _say(report | _step(report, pool.plan))
         except OSError as error:
             outdated, problem, retry_at = True, str(error), now + RETRY_S
             beat_at = min(beat_at, now + RETRY_S)
@@ -61,6 +64,16 @@ def main() -> None:
             if not os.read(_INPUT, 65_536):
                 return
             outdated = True
+
+
+def _step(report: Report, plan: Plan) -> Report:
+    """The counter of kills tells the agent whether a kill came before or after this change."""
+    if MEMORY in report["after"] and (member := plan["members"].get(report["runtime_id"])):
+        with suppress(OSError, ValueError):  # the run has ended
+            limits = {key: report[key][MEMORY] for key in ("before", "after")}
+            kills = oom_kills(member["place"])
+            return {"step": limits | {"used": report["used_memory"], "oom_kills": kills, "at": time.time()}}
+    return {}
 
 
 def _available_mib(enough: int) -> float:

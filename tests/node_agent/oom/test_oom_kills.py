@@ -11,7 +11,14 @@ import pytest
 
 from components.node_agent.observing.endings import SHOWN_S
 from components.node_agent.oom.kills import KILLED, OomDeaths
-from components.node_agent.runtime import Container, ContainersChanged, ContainerState, Counters, Enforced
+from components.node_agent.runtime import (
+    Container,
+    ContainersChanged,
+    ContainerState,
+    Counters,
+    Enforced,
+    MemoryStep,
+)
 from components.tools.cli.demo.private_podman import PrivatePodman
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics
@@ -59,6 +66,47 @@ def test_a_kill_that_no_living_container_shows_ended_the_one_that_died(machine):
     assert machine.dies("a") is True
     assert [machine.told(), machine.told()] == [[("a", 1, 64)], []]
     assert machine.dies("b") is False
+
+
+@pytest.mark.parametrize("fate", ["lives", "dies", "dies unread"])
+@pytest.mark.parametrize(
+    ("steps", "killed_at"),
+    [
+        pytest.param([(64, 128, 40, 0), (128, 256, 110, 0)], 256, id="both raises came in time"),
+        pytest.param([(64, 128, 40, 0), (128, 256, 110, 1)], 128, id="the second came after the kill"),
+        pytest.param([(64, 128, 64, 0)], 64, id="the kill was not counted yet"),
+        pytest.param([(64, 128, 64, 0), (128, 256, 110, 0)], 256, id="it survived a full limit"),
+        pytest.param([(64, 128, 40, 0), (128, 70, 5, 1)], 128, id="a neighbour took the raise after the kill"),
+        pytest.param([(64, 40, 5, 0)], 40, id="a neighbour took it before the kill"),
+    ],
+)
+def test_a_kill_has_the_limit_that_the_watcher_had_set_since_the_last_reading(machine, steps, killed_at, fate):
+    if fate != "dies unread":
+        machine.read("a", kills=0)
+    for step in steps:
+        machine.deaths.note_step("a", MemoryStep(*step, machine.now))
+        machine.deaths.note_step("neighbour", MemoryStep(64, 999, 1, 0, machine.now))
+    machine.kills += 1
+    if fate == "lives":
+        machine.read("a", kills=1, limit=steps[-1][1])
+    else:
+        machine.dies("a")
+    assert machine.told() == [("a", 1, killed_at)]
+
+
+@pytest.mark.parametrize("undone_by", ["a restart", "an update"])
+def test_a_raise_that_has_ended_is_not_the_limit_of_a_later_kill(machine, undone_by):
+    machine.read("a", kills=0)
+    machine.deaths.note_step("a", MemoryStep(64, 128, 40, 0, machine.now))
+    if undone_by == "a restart":
+        machine.now += 0.1
+        machine.dies("a", code=0)
+    else:
+        machine.now += 5
+        machine.read("a", kills=0)
+    machine.kills += 1
+    machine.dies("a")
+    assert machine.told() == [("a", 1, 64)]
 
 
 def test_a_container_that_dies_long_after_a_kill_elsewhere_was_not_that(machine):
