@@ -93,6 +93,11 @@ def test_kills_while_the_agent_was_stopped_are_reported_once(board):
     assert found["reported"] == {"main": 1, "worker": 1}, found["log"]
 
 
+def test_a_kill_is_reported_at_the_limit_that_the_kernel_names(board):
+    found = board.play("starts.kill_after_raises")
+    assert found["reported_mib"] == found["kernel_mib"] > 64, found["log"]
+
+
 class TestRedisThatHasOutgrownItsLimit:
     @pytest.fixture(scope="class", autouse=True)
     @staticmethod

@@ -1,5 +1,6 @@
 """The starts of containers and of the agent."""
 
+import re
 import time
 
 from tests.vm.guest.board import system
@@ -53,6 +54,16 @@ def restarts(stage):
     time.sleep(3)
     found = {kind: {"seen_mib": _seen(stage, name), "stored_mib": stored[name]} for kind, name in names.items()}
     return found | {"kills": system.kills() - kills}
+
+
+def kill_after_raises(stage):
+    """A main process is raised twice, and is killed at its maximum a moment later."""
+    name = stage.main_process("hasty", 64, FILLS_LATER)
+    stage.await_watched(name)
+    (stage.folder / "now").touch()
+    until(lambda: stage.last(f"{HEALTH}/{name}").get("oom_kills"), "the kill is reported")
+    kernel_kib = re.findall(r"memory: usage \d+kB, limit (\d+)kB", stage.journal("-k"))[-1]
+    return {"kernel_mib": int(kernel_kib) >> 10, "reported_mib": stage.last(f"{HEALTH}/{name}").get("oom_limit")}
 
 
 def unwatched_kills(stage):
