@@ -123,6 +123,18 @@ def test_an_outdated_plan_is_not_carried_out(make, cpu):
     assert car.cpu("web") == cpu
 
 
+def test_a_dry_run_waits_for_a_plan_that_is_on_its_way(make):
+    session = preallocated(car := make())
+    session.ignores_plans = True
+    car.scale("web", cpu_limit=500)
+    car.wait(1)
+    session.catch_up()
+    session.ignores_plans = False
+    car.said.append((car.seconds, car.plan("web")))
+
+    assert list(restorer.Restorer(session, session.overview, lambda _key: True, baselines).predict()) == []
+
+
 def test_a_job_whose_loan_cannot_be_ended_keeps_the_lowest_weight(make):
     car = make(action_controller={"retries": 0})
     car.add_job(**{"class": "background"})

@@ -96,6 +96,7 @@ class Restorer:
 
     def predict(self) -> Iterator[Result]:
         """The results that `carry_out` would have. The session must also subscribe to StatusReply."""
+        self._settle(time.monotonic() + SETTLE_S)
         pending = self._pending()
         in_use = self._memory_in_use({one.key[0] for one in pending if one.name == MEMORY_LIMIT})
         for change in pending:
