@@ -109,6 +109,14 @@ def test_a_raise_that_has_ended_is_not_the_limit_of_a_later_kill(machine, undone
     assert machine.told() == [("a", 1, 64)]
 
 
+def test_an_update_just_after_a_raise_sets_the_limit_of_a_kill(machine):
+    machine.deaths.note_step("a", MemoryStep(64, 128, 40, 0, machine.now))
+    machine.read("a", kills=0, limit=200)
+    machine.kills += 1
+    machine.dies("a")
+    assert machine.told() == [("a", 1, 200)]
+
+
 def test_a_container_that_dies_long_after_a_kill_elsewhere_was_not_that(machine):
     machine.kills = 8
     machine.told()
