@@ -293,8 +293,10 @@ def test_a_kill_just_after_a_raise_is_reported_at_the_raised_limit(own_podman, r
         await_permit(system, "web")
         with socket.create_connection(("127.0.0.1", port)) as connection:
             connection.sendall(b"!")
-        text = printed(system, "piriscale.memory-max=", "why", "web")
-        assert "limit of 140 MiB" in text and "no raise came" not in text
+        # The advice appears at once. The kill's limit and its obstacle follow with the next health message.
+        text = printed(system, "instant raises end at its maximum of 140 MiB", "why", "web")
+        assert "was OOM-killed" in text and "limit of 140 MiB" in text and "piriscale.memory-max=" in text
+        assert "no raise came" not in text
 
 
 @pytest.mark.extended
@@ -351,4 +353,5 @@ def test_a_kill_at_the_first_start_asks_for_more_memory(own_podman):
     with system_on(own_podman) as system:
         labels = SERVICE | {"piriscale.instant": "false"}
         programs.python(own_podman, "model", 'b"x" * (120 << 20)', cpus=1, memory_mib=BASELINE, labels=labels)
+        printed(system, "killed just after its start", "why", "model")
         assert "preallocate" not in printed(system, "--memory=128m", "why", "model")
