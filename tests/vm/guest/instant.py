@@ -106,6 +106,15 @@ def raised(vehicle, name, limit, since):
     )
 
 
+def podman_has_all_limits(bench):
+    """The chain verifies a limit before it calls Podman. During that call, a container gives no memory away."""
+    return all(
+        bench.call("GET", f"/containers/{name}/json")["HostConfig"]["Memory"]
+        == bench.kernel(name).memory() * BYTES_PER_MIB
+        for name in NAMES
+    )
+
+
 def let_systemd_write_its_limits(vehicle):
     systemctl("daemon-reload")
     vehicle.bench.start("newcomer")
@@ -125,6 +134,7 @@ def turn(name, vehicle):
     let_systemd_write_its_limits(vehicle)  # once before Podman knows of the raise, and once after
     state = raised(vehicle, name, "memory_limit", since)
     fits = sum(vehicle.bench.kernel(one).memory() for one in NAMES) <= len(NAMES) * CREATED_MIB + FREE_MIB
+    wait_until(lambda: podman_has_all_limits(vehicle.bench), PATIENCE_S, look_s=3)
     let_systemd_write_its_limits(vehicle)
     found = {"fits": fits, "kept": kernel.memory() > PEAK_MIB, "kills": kernel.killed()}
     found |= {"baseline": state["baselines"]["memory_limit"]["value"], "drifts": drifts(vehicle, name, since)}
