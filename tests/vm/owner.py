@@ -37,6 +37,8 @@ Environment=XDG_STATE_HOME={state}
 ExecStart=
 ExecStart=/usr/bin/piriscale up --config {state}/piriscale.toml
 MemoryHigh=infinity
+# At the agent's high weight, all components together would take over half of the emulated processor.
+CPUWeight=100
 TimeoutStartSec=infinity
 """
 """Eight emulated processes take ten minutes to start. So one runs all; for root, in the sandbox of the agent."""
