@@ -125,6 +125,26 @@ def test_why_explains_the_later_of_a_peak_and_an_episode(drive):
     assert RESCUE in drive.text("why", "web")[0]
 
 
+def test_a_script_still_gets_the_last_episode_after_a_harmless_peak(drive):
+    drive.relieved_episode()
+    before = drive.json("why", "web")["episode"]
+    play(drive, *CALM, *CALM, 183, *CALM)
+    found = drive.json("why", "web")
+    assert found["episode"] == before is not None
+    assert (found["cause"], found["peak"]["highest"]) == ("MEMORY_LIMIT", 183)
+    assert any(line.startswith("earlier: late for 4.5 s") for line in found["text"])
+
+
+def test_a_script_still_gets_the_episode_of_a_restart_whose_cause_was_measured(drive):
+    play(drive, WorkloadHealth(**about(), oom_kills=1, killed_at=drive.now.epoch_ms), *CALM)
+    drive.degrade(indicators=[Indicator(metric="cpu_percent", value=99, threshold=80)])
+    drive.say(demand("CPU_LIMIT"))
+    drive.recover()
+    found = drive.json("why", "web")
+    assert "OOM-killed" in found["text"][0]
+    assert found["episode"]["episode_id"] == "p1"
+
+
 @pytest.mark.parametrize("power_cut", [False, True])
 def test_a_peak_does_not_go_on_after_the_recorder_has_stopped(drive, power_cut):
     play(drive, 183, 183)

@@ -246,14 +246,29 @@ def _past_answer(
     memory: Memory,
 ) -> Answer | None:
     """Explain the last episode, or the last OOM kill or rescue if that came later; None: there is none."""
-    killed_at, (missed, peak) = (kill and kill.killed_at) or 0, memory
+    killed_at, peak = (kill and kill.killed_at) or 0, memory.peak
+    found = _episode_or_kill_answer(key, overview, last, kill, settings, memory=memory)
     if (
         peak
         and not peak.oom_kills
         and not (kill and peak.since - killed_at <= RECENT_KILL_MS)
         and outranks(peak, last)
     ):
-        return _peak_answer(key, peak, last if last and coincides(last, peak) else None)
+        return _peak_answer(key, peak, last if last and coincides(last, peak) else found and found.episode)
+    return found
+
+
+def _episode_or_kill_answer(
+    key: Key,
+    overview: Overview | None,
+    last: Episode | None,
+    kill: WorkloadHealth | None,
+    settings: Settings | None,
+    *,
+    memory: Memory,
+) -> Answer | None:
+    """Explain the last episode, or the last OOM kill if that came later; None: there is neither."""
+    killed_at, (missed, peak) = (kill and kill.killed_at) or 0, memory
     if kill is not None and (last is None or (killed_at > last.since and not last.covers(killed_at))):
         return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
     if last is None:
@@ -263,21 +278,22 @@ def _past_answer(
     if kill is not None and (last.oom_kills or last.has_kill(kill)):
         last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or missed.get(killed_at))
     elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
-        if (peak and is_part_of(last, peak)) or (
-            last.since - killed_at <= RESTART_MS
-            and last.state is not EpisodeState.OPEN
-            and not (last.cause_is_measured and last.worst and last.worst.is_app_metric)
-        ):
+        at_restart = last.since - killed_at <= RESTART_MS and last.state is not EpisodeState.OPEN
+        if at_restart and not last.cause_is_measured:
             return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
+        if (peak and is_part_of(last, peak)) or (at_restart and not (last.worst and last.worst.is_app_metric)):
+            return replace(_kill_answer(key, overview, kill, settings, missed.get(killed_at)), episode=last)
         earlier = [("killed", f"before that, by {utc(killed_at)} UTC, {Episode.of_kill(kill).kills_in_words}")]
     lines = [*earlier, *lines_of(last)]
     return Answer(key, headline(last), lines, document_of(last)["cause"], remedy_for(last), last)
 
 
 def _peak_answer(key: Key, peak: MemoryPeak, episode: Episode | None) -> Answer:
-    """Explain a rescue. `episode` was open at the same time."""
+    """Explain a rescue. `episode` is the last one, which ended before the peak or was open during it."""
     lines = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)]
-    if episode is not None and not is_part_of(episode, peak):
+    if episode is not None and not coincides(episode, peak):
+        lines.append(("earlier", f"{how_long(episode)} from {utc(episode.since)} UTC: {cause_of(episode)}"))
+    elif episode is not None and not is_part_of(episode, peak):
         lines.append(("also", f"{how_long(episode)}: {cause_of(episode)}"))
     remedy = Remedy(
         "see the limits that it would need without raises",
