@@ -196,3 +196,13 @@ def test_a_raise_of_a_service_without_a_metric_is_told_by_its_throttling(play):
     play.wait(15)
     told = verdict_of(play.episodes[-1])
     assert re.match(r"throttled in (9\d|100) % of its periods before, 0 % after cpu 0.1 → ", told), told
+
+
+def test_a_service_without_a_metric_that_is_held_back_as_much_after_its_raise_was_not_helped(play):
+    web = steady(play, 100, threshold_ms=None, labels={"class": "service", "instant": "false", "cpu-max": "0.4"})
+    web.load = 2
+    play.until(lambda: verdicts(play), 90)
+    effect = play.all(PerfEffect)[-1]
+    assert effect.after >= effect.before
+    assert (effect.helped, effect.verdict) == (False, "CANNOT_TELL")
+    assert play.cpu("web") == 400, "its load may have grown, so it keeps the raise"

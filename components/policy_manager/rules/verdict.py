@@ -156,7 +156,9 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bo
 
 
 def _doubt(steps: Sequence[Step], after: Reading) -> str:
-    """Why a better metric does not prove that the raises helped; empty: there is no such doubt."""
+    """Why the last reading does not prove that the raises helped; empty: there is no such doubt."""
+    if after.from_kernel and not after.better_than(worst_before(steps)):
+        return "it is held back no less than before"  # its load may have grown, so the raises stay
     if (trend := after.trend) is None:
         return ""
     if doubt := _within_noise(steps, after):
