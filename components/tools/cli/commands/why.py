@@ -254,7 +254,8 @@ def _past_answer(
         and not (kill and peak.since - killed_at <= RECENT_KILL_MS)
         and outranks(peak, last)
     ):
-        return _peak_answer(key, peak, last if last and coincides(last, peak) else found and found.episode)
+        episode = found.episode if found else None
+        return _peak_answer(key, peak, last if last and coincides(last, peak) else episode)
     return found
 
 
