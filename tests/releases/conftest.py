@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, install
+from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -40,12 +40,19 @@ def seventh(tmp_path_factory):
     return install(SEVENTH, tmp_path_factory.mktemp(SEVENTH))
 
 
-@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth", "sixth", "seventh"])
+@pytest.fixture(scope="session")
+def eighth(tmp_path_factory):
+    return install(EIGHTH, tmp_path_factory.mktemp(EIGHTH))
+
+
+@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth", "sixth", "seventh", "eighth"])
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
-@pytest.fixture(scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth", "seventh"])
+@pytest.fixture(
+    scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth"]
+)
 def release(request):
     return request.getfixturevalue(request.param)

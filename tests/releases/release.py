@@ -13,7 +13,7 @@ from tests.requirements import require
 
 ROOT = Path(__file__).parents[2]
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "5c7cd41", "03a27da", "d1b184d", "52b0390d", "5bcce37d", "4d604b67"
-SEVENTH = "0a317d3b"
+SEVENTH, EIGHTH = "0a317d3b", "6a3f7b0a"
 VERSIONS = {
     FIRST: "0.1.0",
     SECOND: "0.1.0",
@@ -22,6 +22,7 @@ VERSIONS = {
     FIFTH: "0.4.0",
     SIXTH: "0.5.0",
     SEVENTH: "0.6.0",
+    EIGHTH: "0.7.0",
 }
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.pullpiri.garage import NAVIGATION
 from tests.releases.disputed import COUNTED, KNOWN, OWN, SCRAPED, histogram
-from tests.releases.release import OURS
+from tests.releases.release import OURS, VERSIONS
 from tests.releases.test_configuration import LABELS, LABELS_OF_THIRD, differences
 
 pytestmark = pytest.mark.slow
@@ -27,9 +27,9 @@ OFFERED = [
 
 
 @pytest.fixture(scope="module")
-def releases(third, fourth, fifth, sixth, seventh):
+def releases(third, fourth, fifth, sixth, seventh, eighth):
     """Those that have sources."""
-    return {"0.2.0": third, "0.3.0": fourth, "0.4.0": fifth, "0.5.0": sixth, "0.6.0": seventh, "ours": OURS}
+    return {VERSIONS[one.name]: one for one in (third, fourth, fifth, sixth, seventh, eighth)} | {"ours": OURS}
 
 
 def test_files_labels_and_models_add_up_to_the_same_rules(releases, tmp_path):
@@ -54,7 +54,7 @@ def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_
     }
     old, new, newest, ours = (
         {name: read["values"] for name, read in releases[version].probe("readings", given).items()}
-        for version in ("0.2.0", "0.3.0", "0.6.0", "ours")
+        for version in ("0.2.0", "0.3.0", "0.7.0", "ours")
     )
     assert sum(bool(old[name]) and not new[name] for name in given) > 20
     assert ours == {name: newest[name] or new[name] or old[name] for name in given}

@@ -58,10 +58,10 @@ def columns(lines, without=()):
     return [column for column in zip(*csv.reader(lines), strict=True) if column[0] not in without]
 
 
-def test_each_format_has_the_exit_code_and_the_lines_of_the_last_two_releases(printed, sixth, seventh):
+def test_each_format_has_the_exit_code_and_the_lines_of_the_last_three_releases(printed, sixth, seventh, eighth):
     plain, bare = printed(OURS), printed(OURS, "--bare")
     assert bare["compose", "web"] == (0, ["cpus: 0.35", "mem_limit: 96m"]) != plain["compose", "web"]
-    for release in (sixth, seventh):
+    for release in (sixth, seventh, eighth):
         version = VERSIONS[release.name]
         for (form, name), theirs in printed(release).items():
             code, lines = (bare if (version, form) in NEEDS_BARE else plain)[form, name]

@@ -29,8 +29,8 @@ BROKEN_BY_0_4_0 = [
 
 
 @pytest.fixture(scope="module")
-def releases(sixth, seventh):
-    return {"0.5.0": sixth, "0.6.0": seventh}
+def releases(seventh, eighth):
+    return {"0.6.0": seventh, "0.7.0": eighth}
 
 
 @pytest.fixture(scope="module")
@@ -70,8 +70,9 @@ def test_also_with_further_seeds(releases, seeds):
 
 
 @pytest.mark.extended
-def test_also_from_earlier_releases(under_0_3_0, under_0_4_0):
-    assert_only_allowed_differences(SETUPS, {"0.3.0": under_0_3_0, "0.4.0": under_0_4_0})
+def test_also_from_earlier_releases(under_0_3_0, under_0_4_0, sixth):
+    released = {"0.3.0": under_0_3_0, "0.4.0": under_0_4_0, "0.5.0": played(sixth, SETUPS)}
+    assert_only_allowed_differences(SETUPS, released)
 
 
 @pytest.mark.extended

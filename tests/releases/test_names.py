@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import FIFTH, FIRST, FOURTH, OURS, SECOND, SEVENTH, SIXTH, THIRD
+from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, OURS, SECOND, SEVENTH, SIXTH, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ PROMISED = {
     ),
     SECOND: (MODULES, ["components.tools.cli.main:main"]),
     **dict.fromkeys(
-        (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH),
+        (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH),
         ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
     ),
 }

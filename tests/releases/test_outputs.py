@@ -122,7 +122,9 @@ def test_no_key_or_type_of_a_command_or_route_and_no_metric_or_label_is_lost(rel
     assert not lost, "\n".join(sorted(lost))
 
 
-@pytest.mark.parametrize("fixture", [pytest.param("sixth", marks=pytest.mark.extended), "seventh"])
+@pytest.mark.parametrize(
+    "fixture", [*(pytest.param(one, marks=pytest.mark.extended) for one in ("sixth", "seventh")), "eighth"]
+)
 def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
     """Both ask the same system. It may change meanwhile, so ours asks before, and if need be also afterwards."""
     before = keys(inspections(ours.vehicle, OURS))
@@ -133,9 +135,12 @@ def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
 
 
 @pytest.mark.extended
-def test_the_demo_loses_no_key_or_type(seventh):
-    theirs, now = (keys(json.loads(one.run("demo", "--simulated", "--json").stdout)) for one in (seventh, OURS))
-    assert ".sync_state: text" in theirs and theirs <= now
+def test_the_demo_loses_no_key_or_type(seventh, eighth):
+    *theirs, now = (
+        keys(json.loads(one.run("demo", "--simulated", "--json").stdout)) for one in (seventh, eighth, OURS)
+    )
+    assert all(".sync_state: text" in one for one in theirs)
+    assert set().union(*theirs) - now == set()
 
 
 def assert_recommendations_survive(vehicle):
