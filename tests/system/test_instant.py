@@ -1,8 +1,10 @@
 """Instant raises on real containers, with default settings, on a node that has memory for one peak at a time."""
 
+import shutil
 import signal
 import time
 from functools import partial
+from pathlib import Path
 
 import psutil
 import pytest
@@ -97,6 +99,20 @@ def test_a_watcher_that_dies_or_hangs_is_reported_and_replaced(system, start, fa
     eventually(lambda: "problem" not in system.client.heard(STATUS, mark)[-1], "a watcher works again")
     assert not watcher.is_running()
     assert survives_its_peak(box.podman, box.name)
+
+
+def test_a_peak_survives_after_the_watchers_folder_was_removed(system, start):
+    before = start("before-removal")
+    assert survives_its_peak(before.podman, before.name)
+    folder = Path(watcher_of(system).cmdline()[-2])
+    folder.rename(gone := folder.with_suffix(".gone"))  # the agent would refill it during a slow removal
+    shutil.rmtree(gone)
+    after = start("after-removal")
+    assert survives_its_peak(after.podman, after.name)
+    assert (folder / "instant.json").exists()
+    assert (
+        system.client.state(NODE, before.name, lambda _: True)["baselines"]["memory_limit"]["value"] == CREATED_MIB
+    )
 
 
 def test_the_views_show_a_raise_and_a_pause_ends_the_permit(system, start):

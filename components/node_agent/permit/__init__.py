@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.permit.directory import migrate, shared_directory
+from components.node_agent.permit.directory import claim, migrate, shared_directory
 from components.node_agent.permit.supervisor import Supervisor
 from components.node_agent.watcher.cgroup import CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
@@ -25,6 +25,7 @@ def build(state_dir: Path, post: Callable[[object], None]) -> SharedPool:
     """Wire the pool to its files and to the watcher's process; `post` takes news from the watcher."""
     directory = shared_directory(state_dir)
     files = SharedFiles(str(directory))
+    claim(directory, state_dir, files)
     migrate(state_dir, files)
     pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]))
     return SharedPool(pool, Supervisor(directory, post), time.monotonic, in_use=files.exists)

@@ -1,14 +1,20 @@
 """Where the agent and its watcher keep their shared files: in memory, so that a raise never waits for a disk."""
 
+import fcntl
 import hashlib
 import json
 import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from components.node_agent.watcher.files import SharedFiles, machine_boot
 from components.node_agent.watcher.plan import Note
+
+_PARENT: Final = "piriscale-watcher"
+_OWNER: Final = "owner"
+"""The link to the agent's state. Release 0.7.0 calls it `state`, and neither takes nor respects the lock."""
 
 
 def shared_directory(state_dir: Path) -> Path:
@@ -17,20 +23,34 @@ def shared_directory(state_dir: Path) -> Path:
     of_unit = os.environ.get("RUNTIME_DIRECTORY", "").partition(":")[0]
     for parent in (of_unit, "/run", os.environ.get("XDG_RUNTIME_DIR"), f"/run/user/{os.geteuid()}"):
         if parent and os.access(parent, os.W_OK):
-            return _claimed(Path(parent, "piriscale-watcher", name), state_dir)
+            return Path(parent, _PARENT, name)
     return state_dir / "watcher"
 
 
-def _claimed(directory: Path, state_dir: Path) -> Path:
-    """Link the directory to its agent's state. Remove those whose state is gone, as after `up --temporary`."""
+def claim(directory: Path, state_dir: Path, files: SharedFiles) -> None:
+    """Mark the directory as this agent's. Remove those of agents that are gone, as after `up --temporary`."""
+    if directory.parent.name != _PARENT:
+        return
     with suppress(OSError):
         directory.mkdir(0o700, parents=True, exist_ok=True)
-        (directory / "state").symlink_to(state_dir.resolve())
+        files.hold_directory()
+        (directory / "state").unlink(missing_ok=True)
+        (directory / _OWNER).symlink_to(state_dir.resolve())
     with suppress(OSError):
         for other in directory.parent.iterdir():
-            if other != directory and (other / "state").is_symlink() and not (other / "state").exists():
-                shutil.rmtree(other, ignore_errors=True)
-    return directory
+            with suppress(OSError):
+                _remove_if_abandoned(other)
+
+
+def _remove_if_abandoned(directory: Path) -> None:
+    """The state of an agent in another mount namespace only seems to be gone. Its lock then raises OSError."""
+    if (directory / _OWNER).is_symlink() and not (directory / _OWNER).exists():
+        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            shutil.rmtree(directory)
+        finally:
+            os.close(descriptor)
 
 
 def migrate(state_dir: Path, files: SharedFiles) -> None:

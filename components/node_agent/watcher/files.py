@@ -2,6 +2,8 @@
 
 They must outlive only the two processes, because limits that Podman does not know end with the machine. The files
 of an earlier boot of the machine are ignored for the same reason.
+
+Both processes keep both files open. If somebody removes them, the first process to notice writes them again.
 """
 
 import errno
@@ -10,7 +12,7 @@ import json
 import os
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from components.node_agent.watcher.plan import Plan, State, empty_state
@@ -29,12 +31,41 @@ def machine_boot() -> str:
         return boot.read().strip()
 
 
+def _follow(path: str, file: int) -> int:
+    """The open file at `path`. If that is no longer `file`, it gets the text of `file` unless it has one.
+
+    While no new file can be made, both processes go on with the one that was removed.
+    """
+    size = 0
+    with suppress(FileNotFoundError):
+        found = os.stat(path)
+        if file >= 0 and os.path.samestat(found, os.fstat(file)):
+            return file
+        size = found.st_size
+    text = b"" if size or file < 0 else os.pread(file, os.fstat(file).st_size, 0)
+    try:
+        os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
+        if text:
+            with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as copy:
+                copy.write(text)
+            os.rename(f"{path}.new", path)
+    except OSError:
+        if text:
+            return file
+        raise
+    opened = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+    if file >= 0:
+        os.ftruncate(file, 0)  # after a second removal, the other process must not bring this text back
+        os.close(file)
+    return opened
+
+
 class SharedFiles:
     """Implements `Store` for one thread at a time. The kernel releases the lock of a process that dies."""
 
     def __init__(self, directory: str) -> None:
         self._state_path, self._plan_path = f"{directory}/instant.json", f"{directory}/instant-plan.json"
-        self._file = -1
+        self._file = self._plan_file = self._directory = -1
         self._size = 0
         self._origin = ""
 
@@ -43,15 +74,23 @@ class SharedFiles:
         """Whether an agent has had a permit before."""
         return os.path.exists(self._state_path)
 
+    def hold_directory(self) -> None:
+        """Lock the directory until `close`, which tells other agents that it is in use."""
+        self._directory = os.open(os.path.dirname(self._state_path), os.O_RDONLY | os.O_DIRECTORY)
+        fcntl.flock(self._directory, fcntl.LOCK_SH)
+
     @contextmanager
     def locked(self) -> Iterator[State]:
         """Raises TimeoutError if the other process hangs while it has the lock."""
         if self._file < 0:
             self._origin = f"{VERSION} {machine_boot()}"
-            os.makedirs(os.path.dirname(self._state_path), 0o700, exist_ok=True)
-            self._file = os.open(self._state_path, os.O_RDWR | os.O_CREAT, 0o600)
+            self._file = _follow(self._state_path, -1)
         self._lock()
         try:
+            while (file := _follow(self._state_path, self._file)) != self._file:
+                self._file = file
+                self._lock()
+            self._plan_file = _follow(self._plan_path, self._plan_file)
             yield self._load()
         finally:
             fcntl.flock(self._file, fcntl.LOCK_UN)
@@ -85,21 +124,21 @@ class SharedFiles:
 
     def load_plan(self) -> Plan:
         """The plan that was saved last."""
-        with open(self._plan_path, "rb") as file:
-            try:
-                plan: Plan = json.load(file)
-            except ValueError as error:
-                raise OSError(errno.EIO, "the plan is damaged", self._plan_path) from error
+        try:
+            plan: Plan = json.loads(os.pread(self._plan_file, os.fstat(self._plan_file).st_size, 0))
+        except ValueError as error:
+            raise OSError(errno.EIO, "the plan is damaged", self._plan_path) from error
         return plan
 
     def save_plan(self, plan: Plan) -> None:
         """Overwrite the plan."""
-        descriptor = os.open(self._plan_path, os.O_WRONLY | os.O_CREAT, 0o600)
-        with open(descriptor, "wb") as file:
-            file.write(json.dumps(plan).encode().ljust(os.fstat(descriptor).st_size))
+        with open(self._plan_file, "wb", closefd=False) as file:
+            file.seek(0)
+            file.write(json.dumps(plan).encode().ljust(os.fstat(self._plan_file).st_size))
 
     def close(self) -> None:
-        """Close the file."""
-        if self._file >= 0:
-            os.close(self._file)
-            self._file = -1
+        """Close the files."""
+        for file in (self._file, self._plan_file, self._directory):
+            if file >= 0:
+                os.close(file)
+        self._file = self._plan_file = self._directory = -1

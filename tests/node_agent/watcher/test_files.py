@@ -1,11 +1,15 @@
 """The watcher's files: the kernel's in both cgroup versions, and the two that it shares with the agent."""
 
+import errno
 import json
+import os
+import shutil
 import subprocess
 import sys
 
 import pytest
 
+from components.node_agent import permit
 from components.node_agent.permit.directory import migrate, shared_directory
 from components.node_agent.watcher import files
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles
@@ -101,11 +105,68 @@ def test_the_unrecorded_changes_of_release_0_6_are_taken_over(tmp_path):
     assert (note["values"], note["recorded"]) == ([128, 256], False)
 
 
-def test_the_shared_files_of_an_agent_whose_state_is_gone_are_removed(tmp_path, monkeypatch):
+def test_a_starting_agent_removes_only_the_folders_of_ended_agents_whose_state_is_gone(tmp_path, monkeypatch):
     monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
-    (tmp_path / "kept").mkdir()
-    made = [shared_directory(tmp_path / name) for name in ("kept", "gone", "new")]
-    assert [one.exists() for one in made] == [True, False, True]
+    (tmp_path / "stopped").mkdir()
+    of_0_7 = shared_directory(tmp_path / "unseen of 0.7.0")
+    of_0_7.mkdir(parents=True)
+    (of_0_7 / "state").symlink_to(tmp_path / "unseen of 0.7.0")
+    living = permit.build(tmp_path / "unseen", print)
+    names = ("stopped", "gone", "new")
+    for name in names:
+        permit.build(tmp_path / name, print).close()
+    living.close()
+    assert [shared_directory(tmp_path / name).exists() for name in names] == [True, False, True]
+    assert shared_directory(tmp_path / "unseen").exists()
+    assert of_0_7.exists()
+
+
+@pytest.fixture
+def both(tmp_path):
+    """The files of an agent and of its watcher, with a plan."""
+    pair = SharedFiles(str(tmp_path / "run")), SharedFiles(str(tmp_path / "run"))
+    for shared in pair:
+        with shared.locked() as state:
+            shared.save(state | {"plan": 1})
+            shared.save_plan({"number": 1})
+    yield pair
+    for shared in pair:
+        shared.close()
+
+
+def count_up(shared):
+    with shared.locked() as state:
+        assert shared.load_plan() == {"number": state["plan"]}
+        shared.save(state | {"plan": state["plan"] + 1})
+        shared.save_plan({"number": state["plan"] + 1})
+    return state["plan"] + 1
+
+
+@pytest.mark.parametrize("removed", ["", "instant.json", "instant-plan.json"])
+def test_removed_files_come_back_with_their_text_and_stay_shared(tmp_path, both, removed):
+    (os.unlink if removed else shutil.rmtree)(tmp_path / "run" / removed)
+    assert [count_up(shared) for shared in both * 2] == [2, 3, 4, 5]
+    assert stored(tmp_path / "run")["plan"] == 5
+
+
+def test_a_process_that_has_missed_a_removal_brings_no_old_state_back(tmp_path, both):
+    shutil.rmtree(tmp_path / "run")
+    count_up(both[0])
+    shutil.rmtree(tmp_path / "run")
+    with both[1].locked() as state:
+        assert state == empty_state()
+    assert [count_up(shared) for shared in both] == [3, 4]
+
+
+def test_both_go_on_while_the_folder_cannot_be_made_again(tmp_path, both, monkeypatch):
+    def read_only(*_, **__):
+        raise OSError(errno.EROFS, "read-only")
+
+    shutil.rmtree(tmp_path / "run")
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "makedirs", read_only)
+        assert [count_up(shared) for shared in both] == [2, 3]
+    assert count_up(both[0]) == stored(tmp_path / "run")["plan"] == 4
 
 
 BLOCKED_WRITE = """
