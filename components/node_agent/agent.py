@@ -177,7 +177,8 @@ class NodeAgent(Component):
     @property
     def problem(self) -> str | None:
         """Why the agent cannot observe or change containers; None: it can."""
-        return self._check_store() or self._lost or self._snapshots.problem or self._info.problem
+        of_watcher = self._permits.problem if self._permits else None
+        return self._check_store() or self._lost or self._snapshots.problem or self._info.problem or of_watcher
 
     @property
     def starting(self) -> bool:

@@ -207,6 +207,8 @@ class Permits:
         return [*protection, *self._publish(), *withdrawn, *self._begin(now)]
 
     def _failed(self, error: Exception, now: Instant) -> list[Output]:
+        if explain(error) != self._install_problem:
+            _log.warning("there are no instant raises: %s", explain(error))
         self._install_problem, self._outdated = explain(error), True
         self._poller.due_at = now.monotonic + RETRY_S
         return self._publish()

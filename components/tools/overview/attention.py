@@ -195,7 +195,9 @@ def _permits(overview: Overview) -> Iterable[Need]:
 def _unhealthy(overview: Overview) -> Iterable[Need]:
     """Components that run, and report a problem or a flood."""
     for (component, instance), status in sorted(overview.components.items()):
-        if trouble := presence_of(status).trouble:
+        permit = overview.permit_of(instance) if component == Role.NODE_AGENT else None
+        of_watcher = permit.problem if permit else None  # it has a line already
+        if (trouble := presence_of(status).trouble) and trouble != of_watcher:
             node = instance if component in _ON_EACH_NODE else None
             who = f"the {_ON_EACH_NODE[component]} of {node}" if node else component
             yield Need(f"{who} is not well: {trouble}", Level.BAD, f"unwell {component} {instance}", node)

@@ -17,6 +17,7 @@ from components.tools.cli.doctor.checks import Finding, Level
 from components.tools.cli.doctor.system import OF_AGENT, System, check_system, judge
 from schemas.codec import encode
 from schemas.enums import SyncState
+from schemas.instant import PermitStatus
 from schemas.message import Message
 from schemas.metrics import NodeMetrics
 from schemas.operations import ComponentStatus
@@ -147,6 +148,13 @@ def test_what_needs_attention_is_told_as_in_status() -> None:
     (found,) = judge(heard(ill))
     assert (found.level, found.text) == (Level.WRONG, "policy_manager is not well: disk full")
     assert [one.text for one in judge(heard(misread))] == ["metrics/hpc-1/app/cam measures nothing"]
+
+
+@pytest.mark.parametrize("fault", [{"problem": "the watcher hangs"}, {"expired": True}])
+def test_without_instant_raises_doctor_fails_once_and_with_a_remedy(fault) -> None:
+    agent = heard().overview.components["node_agent", NODE].model_copy(update={"problem": fault.get("problem")})
+    (found,) = judge(heard(agent, PermitStatus(node=NODE, boot_id=agent.boot_id, generation=1, **fault)))
+    assert (found.level, "no instant raises" in found.text, "log" in found.remedy) == (Level.WRONG, True, True)
 
 
 def test_a_ready_agent_of_which_nothing_comes() -> None:

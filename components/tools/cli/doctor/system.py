@@ -35,6 +35,11 @@ FULL: Final = MEMORY_MAX * 3 // 4
 WORKLOADS_NAMED: Final = 20
 _OF_INPUT: Final = ("label ", "samples ", "source ")
 """The keys of a workload's needs that are about its set-up: a label, a threshold without samples, a source."""
+_FAILS_WITH_REMEDY: Final = {
+    "watcher": "see the agent's log, remove the cause, and run: systemctl restart piriscale-agent",
+    "permit": "see whether policy_manager and resource_manager get enough CPU, and read their logs",
+}
+"""By the first word of a need's key. `status` only warns of these, but a peak would be killed."""
 OF_AGENT: Final = (NodeInfo, NodeSnapshot, NodeMetrics)
 """The messages that a ready agent publishes without being asked."""
 _MIB: Final = 2**20
@@ -121,7 +126,10 @@ def _judge_picture(system: System) -> Iterator[Finding]:
     needs = [*attention(system.overview, now_ms()), *beyond_real_memory(system.overview)]
     of_input = [one for one in needs if one.workload is not None and one.key.startswith(_OF_INPUT)]
     for one in (*(one for one in needs if one.workload is None), *of_input[:WORKLOADS_NAMED]):
-        yield Finding(Level.WRONG if one.level is events.Level.BAD else Level.NOTE, one.text)
+        if remedy := _FAILS_WITH_REMEDY.get(one.key.partition(" ")[0]):
+            yield wrong(one.text, remedy)
+        else:
+            yield Finding(Level.WRONG if one.level is events.Level.BAD else Level.NOTE, one.text)
     if len(of_input) > WORKLOADS_NAMED:
         yield note(f"{len(of_input) - WORKLOADS_NAMED} more about workloads", "piriscale status --needs")
     for topic, sender in sorted(system.forged.items()):
