@@ -21,6 +21,11 @@ def corrected(at_ms: int, step_ms: int, now_ms: int) -> int:
     return at_ms + step_ms if at_ms + step_ms <= now_ms else at_ms
 
 
+def age_ms(started_at: int, now_ms: int) -> int | None:
+    """For how long a container has run; None: it never started, or the clock was set back beyond its start."""
+    return max(0, now_ms - started_at) if 0 < started_at < now_ms + STEP_MIN_MS else None
+
+
 class ClockSteps:
     """Compares the wall clock with the time since the boot."""
 

@@ -2,12 +2,15 @@
 
 import pytest
 
+from components.common.clock_steps import age_ms
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.planning import Planner
+from components.node_agent.permit.supervisor import WatcherHealth
 from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import Permit
 from schemas.limits import Amount, Limits
 from tests.fixtures.simulated import FaultyRuntime
+from tests.integration.test_instant import SmallNode
 from tests.node_agent.watcher.node import Node, plan_of, running
 
 SIZE = Amount(cpu=2000, memory=300)
@@ -62,3 +65,16 @@ def test_a_late_update_does_not_bring_back_any_raise_of_an_earlier_run(repeated)
     node.cgroups["app"].limits[MEMORY] = 64
     late = Limits(memory_limit=repeated)
     assert pool.claim(running("app"), late, late).target.memory_limit == 64
+
+
+def test_the_agent_is_unhealthy_while_its_watcher_does_not_work():
+    car = SmallNode()
+    car.serve("app")
+    car.wait(2)
+    for problem in ("the watcher hangs", None):
+        car.components[-1].handle(WatcherHealth(problem), car.now)
+        assert car.components[-1].problem == problem
+
+
+def test_a_start_that_the_clock_was_set_back_behind_has_no_age():
+    assert [age_ms(started_at, 10**6) for started_at in (0, 10**6 - 5, 10**6 + 5, 10**9)] == [None, 5, 0, None]

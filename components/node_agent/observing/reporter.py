@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, TypeVar
 
+from components.common.clock_steps import age_ms
 from components.node_agent.heaps import heap_of
 from components.node_agent.identity import group_of, labelled_policy, pullpiris
 from components.node_agent.meters import StrainMeter, UsageMeter
@@ -177,7 +178,7 @@ class Reporter:
             memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,
             memory_working_set=working_set if working_set > usage.memory else None,
             memory_shared=reading.shared_bytes // BYTES_PER_MIB or None,
-            age_ms=max(0, epoch_ms - container.started_at) if container.started_at else None,
+            age_ms=age_ms(container.started_at, epoch_ms),
             cpu_time_ms=reading.cpu_time_us // 1000,
             cpu_shares_default=None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares,
             **vars(strain),

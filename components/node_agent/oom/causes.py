@@ -106,7 +106,7 @@ class Witness:
             self._files = files.pop_all()
         self._watch = machine.watch(f"{self._own}/memory.events") if version == 2 else None
         self._kills = _counter(f"{self._own}/memory.{'oom_control' if version == 1 else 'events'}", "oom_kill")
-        self._began = time.time()
+        self._began = time.monotonic()
         # The outermost slice counts the events of all cgroups inside it, and outlives them.
         self._slice = f"{levels.above[-2]}/memory.events" if version == 2 and len(levels.above) > 1 else None
         self._in_slice, self._machine_kills = self._read_slice(), machine.kills
@@ -130,17 +130,18 @@ class Witness:
         elif len(self._levels) > 1:
             self._count(0)
         if self._watch is not None and self._machine.has_fired(self._watch):
-            self._watch, self._began = self._machine.watch(f"{self._own}/memory.events"), time.time()
+            self._watch, self._began = self._machine.watch(f"{self._own}/memory.events"), time.monotonic()
 
     def _count(self, wait_s: float) -> None:
         inherited = 0
         for level in self._levels:
             if (new := level.new_ooms(wait_s)) > inherited:
-                level.ran_out_at = time.time()
+                level.ran_out_at = time.monotonic()
             inherited = max(inherited, new) if self._version == 1 else 0
 
     def suspects(self, at: float, known_kills: int) -> list[Suspect]:
         """The limits that may have caused a kill at `at` (epoch seconds). Empty: there was no such kill."""
+        at += time.monotonic() - time.time()
         self._count(REMOVAL_S)
         if proven := [one.suspect for one in self._levels if one.ran_out_at >= at - TOGETHER_S]:
             return proven
@@ -169,7 +170,7 @@ class Machine:
         self.kills: int | None = None
         """The last result of `oom_kills`."""
         self.stalled_at = -math.inf
-        """When an allocation last had to wait because the node had no free memory, epoch seconds."""
+        """When an allocation last had to wait because the node had no free memory, monotonic seconds."""
         self._inotify: Any = None
         self._armed: set[int] = set()
 
@@ -183,7 +184,7 @@ class Machine:
             return None
         before, self._stalls = self._stalls, sum(int(value) for name, value in counters if name == "allocstall")
         if before not in (None, self._stalls):
-            self.stalled_at = time.time()
+            self.stalled_at = time.monotonic()
         self.kills = next((int(value) for name, value in counters if name == "oom_kill"), None)
         return self.kills
 

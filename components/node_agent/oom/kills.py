@@ -42,6 +42,8 @@ SIGNAL_S: Final = 1.0
 """A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
 CLEANUP_S: Final = 60.0
 """Podman dates a death when it cleans up. On a slow node that is late, so a kill is kept this long."""
+SET_BACK_S: Final = 0.5
+"""A smaller step of the clock disturbs no judgement."""
 CONTAINERS_MAX: Final = 2000
 RUNS_KEPT: Final = 3
 """Of each container. In a crash loop, the next run may be read before the death of the last is reported."""
@@ -53,6 +55,8 @@ class _Run:
 
     container: Container
     limits: Limits
+    started_at: float
+    """Epoch seconds. Unlike the container's date, it follows a clock that is set back."""
     kills: int = 0
     killed_at: float = -TOGETHER_S
     read_at: float = 0.0
@@ -84,6 +88,18 @@ class _History:
     """In the present run."""
     ended_at: float = 0.0
     """When the last run ended."""
+
+    def move(self, step_s: float) -> None:
+        """Follow a step of the clock."""
+        self.killed_at, self.signalled_at = self.killed_at + step_s, self.signalled_at + step_s
+        self.ended_at += step_s
+        for run in self.runs:
+            run.started_at, run.killed_at = run.started_at and run.started_at + step_s, run.killed_at + step_s
+            run.read_at = run.read_at and run.read_at + step_s
+
+
+def _moved(counted: CountedKills, step_s: float) -> CountedKills:
+    return replace(counted, runs_since=counted.runs_since + step_s, deaths_until=counted.deaths_until + step_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,11 +174,13 @@ class OomDeaths:
         `clock` is the wall clock, as in Podman's events. `earlier` is what the last agent has accounted for.
         """
         self._machine = machine
-        self._clock = clock
+        self._wall_clock = clock
         self._witness = witness
-        self._began = clock()
+        self._began = self._latest = clock()
         self._counted = machine()
         self._earlier = earlier or CountedKills(self._began - YOUNG_MS / 1000, self._began, self._counted)
+        if self._earlier.deaths_until > self._began:  # the clock was set back since the last agent
+            self._earlier = _moved(self._earlier, self._began - self._earlier.deaths_until)
         self.counted = self._earlier
         """What was accounted for when `kills` was last called."""
         self._runs_counted, self._judged_until = dict(self._earlier.runs), self._began
@@ -181,6 +199,21 @@ class OomDeaths:
         self._steps: deque[tuple[str, MemoryStep]] = deque(maxlen=STEPS_KEPT)
         self._lock = threading.Lock()
 
+    def _follow_clock(self) -> float:
+        """Returns the wall time. If the clock was set back, all remembered times move with it."""
+        now = self._wall_clock()
+        step, self._latest = now - self._latest, now
+        if step < -SET_BACK_S:
+            self._began, self._judged_until = self._began + step, self._judged_until + step
+            self._earlier, self.counted = _moved(self._earlier, step), _moved(self.counted, step)
+            self._unclaimed = [moment + step for moment in self._unclaimed]
+            self._steps.clear()
+            for _ in range(len(self._deaths)):
+                self._deaths.append(replace(death := self._deaths.popleft(), at=death.at + step))
+            for history in self._histories.values():
+                history.move(step)
+        return now
+
     def inspected(self, container: Container) -> None:
         """Remember a new run, which may be gone before it is ever read."""
         with self._lock:
@@ -191,24 +224,28 @@ class OomDeaths:
         """Note what a living container's own cgroup shows. An update reads right before and after it writes."""
         kills = reading.counters.oom_kills or 0
         with self._lock:
-            runs = self._history(container).runs
+            now, runs = self._follow_clock(), self._history(container).runs
             run = next((run for run in runs if run.container.pid == container.pid), None)
             if run is None:
                 if len(runs) == RUNS_KEPT:
                     runs[0].dismiss_witness()
-                runs.append(run := _Run(container, reading.limits, self._known_kills(container, kills)))
+                started_at = min(container.started_at / 1000, now)
+                runs.append(
+                    run := _Run(container, reading.limits, started_at, self._known_kills(container, kills))
+                )
                 self._watch(run, reading)
             if kills > run.kills:
                 self._note_kills(run, container, kills - run.kills, reading)
             if kills and not run.ended and len(self._runs_counted) < CONTAINERS_MAX:
                 self._runs_counted[container.id] = (container.pid, kills)
-            run.limits, run.read_at = reading.limits, self._clock()
+            run.limits, run.read_at = reading.limits, now
             run.spared_under = run.spared_under if kills else reading.limits.memory_limit
             self._watch(run, reading)
 
     def note_step(self, container_id: str, step: MemoryStep) -> None:
         """Note that the watcher has changed a memory limit."""
         with self._lock:
+            self._follow_clock()
             self._steps.append((container_id, step))
 
     def _moved_limits(self, run: _Run, killed_at: float) -> Limits | None:
@@ -227,7 +264,7 @@ class OomDeaths:
 
     def _note_kills(self, run: _Run, container: Container, number: int, reading: Enforced) -> None:
         raised = (run.limits.memory_limit or 0) < (reading.limits.memory_limit or float("inf"))
-        limits, now = run.limits if raised and run.limits.memory_limit else reading.limits, self._clock()
+        limits, now = run.limits if raised and run.limits.memory_limit else reading.limits, self._follow_clock()
         limits = self._moved_limits(run, now) or limits
         missed = min(number, self._missed) if not run.read_at and container.started_at < self._began * 1000 else 0
         if missed:  # the counter shows neither their time nor their cause
@@ -262,11 +299,13 @@ class OomDeaths:
     def signalled(self, container: Container, at: float) -> None:
         """Note that Podman sent a signal at `at` (epoch seconds), as for `podman stop` and `podman kill`."""
         with self._lock:
+            self._follow_clock()
             self._history(container).signalled_at = at
 
     def died(self, container: Container, at: float) -> None:
         """Note an end at `at` (epoch seconds). `container` holds what the event told, with the exit code."""
         with self._lock:
+            self._follow_clock()
             self._deaths.append(_Death(container, at, at - self._history(container).signalled_at < SIGNAL_S))
 
     def recall(self, deaths: Sequence[tuple[Container, float]]) -> None:
@@ -328,7 +367,7 @@ class OomDeaths:
         return history
 
     def _count(self) -> None:
-        counted, now = self._machine(), self._clock()
+        counted, now = self._machine(), self._follow_clock()
         if counted is None or self._counted is None:
             return
         more = counted - self._counted - self._shown
@@ -340,8 +379,9 @@ class OomDeaths:
     def _judge(self, death: _Death) -> Container:
         """The run that ended, and whether an OOM kill ended it. A kill that no reading showed is counted now."""
         event, history = death.container, self._history(death.container)
-        runs = [run for run in history.runs if not run.ended and run.container.started_at <= death.at * 1000]
-        last = runs[-1] if runs else _Run(history.container, history.container.starts_with or NO_LIMITS)
+        runs = [run for run in history.runs if not run.ended and run.started_at <= death.at]
+        unread = history.container
+        last = runs[-1] if runs else _Run(unread, unread.starts_with or NO_LIMITS, unread.started_at / 1000)
         evidence = self._evidence(death, last, history)
         limits, history.ended_at = self._moved_limits(last, death.at) or last.limits, death.at
         for run in runs:
@@ -384,9 +424,9 @@ class OomDeaths:
     def _evidence(self, death: _Death, last: _Run, history: _History) -> _Evidence:
         """Collect what is known about the end of the run `last`. Its witness must still be open."""
         event = death.container
-        watched = self._counted is not None and death.at >= max(self._began, self._clock() - TOGETHER_S)
+        watched = self._counted is not None and death.at >= max(self._began, self._follow_clock() - TOGETHER_S)
         # The run died between its last sign of life and the date that Podman gives.
-        alive_at = last.read_at or last.container.started_at / 1000 or death.at
+        alive_at = last.read_at or last.started_at or death.at
         since = max(min(alive_at, death.at) - TOGETHER_S, death.at - CLEANUP_S)
         unclaimed = [moment for moment in self._unclaimed if moment >= since]
         unexplained = watched and bool(event.exit_code and unclaimed)
@@ -400,9 +440,7 @@ class OomDeaths:
             run_had_kills=bool(last.kills),
             run_killed_lately=last.killed_at >= since,
             any_run_killed_lately=history.killed_at >= since,
-            killed_meanwhile=any(
-                at > max(last.container.started_at / 1000, history.killed_at) for at in unclaimed
-            ),
+            killed_meanwhile=any(at > max(last.started_at, history.killed_at) for at in unclaimed),
             limited=last.limits.memory_limit is not None,
         )
 

@@ -361,6 +361,8 @@ class PodmanRuntime(ContainerRuntime):
 
     def oom_kills(self) -> Sequence[OomKills]:
         """The kills since the last call."""
+        if self._watcher is not None:
+            self._watcher.follow_clock()
         return self._deaths.kills()
 
     def counted_kills(self) -> CountedKills | None:
@@ -373,7 +375,7 @@ class PodmanRuntime(ContainerRuntime):
 
 
 def _started_recently(container: Container) -> bool:
-    return time.time() * 1000 - container.started_at < YOUNG_MS
+    return abs(time.time() * 1000 - container.started_at) < YOUNG_MS
 
 
 def _unsupported(version: str, controllers: Sequence[str]) -> dict[str, str]:

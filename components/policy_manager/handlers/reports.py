@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
+from components.common.clock_steps import age_ms
 from components.common.labels.scope import without
 from components.common.measurement._memory_peaks import STEADY_S
 from components.common.measurement.memory_forecast import reaches_limit_soon
@@ -206,7 +207,8 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
             work.edit(workload, workload.record.for_new_container(report.runtime_id, work.at))
         run, startup = f"start-{report.runtime_id[:12]}-{report.started_at}", workload.policy.startup
         age_s = ((snapshot.ts or 0) - report.started_at) / 1000
-        workload.running_since = work.at - max(0, age_s) if report.started_at and snapshot.ts else LONG_AGO
+        ran_ms = age_ms(report.started_at, snapshot.ts) if snapshot.ts else None
+        workload.running_since = LONG_AGO if ran_ms is None else work.at - ran_ms / 1000
         if startup and report.running and 0 <= age_s < startup.for_s and run != workload.record.boosted_run:
             record = valid_record(workload, work.at)
             work.edit(workload, replace(record, boosted_run=run, boost_until=work.at + startup.for_s - age_s))

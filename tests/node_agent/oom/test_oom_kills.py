@@ -390,3 +390,21 @@ def test_a_real_container_that_is_removed_by_force_is_not_blamed_for_a_kill_at_t
         os.kill(monitor, signal.SIGCONT)
     assert causes(live, victim.name) == [("CONTAINER", None)]
     assert kills(live, removed.name) == []
+
+
+@pytest.mark.parametrize("step_s", [-86_400, -30, 86_400])
+@pytest.mark.parametrize("counted_first", [False, True])
+def test_a_kill_is_seen_after_the_clock_was_set(step_s, counted_first):
+    machine = Machine()
+    machine.now = 1e6
+    machine.deaths = OomDeaths(lambda: machine.kills, lambda: machine.now)
+    for name in ("killed", "stopped"):
+        machine.read(name, 0, limit=128, started_at=10**9)
+    machine.now += step_s
+    machine.kills += 1
+    if counted_first:
+        assert machine.told() == []
+    assert machine.dies("killed") is True
+    assert machine.told() == [("killed", 1, 128)]
+    machine.now += 10
+    assert machine.dies("stopped") is False

@@ -1,6 +1,9 @@
 """Receives Podman's events in a thread of its own, and notifies the agent when something changed.
 
 Events can come twice or get lost, so they only trigger an observation.
+
+Podman selects events by their wall time, and its journal outlives a boot. With the clock behind, it replays the
+last boot. After the clock was set back, an open stream drops all new events.
 """
 
 import logging
@@ -15,7 +18,7 @@ from typing import Any, Final
 
 from components.node_agent.oom.kills import KILLED, SIGNAL_S, OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
-from components.node_agent.podman.api.rest import PodmanRest
+from components.node_agent.podman.api.rest import EVENTS_OVERLAP_S, PodmanRest
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,
@@ -36,6 +39,10 @@ STEADY_S: Final = 10.0
 """A stream that stayed open this long resets the back-off."""
 EVENTS_REMEMBERED: Final = 1024
 """Each new stream repeats the last events. A death must count once, or it is blamed on a later OOM kill."""
+AHEAD_S: Final = 1.0
+"""An event that is dated further ahead was recorded before the clock went back."""
+OUTDATED_MAX: Final = 20_000
+"""The most of those events that are remembered, so that they do not count when the clock reaches them."""
 RECALLED_MAX: Final = 64
 """The most deaths from before the agent's start that are looked at. Each costs a call to Podman."""
 LIMITS_CHANGED: Final = "update"
@@ -88,7 +95,11 @@ class EventWatcher:
         self._notify = notify
         self._stop = threading.Event()
         self._break_stream: Callable[[], None] = lambda: None
-        self._since = time.time()
+        self._heard_until = time.monotonic()
+        self._asked_since = -math.inf
+        """The wall time from which the open stream reports."""
+        self._clock_went_back = False
+        self._outdated: set[int] = set()
         self._heard: deque[tuple[str, str, int]] = deque(maxlen=EVENTS_REMEMBERED)
         self._thread = threading.Thread(target=self._run, name="container-events", daemon=True)
         self._thread.start()
@@ -98,6 +109,12 @@ class EventWatcher:
         self._stop.set()
         self._break_stream()
         self._thread.join(wait_s)
+
+    def follow_clock(self) -> None:
+        """Open the stream again if the clock is now behind the time from which it reports."""
+        if time.time() < self._asked_since - AHEAD_S:
+            self._asked_since, self._clock_went_back = -math.inf, True
+            self._break_stream()
 
     def _run(self) -> None:
         pause_s, logged = BACKOFF_FIRST_S, ""
@@ -136,6 +153,7 @@ class EventWatcher:
         except ContainerRuntimeError as error:
             _log.warning("cannot tell which containers were OOM-killed before this start: %s", error)
             events = []
+        events = [event for event in events if int(event["timeNano"]) / 1e9 < time.time() + AHEAD_S]
         found = [(event["Action"], from_event(event)) for event in events[-EVENTS_REMEMBERED:]]
         signals = [one for action, one in found if action in SIGNALS]
         killed = [
@@ -157,23 +175,38 @@ class EventWatcher:
         try:
             self._notify(RuntimeFound())
             while not self._stop.is_set():  # a silent stream may be broken, so it is opened again
-                for event in self._rest.events(RELEVANT + NETWORK_CHANGES, self._since, self._opened):
-                    if event.get("Type") != "network" or event["Action"] in NETWORK_CHANGES:
-                        self._take(event)
+                self._read_stream()
         finally:
             self._catalog.watched(begins=False)
 
+    def _read_stream(self) -> None:
+        opened, self._clock_went_back = time.monotonic(), False
+        self._asked_since = since = time.time() - (opened - self._heard_until)
+        self._outdated = {nanos for nanos in self._outdated if nanos / 1e9 > since - 2 * EVENTS_OVERLAP_S}
+        try:
+            for event in self._rest.events(RELEVANT + NETWORK_CHANGES, since, self._opened):
+                if event.get("Type") != "network" or event["Action"] in NETWORK_CHANGES:
+                    self._take(event)
+        except RuntimeUnavailableError:
+            if not self._clock_went_back:
+                raise
+        else:
+            self._heard_until = max(self._heard_until, opened)
+
     def _opened(self, break_stream: Callable[[], None]) -> None:
         self._break_stream = break_stream
-        if self._stop.is_set():
+        if self._stop.is_set() or self._clock_went_back:
             break_stream()
 
     def _take(self, event: Mapping[str, Any]) -> None:
         container, action, nanos = from_event(event), str(event["Action"]), int(event["timeNano"])
-        if (container.id, action, nanos) in self._heard:
+        age_s = time.time() - nanos / 1e9
+        if age_s < -AHEAD_S and len(self._outdated) < OUTDATED_MAX:
+            self._outdated.add(nanos)
+        if age_s < -AHEAD_S or nanos in self._outdated or (container.id, action, nanos) in self._heard:
             return
         self._heard.append((container.id, action, nanos))
-        self._since = max(self._since, nanos / 1e9)
+        self._heard_until = max(self._heard_until, time.monotonic() - age_s)
         if action in SIGNALS:
             self._deaths.signalled(container, nanos / 1e9)
             return

@@ -1,8 +1,11 @@
 """Events of the runtime only say when to look; after a broken stream everything is looked at afresh."""
 
+import json
 import queue
 import time
 from collections.abc import Iterator
+from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
@@ -95,6 +98,49 @@ def test_a_podman_without_events_gets_its_remedy_and_new_containers_are_still_se
         assert live.wait_for_report("later", lambda report: report.running).trigger == "CONTAINER"
     finally:
         live.stop()
+
+
+def ends_of_a_job(podman: PrivatePodman, runtime: PodmanRuntime, name: str) -> list[str]:
+    """Run a job that no listing can show. Returns all that ended up to its end."""
+    podman.run(name, "false", options=["--rm"])
+    ended = []
+
+    def has_ended() -> bool:
+        runtime.oom_kills()
+        ended.extend(one.name for one in runtime.ended())
+        return name in ended
+
+    wait_for(has_ended, f"the end of {name} is seen")
+    return ended
+
+
+def test_the_events_of_a_boot_with_a_later_clock_never_count_and_hide_no_new_ones(own_podman, monkeypatch):
+    monkeypatch.setattr(rest, "EVENTS_IDLE_S", 0.5)
+    own_podman.command("wait", own_podman.run("last-boot", "false"))
+    (log,) = own_podman.directory.rglob("events.log")
+    died = next(one for one in map(json.loads, log.read_text().splitlines()) if one["Status"] == "died")
+    soon = time.time() + 6
+    dated = (died | {"Time": datetime.fromtimestamp(at, UTC).isoformat()} for at in (soon, soon + 86_400))
+    log.write_text("".join(f"{json.dumps(one)}\n" for one in dated))
+    watched = Watched(PodmanRuntime(own_podman.url, 30.0))
+    try:
+        wait_for(lambda: time.time() > soon + 1, "the clock has reached the first of them")
+        assert ends_of_a_job(own_podman, watched.runtime, "new") == ["new"]
+    finally:
+        watched.stop()
+
+
+def test_new_events_are_seen_after_the_clock_was_set_back(own_podman, monkeypatch):
+    ahead = SimpleNamespace(time=lambda: time.time() + 86_400, monotonic=time.monotonic)
+    monkeypatch.setattr(events, "time", ahead)
+    watched = Watched(PodmanRuntime(own_podman.url, 30.0))
+    try:
+        wait_for(lambda: watched.runtime._watcher._asked_since > time.time(), "it asks for tomorrow's events")
+        ahead.time = time.time
+        assert ends_of_a_job(own_podman, watched.runtime, "new") == ["new"]
+        assert not any(isinstance(watched.next(), RuntimeLost) for _ in range(watched.told.qsize()))
+    finally:
+        watched.stop()
 
 
 class TestPodman:
