@@ -6,10 +6,10 @@ ResourceManager applies it to its ledger, and publishes the result. PolicyManage
 plans, and the tools to what is published.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from schemas._sharing import Share, sum_of_shares
+from schemas._room import Parents, taken_together
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS, Amount, amount_of
 from schemas.message import LARGEST_INTEGER
@@ -84,7 +84,12 @@ def together(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> Amount:
     The members of a pod or slice take at most its limits.
     """
     listed = list(members)
-    return amount([sum_of_shares(_shares(listed, index, name)) for index, name in enumerate(ROOMS)])
+    return amount(
+        [
+            taken_together((taken[index], limits_above(parents, name)) for taken, parents in listed)
+            for index, name in enumerate(ROOMS)
+        ]
+    )
 
 
 def amount(numbers: Numbers) -> Amount:
@@ -92,6 +97,6 @@ def amount(numbers: Numbers) -> Amount:
     return amount_of(dict(zip(ROOMS, numbers, strict=True)))
 
 
-def _shares(members: Iterable[tuple[Numbers, Sequence[Parent]]], index: int, name: str) -> Iterator[Share]:
-    for taken, parents in members:
-        yield taken[index], [(one.id, one.limits.number(name)) for one in parents] if parents else ()
+def limits_above(parents: Sequence[Parent] | None, name: str) -> Parents:
+    """One kind of limit of each pod, unit or slice above a container."""
+    return [(one.id, one.limits.number(name)) for one in parents] if parents else ()

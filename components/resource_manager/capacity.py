@@ -1,6 +1,6 @@
 """What the ledger's records take of their node, and whether a change may be granted. Pure.
 
-The arithmetic itself is in `schemas/_capacity.py`.
+The arithmetic itself is in `schemas/_capacity.py` and `schemas/_room.py`.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -10,6 +10,7 @@ from components.common.component import Refusal
 from components.resource_manager.records import ActionRow, WorkloadRecord, replace
 from schemas import _capacity
 from schemas._capacity import NOTHING, Numbers
+from schemas._room import Capacity, Holding
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS, Amount, Limits
@@ -77,19 +78,21 @@ def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset
     return sources
 
 
-def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[str], int]) -> Iterable[Share]:
+def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[str], int]) -> Mapping[str, Share]:
     """The shares, less the CPU usage of containers without a CPU limit that a limited one outranks.
 
     Such a container uses whatever is left. If that counted, it would take capacity from a higher priority.
     """
     if not any(one.cpu_by_use for one in shares.values()):
-        return shares.values()
+        return shares
     limited = (name for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
     highest = max(map(priority_of, limited), default=0)
-    return (
-        one._replace(taken=_without_cpu(one.taken)) if one.cpu_by_use and priority_of(name) < highest else one
+    return {
+        name: one._replace(taken=_without_cpu(one.taken))
+        if one.cpu_by_use and priority_of(name) < highest
+        else one
         for name, one in shares.items()
-    )
+    }
 
 
 def _without_cpu(numbers: Numbers) -> Numbers:
@@ -112,12 +115,29 @@ def limits_together(shares: Iterable[Share]) -> Amount:
     return _capacity.together((one.limits or one.taken, one.parents) for one in shares)
 
 
+def shortfall(shares: Mapping[str, Share], taker: str, before: Share, most: Amount) -> Amount:
+    """What the node lacks for the share of `taker` in `shares`, if all together may take `most`.
+
+    A parent is not checked: its owner may overcommit it by hand, and the agent refuses more than its limit.
+    """
+    lacks = []
+    for index, (name, kind) in enumerate(ROOMS.items()):
+        holdings = {
+            key: Holding(one.taken[index], _capacity.limits_above(one.parents, name))
+            for key, one in shares.items()
+        }
+        wanted, holdings[taker] = holdings[taker].limit, holdings[taker]._replace(limit=before.taken[index])
+        room = Capacity(holdings, kind.room(most)).on_node(taker)
+        lacks.append(max(0, wanted - max(room.limit, before.taken[index])) if room else 0)
+    return _capacity.amount(lacks)
+
+
 def why_refused(
-    room: NodeCapacity, before: Amount, after: Amount, taken: Amount, maximum: Limits, wanted: Limits
+    room: NodeCapacity, before: Amount, after: Amount, lacks: Amount, maximum: Limits, wanted: Limits
 ) -> Refusal | None:
     """Why a workload's allocation may not go from `before` to `after`; None: it is granted in full.
 
-    `taken` is the node's allocation after the change: a member of a pod or slice may grow within its limit.
+    `lacks` is the `shortfall` of that change.
 
     INFEASIBLE is reported first, since it is final. Current shortages come next, CPU first. A limit that does not
     rise needs no capacity.
@@ -126,11 +146,11 @@ def why_refused(
     for name, kind in ROOMS.items():
         rises = kind.room(after) > kind.room(before)
         never.append(_why_infeasible(kind, room, rises, maximum.number(name), wanted.number(name)))
-        short.append((kind.shortage, _why_short(kind, room, kind.room(taken) - kind.room(room.allocated))))
+        short.append((kind.shortage, _why_short(kind, room, kind.room(lacks))))
     if any(never):
         return Refusal(Reason.INFEASIBLE, "; ".join(filter(None, never)))
-    lacks = [(reason, text) for reason, text in short if reason and text]
-    return Refusal(lacks[0][0], "; ".join(text for _, text in lacks)) if lacks else None
+    found = [(reason, text) for reason, text in short if reason and text]
+    return Refusal(found[0][0], "; ".join(text for _, text in found)) if found else None
 
 
 def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, asked: int | None) -> str:
@@ -150,18 +170,19 @@ def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | No
     return ""
 
 
-def _why_short(kind: Kind, room: NodeCapacity, more: int) -> str:
-    """Why there is no capacity for `more` now; empty: there is."""
+def _why_short(kind: Kind, room: NodeCapacity, lacks: int) -> str:
+    """Why the node `lacks` so much now; empty: it lacks nothing."""
     total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
     most, write = kind.room(room.grantable), kind.show
-    if more <= max(0, most - taken):
+    if not lacks:
         return ""
+    available = max(0, most - taken)
     factor = (
         f" × overcommit {_capacity.overcommit_for(kind, room, most):.3g}"
         if most > kind.room(_capacity.usable(room))
         else ""
     )
     return (
-        f"needs {write(more)} {kind.lack}, node {room.node} has {write(max(0, most - taken))} available: "
+        f"needs {write(available + lacks)} {kind.lack}, node {room.node} has {write(available)} available: "
         f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(held)}"
     )

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.common.component import Refusal
-from components.resource_manager.capacity import Share, allocated, share, together, why_refused
+from components.resource_manager.capacity import Share, allocated, share, shortfall, together, why_refused
 from components.resource_manager.records import ActionRow, Stage, WorkloadRecord
 from components.resource_manager.store.ledger import Ledger
 from schemas.enums import Reason
@@ -25,11 +25,10 @@ CHANGES: st.SearchStrategy[Change] = st.none() | st.tuples(QUOTA, QUOTA, st.bool
 
 def judged(room: NodeCapacity, before: Amount, after: Amount, maximum: Limits, wanted: Limits) -> Refusal | None:
     """Of a workload that shares no limit with others."""
-    taken = Amount(
-        cpu=room.allocated.cpu - before.cpu + after.cpu,
-        memory=room.allocated.memory - before.memory + after.memory,
-    )
-    return why_refused(room, before, after, taken, maximum, wanted)
+    others = Share((room.allocated.cpu - before.cpu, room.allocated.memory - before.memory))
+    shares = {"others": others, "it": Share((after.cpu, after.memory))}
+    lacks = shortfall(shares, "it", Share((before.cpu, before.memory)), room.grantable)
+    return why_refused(room, before, after, lacks, maximum, wanted)
 
 
 def amount(cpu: int = 0, memory: int = 0) -> Amount:

@@ -1,11 +1,12 @@
 """What a node's containers hold of one resource, and how much more fits. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Final
 
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member
-from schemas._sharing import Share, sum_of_shares
+from schemas._room import Capacity, Holding
 
 WORTH: Final = 0.1
 """A change of a CPU limit by less than this share is not made."""
@@ -20,7 +21,12 @@ class Budget:
     name: str
     members: Mapping[str, Member]
     held: Amounts
-    ceiling: int
+    baselines: Amounts
+    """Of the members of a pod, unit or slice."""
+    usage: Callable[[str], int | None]
+    node: int
+    host: int | None = None
+    """What the limits may add up to on the node, and in the machine's real memory."""
 
     def having(self, limits: Mapping[str, int]) -> "Budget":
         """The budget in which some members hold other amounts."""
@@ -31,27 +37,25 @@ class Budget:
         owed = {key: member["owed"].get(self.name, 0) for key, member in self.members.items() if key != taker}
         return self.having({key: limit for key, limit in owed.items() if limit > self.held[key]})
 
+    @cached_property
+    def capacity(self) -> Capacity:
+        """The same moment, in the terms that the control plane shares."""
+        return Capacity({key: self._holding(key) for key in self.held}, self.node, self.host, self.usage)
+
+    def _holding(self, key: str) -> Holding:
+        member, limit = self.members[key], self.held[key]
+        parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
+        return Holding(min(limit, member["counts_up_to"].get(self.name, limit)), parents, self.baselines.get(key))
+
     @property
     def total(self) -> int:
         """The capacity that all members take together."""
-        return sum_of_shares(map(self._share, self.held))
-
-    def _share(self, key: str) -> Share:
-        member, limit = self.members[key], self.held[key]
-        parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
-        return min(limit, member["counts_up_to"].get(self.name, limit)), parents
+        return self.capacity.total
 
     def free(self, taker: str | None) -> int:
-        """What is left on the node, and in each pod, unit and slice around `taker`. It may be negative.
-
-        The members of a pod stay within its limit together. Otherwise one could get another OOM-killed.
-        """
-        free = self.ceiling - self.total
-        for parent, limits in self.members[taker]["parents"].items() if taker else ():
-            if self.name in limits:
-                inside = (limit for key, limit in self.held.items() if parent in self.members[key]["parents"])
-                free = min(free, limits[self.name] - sum(inside))
-        return free
+        """What is left for `taker`, or on the node. It may be negative."""
+        capacity = self.capacity
+        return capacity.room(taker).limit - capacity.holdings[taker].limit if taker else capacity.free
 
     def attainable(self, key: str) -> int:
         """The highest limit that fits for a member."""

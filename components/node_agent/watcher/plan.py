@@ -125,6 +125,20 @@ class Need(NamedTuple):
     """The present CPU limit, if the container has a queue."""
 
 
+class Refusal(TypedDict):
+    """Why a limit cannot be raised further, as the fields of the message part `InstantRefusal`."""
+
+    workload_id: str
+    runtime_id: str
+    limit: str
+    attainable: int
+    needed: int | None
+    bound: str
+    size: int
+    parent: str | None
+    holders: dict[str, int]
+
+
 class Store(Protocol):
     """Holds the state and the plan. Its methods raise OSError."""
 

@@ -8,10 +8,25 @@ import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import cache
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import WORTH, Budget, is_worth, rounded_up
-from components.node_agent.watcher.plan import MEMORY, Cgroup, Growth, Member, Need, Note, Plan, State, Store
+from components.node_agent.watcher.member_usage import MemberUsage
+from components.node_agent.watcher.plan import (
+    MEMORY,
+    Cgroup,
+    Growth,
+    Member,
+    Need,
+    Note,
+    Plan,
+    Refusal,
+    State,
+    Store,
+)
+from components.node_agent.watcher.refusals import Refusals, refusal_of
+from schemas._room import Bound
 
 VALUES_KEPT: Final = 32
 """The most values in one note. It has several only while a call to Podman may still write an earlier one."""
@@ -46,7 +61,10 @@ class Pool:
         self.store, self.plan = store, NO_PLAN
         self.cgroups: dict[str, Cgroup] = {}
         """The files of each member of the plan."""
+        self.refusals = Refusals()
+        """Why `give` could not give what was wanted."""
         self._open_cgroup, self._available_mib, self._number = open_cgroup, available_mib, 0
+        self._usage = MemberUsage()
 
     # Moving limits.
 
@@ -70,14 +88,59 @@ class Pool:
             after = min(wanted, budget.attainable(key))
             if is_worth(name, before, after):
                 changes += self._write(state, Change(key, name, before, after), now)
+            if after < need.wanted and (limit := self.limit(key, name)):
+                self._refuse(state, budget.having({key: max(limit, budget.held[key])}), key, need, keeps, now)
             return changes
 
+    def _refuse(self, state: State, budget: Budget, key: str, need: Need, keeps: Keeps, now: float) -> None:
+        """Say what stops a container. A memory peak is told early, so that the chain has time to free memory."""
+        name, limit, most = budget.name, budget.held[key], budget.members[key]["most"].get(budget.name, 0)
+        is_short = is_worth(name, limit, need.needed)
+        if not is_short:
+            if name != MEMORY:
+                return
+            budget = budget.having(self._donors(state, budget, key, keeps, now))
+        room = budget.capacity.room(key, most)
+        if is_short or (room.limit < need.wanted and room.bound is not Bound.MAXIMUM):
+            self.refusals.add(refusal_of(budget, key, room, limit, need.needed if is_short else None), limit, now)
+
+    def blocked(self, name: str, now: float) -> list[Refusal]:
+        """The limits that could not be raised at all, even if every neighbour went back to its floor."""
+        with self.locked() as state:
+            present, found = self.budget(state, name, now), []
+            floors = {key: one["least"][name] for key, one in present.members.items() if name in one["least"]}
+            budget = present.having({key: min(floor, present.held[key]) for key, floor in floors.items()})
+            for key, member in budget.members.items():
+                limit = present.held[key]
+                is_at_floor = limit == budget.held[key] < member["most"].get(name, 0)
+                if is_at_floor and not is_worth(name, limit, budget.attainable(key)):
+                    found.append(refusal_of(budget, key, budget.capacity.room(key), limit))
+            return found
+
     def make_room(self, keeps: Keeps, now: float) -> list[Change]:
-        """Take unused memory back while the limits and the floors exceed the node."""
+        """Take unused memory back while the limits and the floors exceed the node, a pod or a slice."""
         with self.locked() as state:
             # With half the host's margin, the jitter of its usage does not take back what was just given.
             budget = self._within_host(self.budget(state, MEMORY, now).with_floors(None), 0, margin_share=0.5)
-            return self._take(state, budget, None, 0, keeps, now)[1] if budget.free(None) < 0 else []
+            budget, changes = (
+                self._take(state, budget, None, 0, keeps, now) if budget.free(None) < 0 else (budget, [])
+            )
+            return changes + self._make_room_in_parents(state, budget, keeps, now)
+
+    def _make_room_in_parents(self, state: State, budget: Budget, keeps: Keeps, now: float) -> list[Change]:
+        """When a member that counts with its usage grows, a raise that is unused no longer fits beside it."""
+        changes = list[Change]()
+        for key in budget.baselines:
+            held, floor = budget.held[key], self._floor(state, key, MEMORY, now)
+            if floor is None or floor >= held:
+                continue
+            tolerated = replace(budget.capacity, margin_share=0.5).in_parents(key)
+            if all(room.limit >= held for room in tolerated):
+                continue
+            after = max(floor, keeps(key) or held, min(room.limit for room in budget.capacity.in_parents(key)))
+            if after < held and (done := self._write(state, Change(key, MEMORY, held, after), now)):
+                budget, changes = budget.having({key: after}), changes + done
+        return changes
 
     def step_back(self, key: str, before: int, after: int, now: float) -> list[Change]:
         """Lower a memory limit that is still `before`, but not below its floor."""
@@ -103,12 +166,7 @@ class Pool:
     ) -> tuple[Budget, list[Change]]:
         """Lower the neighbours of `taker`, the largest surplus first, until `more` is free."""
         name, held, changes = budget.name, budget.held, list[Change]()
-
-        def lowest(key: str) -> int:
-            floor = self._floor(state, key, name, now) or held[key]
-            return max(floor, rounded_up(name, keeps(key) or held[key])) if floor < held[key] else held[key]
-
-        donors = {key: low for key in held if key != taker and is_worth(name, low := lowest(key), held[key])}
+        donors = self._donors(state, budget, taker, keeps, now)
         if taker and not is_worth(
             name, held[taker], min(held[taker] + more, budget.having(donors).attainable(taker))
         ):
@@ -118,10 +176,20 @@ class Pool:
             if free < more and budget.having({key: donors[key]}).free(taker) > free:
                 gives = rounded_up(name, max(more - free, math.ceil(WORTH * held[key])))
                 # The usage is read again, because an earlier write may have taken a while.
-                after = max(lowest(key), rounded_up(name, held[key]) - gives)
+                after = max(self._lowest(state, budget, key, keeps, now), rounded_up(name, held[key]) - gives)
                 if after < held[key] and (done := self._write(state, Change(key, name, held[key], after), now)):
                     budget, changes = budget.having({key: after}), changes + done
         return budget, changes
+
+    def _donors(self, state: State, budget: Budget, taker: str | None, keeps: Keeps, now: float) -> dict[str, int]:
+        """The neighbours that can give something, each with its lowest limit."""
+        lowest = {key: self._lowest(state, budget, key, keeps, now) for key in budget.held if key != taker}
+        return {key: low for key, low in lowest.items() if is_worth(budget.name, low, budget.held[key])}
+
+    def _lowest(self, state: State, budget: Budget, key: str, keeps: Keeps, now: float) -> int:
+        name, held = budget.name, budget.held[key]
+        floor = self._floor(state, key, name, now) or held
+        return max(floor, rounded_up(name, keeps(key) or held)) if floor < held else held
 
     def _floor(self, state: State, key: str, name: str, now: float) -> int | None:
         """How far a limit may be lowered; None: not at all, as while Podman may write it.
@@ -137,7 +205,7 @@ class Pool:
         )
 
     def _within_host(self, budget: Budget, more: int, margin_share: float = 1.0) -> Budget:
-        """The budget whose ceiling also lets every container fill its limit without exhausting the machine."""
+        """The budget that also lets every container fill its limit without exhausting the machine."""
         if budget.name != MEMORY or (margin := self.plan["host_margin"]) is None:
             return budget
         enough = budget.total + more + margin
@@ -148,7 +216,7 @@ class Pool:
             with suppress(OSError, ValueError):
                 resident += self.cgroups[key].memory().resident if held else 0
         real = math.floor(resident + self._available_mib(enough - int(resident)) - margin_share * margin)
-        return replace(budget, ceiling=min(budget.ceiling, real))
+        return replace(budget, host=real if budget.host is None else min(budget.host, real))
 
     def _write(self, state: State, change: Change, now: float) -> list[Change]:
         """Returns nothing if the container has ended, or if the kernel refuses a decrease."""
@@ -216,6 +284,8 @@ class Pool:
         for ended in self.cgroups.values():
             ended.close()
         self.plan, self.cgroups, self._number = plan, cgroups, number
+        self._usage.keep_only(cgroups)
+        self.refusals.keep_only(cgroups)
 
     # Reading, under the lock.
 
@@ -238,15 +308,26 @@ class Pool:
 
     def budget(self, state: State, name: str, now: float) -> Budget:
         """Each member holds its limit, or the higher one that a call under way may leave it with."""
-        held = {}
-        for key, member in self.plan["members"].items():
+        members, held, baselines = self.plan["members"], {}, {}
+        for key, member in members.items():
             limit, note = self.limit(key, name), state["notes"].get(key, {}).get(name)
             noted = note["values"][-1] if note and not (note["recorded"] or member["ended"]) else 0
             held[key] = max(member["limits"].get(name, 0), noted) if limit is None else limit
             for claim in state["claims"].values():
                 if claim["container_id"] == key and now < claim["until"]:
                     held[key] = max(held[key], noted, claim["limits"].get(name, 0))
-        return Budget(name, self.plan["members"], held, self.plan["ceiling"].get(name, 0))
+            if member["parents"]:
+                baselines[key] = (
+                    member["least"].get(name) or (note and limit in note["values"] and note["base"]) or held[key]
+                )
+
+        @cache
+        def usage(key: str) -> int | None:
+            used = self._usage.read(key, self.cgroups[key], name, members[key]["started_at"], now)
+            return 0 if used is None and members[key]["ended"] else used
+
+        ceiling, for_host = self.plan["ceiling"].get(name, 0), self.plan["kept_for_host"] if name == MEMORY else 0
+        return Budget(name, members, held, baselines, usage, ceiling + for_host, ceiling if for_host else None)
 
 
 def is_claimed(state: State, key: str, now: float) -> bool:

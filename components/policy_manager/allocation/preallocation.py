@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from components.policy_manager.allocation.plan import Move, Plan
-from components.policy_manager.allocation.pods import left_in_parents, parents_of
+from components.policy_manager.allocation.pods import demanded, parents_of
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.measurement import tuning
@@ -25,14 +25,17 @@ def levels(node: Node, name: str, plans: Sequence[Plan], *, informed: bool) -> d
     Until PolicyManager is `informed` of all retained messages, each workload keeps what it has.
     """
     holders = sorted((plan for plan in plans if plan.facts.has_preallocation(name)), key=_rank)
-    found, left = {}, left_in_parents(node, name, plans) if holders else {}
+    in_parents = any(parents_of(plan.workload, name) for plan in holders)
+    found, capacity = {}, demanded(node, name, plans) if in_parents else None
     for plan in holders:
         level, note = _level(node, plan, name, informed=informed)
-        demand, parents = plan.demands[name].limit, [one.id for one in parents_of(plan.workload, name)]
-        if parents and (most := demand + max(0, min(left[one] for one in parents))) < level:
-            level, note = most, "the limit of its pod, unit or slice leaves no room"
-        for parent in parents:
-            left[parent] -= max(0, level - demand)
+        if capacity and parents_of(plan.workload, name):
+            who, demand = plan.facts.name, plan.demands[name].limit
+            # It stays below the parent's limit, or it would look like a member without a limit of its own.
+            rooms = (one.limit - 1 for one in capacity.in_parents(who)) if who in capacity.holdings else (0,)
+            if (most := max(demand, min(rooms))) < level:
+                level, note = most, "the limit of its pod, unit or slice leaves no room"
+            capacity = capacity.having({who: level}) if level > demand else capacity
         found[plan], plan.not_preallocated[name] = level, note
     return found
 

@@ -1,7 +1,8 @@
 """A node as PolicyManager knows it: its workloads, and the capacity that they leave free."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final
 
 from components.common.measurement.signs import DEFAULT_SIGNS
@@ -10,7 +11,8 @@ from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
-from schemas._capacity import allocation, kept_for_host, margin, together, usable
+from schemas._capacity import allocation, kept_for_host, limits_above, margin, usable
+from schemas._room import Capacity, Holding
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
 from schemas.instant import InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
@@ -40,8 +42,7 @@ class Node:
     unexplained: dict[str, int] = field(default_factory=dict)
     """The allocated limits that no workload's state accounts for, such as those of a failed action.
 
-    It is negative if a pod's own limit counts instead of the higher sum of its members' limits. A ResourceManager
-    before 0.6.0 does not name the usage of containers without limits, so that is included then.
+    A ResourceManager before 0.6.0 does not name the usage of containers without limits, so that is included then.
     """
     state_at: float = LONG_AGO
     """When a state arrived that `capacity` may not reflect yet."""
@@ -116,9 +117,8 @@ class Node:
             workload.actions or workload.foreign for workload in self.workloads.values()
         )
         if self.capacity is not None and not busy:
-            held = [workload.reported.held for workload in self.workloads.values() if workload.reported]
             allocated = rooms(self.capacity.allocated.less(self.unlimited_usage))
-            self.unexplained = {name: allocated[name] - sum(amounts[name] for amounts in held) for name in ROOMS}
+            self.unexplained = {name: allocated[name] - self._as_reported(name).total for name in ROOMS}
 
     @property
     def unlimited_usage(self) -> Amount:
@@ -138,9 +138,29 @@ class Node:
         """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
         if self.capacity is None or name not in ROOMS:
             return None
-        held = sum(workload.holds(name, now) for workload in self.workloads.values())
-        most, usage = map(ROOMS[name].room, (self.capacity.grantable, self.unlimited_usage))
-        return most - usage - self.unexplained.get(name, 0) - held
+        return self.shared(name, {one: one.holds(name, now) for one in self.workloads.values()}).free
+
+    def shared(
+        self, name: str, held: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
+    ) -> Capacity:
+        """One resource of the node, if its workloads hold these limits."""
+        holdings = {
+            one.name: Holding(
+                limit, limits_above(one.report.parents if one.report else None, name), (baselines or {}).get(one)
+            )
+            for one, limit in held.items()
+        }
+        most = ROOMS[name].room(self.capacity.grantable) if self.capacity else LARGEST_QUANTITY
+        most -= ROOMS[name].room(self.unlimited_usage) + self.unexplained.get(name, 0)
+        return Capacity(holdings, most, usage=partial(self._usage, name))
+
+    def _as_reported(self, name: str) -> Capacity:
+        return self.shared(name, {one: one.reported.held[name] for one in self.workloads.values() if one.reported})
+
+    def _usage(self, name: str, workload_name: str) -> int | None:
+        workload = self.workloads[workload_name]
+        used = workload.used or (workload.report.usage if workload.report else None)
+        return None if used is None else ROOMS[name].room(used)
 
     def margin(self, name: str) -> int:
         """The part of the capacity that lies above the node's ceiling."""
@@ -171,15 +191,10 @@ class Node:
 
     def in_full_pod(self, workload: Workload, name: str) -> bool:
         """Whether a raise takes no further capacity, because the limit of a pod or slice is allocated instead."""
-        if not (workload.report and workload.report.parents):
+        if not (workload.reported and workload.report and workload.report.parents):
             return False
-        members = [
-            (tuple(other.reported.held.values()), other.report.parents)
-            for other in self.workloads.values()
-            if other.reported and other.report and other.report.parents
-        ]
-        raised = ((1,) * len(ROOMS), workload.report.parents)
-        return ROOMS[name].room(together([*members, raised])) == ROOMS[name].room(together(members))
+        capacity = self._as_reported(name)
+        return capacity.having({workload.name: workload.reported.held[name] + 1}).total == capacity.total
 
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
         """The workloads whose manual action or withheld limit waits for capacity, and how much each lacks."""

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from components.common.component import Refusal
-from components.resource_manager.capacity import allocated, share, why_refused
+from components.resource_manager.capacity import Share, allocated, share, shortfall, why_refused
 from components.resource_manager.completion import end_reconcile, free_reservation, start_lease
 from components.resource_manager.records import (
     ActionRow,
@@ -242,9 +242,10 @@ def why_no_capacity(
     rows = [*work.ledger.active_rows(record.key), trial]
     maximum = work.policy(record).max
     kept, room = _kept_for_others(work, record), work.capacity(node)
-    taken = work.capacity(node, {record.name: share(counted, rows)}).allocated + kept
+    shares, before = work.shares(record.node, {record.name: share(counted, rows)}), work.shares(record.node)
+    lacks = shortfall(shares, record.name, before.get(record.name, Share()), (room.grantable + freed).less(kept))
     room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
-    return why_refused(room, work.allocated(record), allocated(counted, rows), taken.less(freed), maximum, wanted)
+    return why_refused(room, work.allocated(record), allocated(counted, rows), lacks, maximum, wanted)
 
 
 def _keep_capacity(

@@ -218,12 +218,17 @@ class Ledger:
         self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, priority_of: Callable[[str], int] = lambda _: 0
     ) -> tuple[Amount, tuple[str, ...]]:
         """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
+        shares = self.shares(node, trial, priority_of)
+        return together(shares.values()), tuple(sorted(name for name, one in shares.items() if one.unlimited))
+
+    def shares(
+        self, node: str, trial: Mapping[str, Share], priority_of: Callable[[str], int]
+    ) -> Mapping[str, Share]:
+        """What each workload of a node takes."""
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
-        shares = {**self.by_node.get(node, {}), **trial}
-        taken = together(without_outranked_use(shares, priority_of))
-        return taken, tuple(sorted(name for name, one in shares.items() if one.unlimited))
+        return without_outranked_use({**self.by_node.get(node, {}), **trial}, priority_of)
 
     def reconcile_id(self, record: WorkloadRecord) -> str:
         """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""

@@ -1,6 +1,7 @@
 """The context of one handler. All its changes are stored and published together, or not at all."""
 
 from collections.abc import Mapping
+from functools import partial
 from itertools import islice
 from types import MappingProxyType
 from typing import Final
@@ -112,12 +113,17 @@ class UnitOfWork:
         """The share of a node that is kept for the system."""
         return self.rules.reserved.of(node.total or Amount())
 
+    def shares(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> Mapping[str, Share]:
+        """What each workload of a node takes. `trial` overrides the shares of some."""
+        return self.ledger.shares(node, trial, partial(self._priority, node))
+
+    def _priority(self, node: str, name: str) -> int:
+        return self.policy(self.ledger.workloads[node, name]).priority
+
     def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
         """The node's current capacity. `trial` overrides the shares of some workloads."""
         total, reserved = node.total or Amount(), self.reserved(node)
-        taken, unlimited = self.ledger.taken(
-            node.node, trial, lambda name: self.policy(self.ledger.workloads[node.node, name]).priority
-        )
+        taken, unlimited = self.ledger.taken(node.node, trial, partial(self._priority, node.node))
         most = allocatable(total, reserved, vars(self.rules.overcommit))
         return NodeCapacity(
             node=node.node,

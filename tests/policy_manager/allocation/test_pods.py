@@ -14,7 +14,9 @@ CREATED = Limits(cpu_limit=1000, memory_limit=512)
 def killed_in_pod(tmp_path, pod_mib):
     driver, pod = PolicyDriver(tmp_path), Parent(id="/pod", limits=Limits(memory_limit=pod_mib))
     members = [
-        ContainerReport(workload_id=name, runtime_id=f"{name}1", running=True, parents=[pod])
+        ContainerReport(
+            workload_id=name, runtime_id=f"{name}1", running=True, parents=[pod], usage=Amount(memory=92)
+        )
         for name in ("nav", "store")
     ]
     for message in (capacity("hpc-1"), state(actual=CREATED), state(workload="store", actual=CREATED)):
@@ -23,8 +25,10 @@ def killed_in_pod(tmp_path, pod_mib):
     return driver, degraded("e", usage=Amount(cpu=10, memory=500), limits=CREATED, strain=Strain(oom_kills=1))
 
 
-@pytest.mark.parametrize(("pod_mib", "raised_to"), [(4096, 1024), (1280, 768), (1000, 1024)])
-def test_a_raise_gets_what_the_others_leave_unless_the_owner_overcommits_the_pod(tmp_path, pod_mib, raised_to):
+@pytest.mark.parametrize(("pod_mib", "raised_to"), [(4096, 1024), (1280, 768), (1000, 896)])
+def test_a_raise_gets_what_the_others_leave_by_their_limits_or_in_an_overcommitted_pod_by_their_usage(
+    tmp_path, pod_mib, raised_to
+):
     driver, event = killed_in_pod(tmp_path, pod_mib)
     assert driver.action(event).target.memory_limit == raised_to
 

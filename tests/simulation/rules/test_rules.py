@@ -208,8 +208,8 @@ RULES = {
     "donor-keeps-its-usage": Rule(
         "a donor is lowered to its floor, whatever it uses",
         "node_agent/watcher/pool.py",
-        "_take",
-        "keeps(key) or held[key]",
+        "_lowest",
+        "keeps(key) or held",
         "0",
         "peaks_overlap",
     ),

@@ -1,0 +1,57 @@
+"""The watcher's answer when it cannot give what a container needs. Pure."""
+
+from collections.abc import Collection
+from typing import Final
+
+from components.node_agent.watcher.budget import Budget
+from components.node_agent.watcher.plan import CPU, MEMORY, Refusal
+from schemas._room import Room
+
+REPEAT_S: Final = {MEMORY: 2.0, CPU: 5.0}
+"""A container that keeps asking gets the same answer many times a second. It is reported again after this long."""
+
+
+def refusal_of(budget: Budget, key: str, room: Room, limit: int, needed: int | None = None) -> Refusal:
+    """The answer for a container that has `limit`, and can get no more than `room`."""
+    holders = budget.capacity.holders(key, room)
+    return Refusal(
+        workload_id=budget.members[key]["name"],
+        runtime_id=key,
+        limit=budget.name,
+        attainable=max(limit, room.limit),
+        needed=needed,
+        bound=room.bound,
+        size=max(0, room.size),
+        parent=room.parent,
+        holders={budget.members[holder]["name"]: held for holder, held in holders.items()},
+    )
+
+
+class Refusals:
+    """Collects the refusals that are news."""
+
+    def __init__(self) -> None:
+        self._last: dict[tuple[str, str], tuple[float, Refusal]] = {}
+        self._news: dict[tuple[str, str], Refusal] = {}
+
+    def add(self, refusal: Refusal, limit: int, now: float) -> None:
+        """Note the answer for a container that now has `limit`."""
+        key = (refusal["runtime_id"], refusal["limit"])
+        if key in self._last:
+            at, last = self._last[key]
+            is_same = (last["bound"], last["parent"]) == (refusal["bound"], refusal["parent"])
+            # An OOM kill is explained by the refusal that names the limit under which it happened.
+            if key[1] == MEMORY and (limit > last["attainable"] or refusal["attainable"] == limit):
+                is_same &= last["attainable"] == limit and bool(last["needed"]) >= bool(refusal["needed"])
+            if is_same and now - at < REPEAT_S[key[1]]:
+                return
+        self._last[key], self._news[key] = (now, refusal), refusal
+
+    def take(self) -> list[Refusal]:
+        """The news since the last call."""
+        news, self._news = self._news, {}
+        return list(news.values())
+
+    def keep_only(self, container_ids: Collection[str]) -> None:
+        """Forget all other containers."""
+        self._last = {key: one for key, one in self._last.items() if key[0] in container_ids}
