@@ -52,7 +52,7 @@ class Endings:
         known = replace(
             listed,
             exit_code=ended.exit_code,
-            oom_killed=listed.oom_killed or ended.oom_killed,
+            oom_killed=listed.oom_killed if ended.oom_killed is None else ended.oom_killed,
             created_with=listed.created_with or ended.created_with,
         )
         return ContainerSample(known)

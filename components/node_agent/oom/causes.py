@@ -10,6 +10,7 @@ import re
 import select
 import time
 from contextlib import ExitStack, suppress
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -27,6 +28,8 @@ REMOVAL_S: Final = 0.25
 """Cgroup v1 signals the removal of a cgroup within this time."""
 DESCRIPTORS_MAX: Final = 512
 """Half of the usual limit of open files. Beyond it, causes are only found by elimination."""
+CHILDREN_MAX: Final = 256
+"""The most cgroups inside one container whose kills are read."""
 _MODIFIED: Final = 0x2
 """IN_MODIFY. Newer kernels also end a watch with an event when its cgroup is removed."""
 _VMSTAT: Final = re.compile(r"\n(oom_kill|allocstall)\w* (\d+)")
@@ -44,6 +47,15 @@ def _counter(file: str, name: str) -> int | None:
         if found := re.search(rf"^{name} (\d+)", read_text(file), re.MULTILINE):
             return int(found[1])
     return None
+
+
+def _kills_below(directory: str) -> dict[int, int]:
+    """The kills in each cgroup of v1 below this one, by its inode."""
+    found = {}
+    for path, _, _ in islice(os.walk(directory), 1, CHILDREN_MAX + 1):
+        with suppress(OSError):
+            found[Path(path).stat().st_ino] = _counter(f"{path}/memory.oom_control", "oom_kill") or 0
+    return found
 
 
 class _Level:
@@ -107,6 +119,9 @@ class Witness:
         self._watch = machine.watch(f"{self._own}/memory.events") if version == 2 else None
         self._kills = _counter(f"{self._own}/memory.{'oom_control' if version == 1 else 'events'}", "oom_kill")
         self._began = time.monotonic()
+        self._below = _kills_below(self._own) if self.has_children() else {}
+        self._explained_at = -math.inf
+        """When the cause of a kill was last sought. What ran out before that has had its kill."""
         # The outermost slice counts the events of all cgroups inside it, and outlives them.
         self._slice = f"{levels.above[-2]}/memory.events" if version == 2 and len(levels.above) > 1 else None
         self._in_slice, self._machine_kills = self._read_slice(), machine.kills
@@ -139,10 +154,34 @@ class Witness:
                 level.ran_out_at = time.monotonic()
             inherited = max(inherited, new) if self._version == 1 else 0
 
+    def has_children(self) -> bool:
+        """Whether the run has cgroups of its own whose kills it does not count, which is so on cgroup v1."""
+        with suppress(OSError):
+            return self._version == 1 and Path(self._own).stat().st_nlink > 2
+        return False
+
+    def kills_in_children(self, known_kills: int) -> int:
+        """The new kills in those cgroups. Ask only while the machine has counted a kill that nobody shows.
+
+        systemd removes the cgroup of a killed service at once. Then only the limit that ran out shows the kill.
+        """
+        self._count(0)
+        before, self._below = self._below, _kills_below(self._own)
+        if shown := sum(max(0, kills - before.get(inode, 0)) for inode, kills in self._below.items()):
+            return shown
+        ran_out = self._levels[-1].ran_out_at > max(self._explained_at, time.monotonic() - TOGETHER_S)
+        return int(ran_out and _counter(f"{self._own}/memory.oom_control", "oom_kill") == known_kills)
+
+    def saw_own_limit(self, at: float) -> bool:
+        """Whether the run was seen at its own limit before a kill at `at` (epoch s). Ask `suspects` first."""
+        had_event = self._watch is not None and self._machine.has_fired(self._watch)
+        return had_event or time.monotonic() - self._levels[-1].ran_out_at <= time.time() - at + TOGETHER_S
+
     def suspects(self, at: float, known_kills: int) -> list[Suspect]:
         """The limits that may have caused a kill at `at` (epoch seconds). Empty: there was no such kill."""
         at += time.monotonic() - time.time()
         self._count(REMOVAL_S)
+        self._explained_at = time.monotonic()
         if proven := [one.suspect for one in self._levels if one.ran_out_at >= at - TOGETHER_S]:
             return proven
         in_time = self._began <= at - KILL_S and self._kills is not None and self._kills <= known_kills

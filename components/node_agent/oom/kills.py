@@ -6,10 +6,13 @@ container that died of SIGKILL. Three things clear a container: it was seen aliv
 sent it a signal, or no limit over it ran out.
 
 A script whose child is killed ends with an ordinary error instead. If the machine counted such a kill during its
-run, and nothing clears it, the kill is reported as likely.
+run, and the run was seen at its limit, the kill is reported as likely. A run that was too short to be watched is
+suspected only for the exit code 1, and only while no other container is being killed.
 
 The same goes for a death by SIGKILL that nobody watched, such as one before the agent's start. It is reported only
 if the machine has counted enough unexplained kills for all such deaths.
+
+Podman's flag `OOMKilled` is never reset. It says nothing about a container whose earlier kill is known.
 """
 
 import threading
@@ -38,6 +41,8 @@ KILLED: Final = 137
 """The exit code of a first process that was ended by SIGKILL."""
 ERRORS: Final = range(1, 128)
 """The exit codes of a first process that failed by its own decision, and not by a signal."""
+GENERAL_ERROR: Final = 1
+"""A program that exits with another of those codes has named its own reason."""
 SIGNAL_S: Final = 1.0
 """A death this soon after Podman's signal comes from it. A later one may not: the signal can be a reload."""
 CLEANUP_S: Final = 60.0
@@ -58,6 +63,9 @@ class _Run:
     started_at: float
     """Epoch seconds. Unlike the container's date, it follows a clock that is set back."""
     kills: int = 0
+    """As its own cgroup counts them."""
+    had_kills: bool = False
+    """Also in the cgroups below it."""
     killed_at: float = -TOGETHER_S
     read_at: float = 0.0
     spared_under: int | None = None
@@ -88,6 +96,10 @@ class _History:
     """In the present run."""
     ended_at: float = 0.0
     """When the last run ended."""
+    had_kills: bool = False
+    """In any run. Podman's flag `OOMKilled` is no news then."""
+    ended_by_kill: bool = False
+    """Whether a kill may have ended the last run, and no other run has been read since."""
 
     def move(self, step_s: float) -> None:
         """Follow a step of the clock."""
@@ -127,7 +139,10 @@ class _Evidence:
     """Whether the run failed, and one of those kills may be the reason."""
     suspects: list[Suspect] | None
     """The limits above the run that ran out; None if nobody watched them."""
-    run_had_kills: bool
+    seen_at_limit: bool
+    flagged: bool
+    """Whether Podman's flag `OOMKilled` is set, and no earlier kill explains that."""
+    others_killed_lately: bool
     run_killed_lately: bool
     any_run_killed_lately: bool
     killed_meanwhile: bool
@@ -137,22 +152,24 @@ class _Evidence:
     @property
     def likely_killed_child(self) -> bool:
         """Whether the run probably failed because one of its other processes was OOM-killed."""
-        failed = self.death.container.exit_code in ERRORS and not self.death.by_signal
-        suspected = self.limited if self.suspects is None else bool(self.suspects)
-        return failed and self.unexplained and self.killed_meanwhile and suspected
+        code = self.death.container.exit_code
+        failed = code in ERRORS and not self.death.by_signal
+        possible = self.limited if self.suspects is None else bool(self.suspects)
+        plausible = self.seen_at_limit or (code == GENERAL_ERROR and not self.others_killed_lately)
+        return failed and self.unexplained and self.killed_meanwhile and possible and plausible
 
     @property
     def uncounted_kill(self) -> bool:
         """Whether the run was ended by an OOM kill that no reading of its cgroup has shown."""
-        event = self.death.container
         inferred = _by_sigkill(self.death) and self.unexplained and self.suspects != []
-        return inferred or bool(event.oom_killed and not self.run_had_kills)
+        # conmon also sets the flag when memory ran out without a kill.
+        return inferred or (self.flagged and (bool(self.unclaimed) or not self.watched))
 
     @property
     def oom_killed(self) -> bool | None:
         """Whether an OOM kill ended the run; None if that cannot be decided."""
         event = self.death.container
-        if self.uncounted_kill or (event.exit_code and (self.run_killed_lately or event.oom_killed)):
+        if self.uncounted_kill or (event.exit_code and self.run_killed_lately):
             return True
         # In a crash loop, the kill may have been counted for another run.
         doubt = self.unexplained or (event.exit_code == KILLED and self.any_run_killed_lately)
@@ -234,13 +251,33 @@ class OomDeaths:
                     run := _Run(container, reading.limits, started_at, self._known_kills(container, kills))
                 )
                 self._watch(run, reading)
-            if kills > run.kills:
-                self._note_kills(run, container, kills - run.kills, reading)
+            if number := max(0, kills - run.kills) or self._kills_in_children(run):
+                self._note_kills(run, container, number, reading)
+            run.kills, run.had_kills = max(run.kills, kills), run.had_kills or bool(kills or number)
+            history = self._history(container)
+            history.had_kills |= run.had_kills
+            history.ended_by_kill &= run.ended
             if kills and not run.ended and len(self._runs_counted) < CONTAINERS_MAX:
                 self._runs_counted[container.id] = (container.pid, kills)
             run.limits, run.read_at = reading.limits, now
-            run.spared_under = run.spared_under if kills else reading.limits.memory_limit
+            run.spared_under = run.spared_under if run.had_kills else reading.limits.memory_limit
             self._watch(run, reading)
+
+    def _kills_in_children(self, run: _Run) -> int:
+        """Cgroup v1 counts a kill only in the victim's own cgroup, which may be one inside the container."""
+        if run.witness is None or not run.witness.has_children():
+            return 0
+        self._count()
+        return min(len(self._unclaimed), run.witness.kills_in_children(run.kills)) if self._unclaimed else 0
+
+    def without_stale_flag(self, container: Container) -> Container:
+        """A container as Podman describes it, but not OOM-killed if only an earlier kill has set that flag."""
+        if not container.oom_killed:
+            return container
+        with self._lock:
+            history = self._history(container)
+            is_stale = history.had_kills and not history.ended_by_kill
+        return replace(container, oom_killed=None) if is_stale else container
 
     def note_step(self, container_id: str, step: MemoryStep) -> None:
         """Note that the watcher has changed a memory limit."""
@@ -273,7 +310,6 @@ class OomDeaths:
             self._kills.append(_attributed(container, number, limits, run.suspects(now), now))
         self._missed -= missed
         self._shown += number - missed
-        run.kills += number
         run.killed_at = self._history(container).killed_at = now
 
     def _watch(self, run: _Run, reading: Enforced) -> None:
@@ -314,7 +350,8 @@ class OomDeaths:
             self.missed_since = None
             for container, at in deaths:
                 if self._earlier.deaths_until < at < self._began:
-                    self._note_unwatched(container, container.starts_with or NO_LIMITS, at)
+                    run = replace(container, oom_killed=None) if container.id in self._earlier.runs else container
+                    self._note_unwatched(run, container.starts_with or NO_LIMITS, at)
 
     def _note_unwatched(self, container: Container, limits: Limits, at: float) -> None:
         """To the first agent, the machine's kills may be weeks old. So it suspects only a run with a limit."""
@@ -384,6 +421,8 @@ class OomDeaths:
         last = runs[-1] if runs else _Run(unread, unread.starts_with or NO_LIMITS, unread.started_at / 1000)
         evidence = self._evidence(death, last, history)
         limits, history.ended_at = self._moved_limits(last, death.at) or last.limits, death.at
+        history.had_kills |= evidence.uncounted_kill
+        history.ended_by_kill = evidence.oom_killed or (evidence.oom_killed is None and not death.by_signal)
         for run in runs:
             run.ended = True
             run.dismiss_witness()
@@ -431,13 +470,18 @@ class OomDeaths:
         unclaimed = [moment for moment in self._unclaimed if moment >= since]
         unexplained = watched and bool(event.exit_code and unclaimed)
         killed_at = min(max(unclaimed[-1], alive_at), death.at) if unclaimed else death.at
+        flagged = bool(event.oom_killed) and not (history.had_kills or death.by_signal)
+        suspects = last.suspects(killed_at) if unexplained or flagged else None
+        others = (one.killed_at for one in self._histories.values() if one is not history)
         return _Evidence(
             death=death,
             watched=watched,
             unclaimed=unclaimed,
             unexplained=unexplained,
-            suspects=last.suspects(killed_at) if unexplained or event.oom_killed else None,
-            run_had_kills=bool(last.kills),
+            suspects=suspects,
+            seen_at_limit=bool(suspects and last.witness and last.witness.saw_own_limit(killed_at)),
+            flagged=flagged,
+            others_killed_lately=unexplained and any(at >= since for at in others),
             run_killed_lately=last.killed_at >= since,
             any_run_killed_lately=history.killed_at >= since,
             killed_meanwhile=any(at > max(last.started_at, history.killed_at) for at in unclaimed),

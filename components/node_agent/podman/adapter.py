@@ -301,7 +301,7 @@ class PodmanRuntime(ContainerRuntime):
             self._kernel.watch_starts()
             self._scopes.keep_only({one.id for one in containers})
             self._units.keep_only({one.id for one in containers})
-        return containers
+        return [self._deaths.without_stale_flag(one) for one in containers]
 
     def cached(self) -> Sequence[Container]:
         """The containers that were seen last."""

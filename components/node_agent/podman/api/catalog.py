@@ -105,11 +105,16 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         starts_with=stored,
         address=_address(body),
         exit_code=int(state.get("ExitCode") or 0) if ended else None,
-        oom_killed=(ended and bool(state.get("OOMKilled"))) or None,  # false proves nothing: many versions miss it
+        oom_killed=(ended and _oom_killed(state)) or None,  # false proves nothing: many versions miss it
         labels=config.get("Labels") or {},
         further_labels=own_policy(config.get("Annotations") or {}),
         program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
     )
+
+
+def _oom_killed(state: Mapping[str, Any]) -> bool:
+    """The flag stays set after the kill of any process, so a run that was stopped or has succeeded ignores it."""
+    return bool(state.get("OOMKilled") and state.get("ExitCode") and not state.get("StoppedByUser"))
 
 
 def _network_mode(body: Mapping[str, Any]) -> str:
