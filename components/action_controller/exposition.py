@@ -22,16 +22,24 @@ _FROM_ZERO: Final = [
 
 
 class Exposition:
-    """Counts the endings of actions. Reconciles are counted by ResourceManager."""
+    """Counts the endings of actions. Reconciles are counted by ResourceManager.
+
+    A memory change counts whether an action or the agent has made it. Up to release 0.6.0, most were actions.
+    """
 
     def __init__(self) -> None:
         self._durations = durations()
-        text = "Actions that ended; neither dry runs nor reconciles"
+        text = "Actions that ended, and instant changes of memory limits; neither dry runs nor other reconciles"
         self._outcomes = counter("piriscale_scaling_actions", text, "outcome", "reason")
 
     def ended(self, final: ScalingStatus) -> None:
         """Take in a final status; a dry run changed nothing and is not counted."""
-        if final.dry_run or final.cause.type is CauseType.RECONCILE:
+        if final.dry_run:
+            return
+        if final.cause.type is CauseType.RECONCILE:
+            before = final.cause.instant_from
+            if final.outcome is ActionOutcome.COMPLETED and before is not None and before.memory_limit:
+                self._outcomes.labels(final.outcome, "").inc()
             return
         if final.cause.preallocation and final.outcome is ActionOutcome.REJECTED:
             return  # somebody who needed the capacity came first, which is no shortage to alert on

@@ -89,8 +89,12 @@ class Permits:
         return self._stored_terms is not None and self.status is None
 
     def carries_over(self, container: Container, seen: Observation) -> bool:
-        """Whether the agent decides which memory limit a container's runs start with."""
-        return not self.problem and self._standing.bounds(container, seen) is not None
+        """Whether the agent decides which memory limit a container's runs start with.
+
+        A raise that the agent may not take back does not end with its run either. ResourceManager restores it.
+        """
+        bounds = None if self.problem else self._standing.bounds(container, seen)
+        return bool(bounds and bounds.memory and bounds.memory.restore_after_s)
 
     def moves_memory(self, container_id: str) -> bool:
         """Whether the watcher alone moves a container's memory limit."""

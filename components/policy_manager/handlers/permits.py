@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from operator import is_
 from typing import Final
 
+from components.policy_manager.allocation.displacement import displacing
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
@@ -33,10 +34,13 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
         one for one, cpus in pinned.items() if any(cpus & pinned[other] for other in pinned if other is not one)
     }
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
-    found = ((one, _bounds(state, node, one, at, shares_cpus=one in sharing)) for one in watched)
-    ranked = sorted(
-        ((-one.priority, one.name, bounds) for one, bounds in found if bounds), key=lambda row: row[:2]
+    early = displacing(plans)
+    found = (
+        (one, instant.returning_early(bounds) if one in early else bounds)
+        for one in watched
+        if (bounds := _bounds(state, node, one, at, shares_cpus=one in sharing))
     )
+    ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)

@@ -19,6 +19,9 @@ from schemas.instant import InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
 from schemas.units import LARGEST_QUANTITY
 
+EARLY_RETURN_S: Final = 0.5
+"""An unused raise steps back after this long while a preallocation lacks its memory."""
+
 _WHY: Final = {
     CPU_LIMIT: "it was throttled, and was raised instantly",
     MEMORY_LIMIT: "its memory grew, and was raised instantly",
@@ -91,6 +94,13 @@ def _memory_bounds(facts: Facts) -> MemoryBounds:
         floor=min(memory_floor(facts), LARGEST_QUANTITY) if facts.policy.reclaim else None,
         restore_after_s=None if stays else facts.policy.restore_after_s,
     )
+
+
+def returning_early(usual: InstantBounds) -> InstantBounds:
+    """The bounds of a workload whose memory raise must step back as soon as it is unused."""
+    if usual.memory is None:
+        return usual
+    return usual.model_copy(update={"memory": usual.memory.model_copy(update={"restore_after_s": EARLY_RETURN_S})})
 
 
 def _may_raise_cpu(facts: Facts, *, by_throttling: bool) -> bool:
