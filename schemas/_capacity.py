@@ -37,6 +37,11 @@ def overcommit_for(kind: Kind, node: NodeCapacity, allocated: int) -> float:
     return (allocated + kind.room(node.reserved)) / (kind.room(node.total) or 1)
 
 
+def without_holds(node: NodeCapacity) -> NodeCapacity:
+    """The capacity without the holds of stopped containers. They stop no raise, because they yield to it."""
+    return node.model_copy(update={"allocated": node.allocated.less(node.held_for_absent or Amount())})
+
+
 def is_overcommitted(kind: Kind, node: NodeCapacity) -> bool:
     """Whether more is allocated on a node than ResourceManager may grant."""
     return kind.room(node.allocated) > kind.room(node.grantable)

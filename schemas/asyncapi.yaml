@@ -4949,6 +4949,10 @@ components:
           description: the part of `allocated` that is the usage of containers without a limit
           allOf:
           - $ref: '#/components/schemas/Amount'
+        held_for_absent:
+          description: the part of `allocated` that is held for stopped containers, and yields to running ones
+          allOf:
+          - $ref: '#/components/schemas/Amount'
         host_usage:
           maximum: 9007199254740992
           minimum: 0

@@ -240,6 +240,9 @@ class NodeCapacity(Message):
     unlimited_usage: Amount | None = Field(
         None, description="the part of `allocated` that is the usage of containers without a limit"
     )
+    held_for_absent: Amount | None = Field(
+        None, description="the part of `allocated` that is held for stopped containers, and yields to running ones"
+    )
     host_usage: Count | None = Field(
         None, description="memory that is used outside the containers and not reclaimable, MiB; absent: not known"
     )

@@ -4,7 +4,9 @@ from unittest.mock import patch
 
 from components.policy_manager.handlers import node_pass
 from components.resource_manager.reports import permits
+from tests.integration.status import needs
 from tests.integration.test_instant import SmallNode
+from tests.integration.vehicle import NODE
 
 
 def after_a_raised_job():
@@ -37,3 +39,23 @@ def test_after_its_hold_a_workload_is_not_planned_with_its_neighbours():
         assert car.peak("app", 100)
         car.wait(2)
     assert {one.name for call in plans.call_args_list for one in call.args[1]} == {"app"}
+
+
+def test_the_hold_of_a_removed_container_does_not_make_the_node_overcommitted():
+    car = SmallNode(memory=400)
+    car.serve("app", "job")
+    assert car.peak("job", 200)
+    car.wait(7)
+    car.runtime.remove("job")
+    del car.needs["job"]
+    car.changed()
+    car.wait(1)
+    assert car.peak("app", 200)
+    car.wait(3)
+    capacity = car.retained[f"resources/capacity/{NODE}"]
+    assert (capacity.allocated.memory, capacity.held_for_absent.memory) == (512, 256)
+    assert not [text for text in needs(car) if "overcommitted" in text]
+    car.add("large", 100, 300)
+    car.need("large", memory=10)
+    car.wait(3)
+    assert [text for text in needs(car) if "overcommitted" in text], "the running limits now exceed the node"

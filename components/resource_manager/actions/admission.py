@@ -22,7 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
-from schemas._capacity import is_overcommitted
+from schemas._capacity import is_overcommitted, without_holds
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
@@ -282,6 +282,7 @@ def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, 
         return refusal
     more = kind.room(amount_of(wanted.numbers).less(work.allocated(asking)))
     capacity, remedy = work.capacity(work.node(asking.node)), ""
+    capacity = without_holds(capacity.model_copy(update={"held_for_absent": work.yielding_holds(capacity)}))
     if is_overcommitted(kind, capacity) and kind.room(capacity.grantable):
         remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
     holders = _describe_holders(work, asking, kind)

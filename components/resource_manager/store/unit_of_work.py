@@ -144,7 +144,16 @@ class UnitOfWork:
         allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic)
         self.live.allowances[node.node] = allowance
         ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
-        return room.model_copy(update={"ceiling": ceiling, "unlimited_usage": usage if room.unlimited else None})
+        more = {"unlimited_usage": usage if room.unlimited else None, "held_for_absent": self.yielding_holds(room)}
+        return room.model_copy(update={"ceiling": ceiling, **more})
+
+    def yielding_holds(self, room: NodeCapacity) -> Amount | None:
+        """What a node holds for containers that do not run, and gives up for those that do; None: nothing."""
+        stopped = (one for one in self.ledger.workloads_of(room.node) if not (one.running or one.dormant))
+        if not (ended := {one.name: Share() for one in stopped if self.policy(one).reclaim}):
+            return None
+        held = room.allocated.less(self.capacity(self.node(room.node), ended).allocated)
+        return None if held == Amount() else held
 
     def available(self, name: str) -> Amount | None:
         """What is free on a node; None: its size is not known."""

@@ -13,7 +13,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.notes import THROTTLED, Note, notes_on
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
-from schemas._capacity import is_overcommitted, reclaimable
+from schemas._capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import ConnectionState
 from schemas.limits import MEMORY, ROOMS, Amount
 from schemas.topics import Role
@@ -222,12 +222,14 @@ def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
 
 
 def _nodes(overview: Overview) -> Iterable[Need]:
-    """Overcommitted nodes. Preallocation and unused extra do not count, because they can be taken back."""
+    """Overcommitted nodes. Holds, preallocation and unused extra do not count, because they can be taken back."""
     unused: defaultdict[str, Amount] = defaultdict(Amount)
-    for (node, _), demand in overview.demands.items():
-        unused[node] += reclaimable(demand.preallocated, demand.reclaimable)
+    for (node, name), demand in overview.demands.items():
+        is_hold = node in overview.nodes and overview.nodes[node].held_for_absent
+        if not (is_hold and overview.measures.absence_of((node, name))):
+            unused[node] += reclaimable(demand.preallocated, demand.reclaimable)
     for node, stated in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
-        capacity = stated.model_copy(update={"allocated": stated.allocated.less(unused[node])})
+        capacity = stated.model_copy(update={"allocated": without_holds(stated).allocated.less(unused[node])})
         for kind in ROOMS.values():
             used, kept, grantable = map(kind.room, (capacity.allocated, capacity.reserved, capacity.grantable))
             if is_overcommitted(kind, capacity):
@@ -241,7 +243,8 @@ def _nodes(overview: Overview) -> Iterable[Need]:
 
 def beyond_real_memory(overview: Overview) -> Iterable[Need]:
     """Nodes whose limits exceed their real memory. That is a warning and no fault: the user may have chosen it."""
-    for node, capacity in sorted(overview.nodes.items(), key=lambda entry: natural(entry[0])):
+    for node in sorted(overview.nodes, key=natural):
+        capacity = without_holds(overview.nodes[node])
         if capacity.real_memory is not None and capacity.allocated.memory > capacity.real_memory:
             text = (
                 f"the memory limits on {node} add up to {MEMORY.plain(capacity.allocated.memory)}, but it has "
