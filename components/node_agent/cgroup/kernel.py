@@ -4,7 +4,7 @@ import errno
 import logging
 import os
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
@@ -22,8 +22,10 @@ from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundi
 from components.node_agent.cgroup.support import missing_features
 from components.node_agent.cgroup.units import (
     WEIGHT,
+    Properties,
     Unit,
     UpdatePlan,
+    plan_instant,
     plan_update,
     unit_directory,
     unit_of,
@@ -276,8 +278,9 @@ class Kernel:
     def why_not_writable(self, container: Container, name: str) -> str | None:
         """Why a direct write of this limit is impossible, or would have no effect."""
         placement, with_unit = self.cgroups.of(container), self._has_scaled_unit(container)
+        period_us = self.read(container, exact=False).period_us
         try:
-            return why_not_writable(self._form, placement, name, with_unit=with_unit)
+            return why_not_writable(self._form, placement, name, period_us, with_unit=with_unit)
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 
@@ -295,6 +298,13 @@ class Kernel:
             self.weights.remember(unit_directory(placement, WEIGHT), changes.cpu_shares)
         try:
             return plan_update(self._form, placement, unit, changes, scale_unit=self._scales_unit(container))
+        except (OSError, ValueError) as error:
+            raise _runtime_error(container, error) from error
+
+    def plan_instant(self, container: Container, limits: Limits, overridden: Collection[str]) -> Properties:
+        """What the container's unit must be told of these instant limits; see `units.plan_instant`."""
+        try:
+            return plan_instant(self._form, self.cgroups.of(container), limits, overridden)
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 

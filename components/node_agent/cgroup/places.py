@@ -25,14 +25,18 @@ def place_of(placement: Placement, period_us: int, *, with_unit: bool) -> Place:
     )
 
 
-def why_not_writable(form: Format, placement: Placement, name: str, *, with_unit: bool) -> str | None:
+def why_not_writable(
+    form: Format, placement: Placement, name: str, period_us: int, *, with_unit: bool
+) -> str | None:
     """Why a direct write of a container's own limit is impossible or would have no effect. Raises OSError."""
     kind = CGROUP_KINDS[name]
     files = kind.own(placement)
+    if with_unit and kind.read(form, unit := unit_directory(placement, name)) is not None:
+        files[unit] = f"{unit}/{kind.files[placement.version - 1]}"
+        if name == CPU and form.quota(unit)[1] != period_us:
+            return "its systemd unit has another CPU period than its container"
     if all(kind.read(form, directory) is None for directory in files):
         return "its limit is that of its pod, unit or slice"
-    if with_unit and kind.read(form, unit_directory(placement, name)) is not None:
-        return "its systemd unit has the limit too, and only systemd may change that"
     levels = placement.levels["memory"]
     if name == MEMORY and any(form.memory_high(level) for level in (*levels.own, *levels.above[:1])):
         return "memory.high bounds it"

@@ -6,7 +6,7 @@ memory are a ceiling, unless the workload has `scale_unit`. Shared units are nev
 
 import os
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -160,6 +160,24 @@ def plan_update(
         if inner is None or outer < max(wanted, inner) or _equal(name, inner, outer):
             (before if wanted > outer else after).update(UNIT_LIMITS[name](form, directory, wanted))
     return UpdatePlan(changes.only(of_container), unit if before or after else None, before, after)
+
+
+def plan_instant(form: Format, placement: Placement, limits: Limits, overridden: Collection[str]) -> Properties:
+    """The properties that keep systemd from undoing instant limits. Raises OSError or ValueError.
+
+    A unit that allows more than its container keeps its owner's value. If that is `overridden`, it follows too.
+    """
+    found = Properties()
+    for name, claimed in limits.only(UNIT_LIMITS).numbers.items():
+        kind, directory = CGROUP_KINDS[name], unit_directory(placement, name)
+        if (outer := kind.read(form, directory)) is None:
+            continue
+        inner = least(kind.read(form, one) for one in kind.own(placement))
+        limit = max(claimed, min(outer, inner or outer))  # the watcher may have raised it again
+        properties = UNIT_LIMITS[name](form, directory, limit)
+        if outer <= limit or any(one in overridden for one in properties):
+            found |= properties
+    return found
 
 
 def _equal(name: str, exact: int, rounded: int) -> bool:

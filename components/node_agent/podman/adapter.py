@@ -155,10 +155,11 @@ class PodmanRuntime(ContainerRuntime):
 
     def widen_scope(self, container: Container, most: Limits) -> bool:
         """Give the container's scope the maximum, if a cgroup inside it carries the limits."""
-        return self._scopes.widen(container, most)
+        return not self._units.is_scaled(container) and self._scopes.widen(container, most)
 
     def set_scope(self, container: Container, limits: Limits) -> None:
-        """Give the container's scope these limits."""
+        """Give the container's scope these limits, or its unit if that is scaled."""
+        self._units.follow(container, limits)
         self._scopes.set(container, limits)
 
     def update(self, container: Container, changes: Limits) -> None:

@@ -20,6 +20,7 @@ from components.node_agent.podman.quadlet.drop_ins import DropIn, Mark, read
 from components.node_agent.podman.quadlet.systemd import Loaded
 from components.node_agent.podman.quadlet.unit_files import SETTINGS, UNSET, as_line, by_limit, parse
 from components.node_agent.runtime import Container, ContainerRuntimeError
+from schemas.limits import Limits
 from schemas.node import UnitReport
 
 _log = logging.getLogger(__name__)
@@ -63,6 +64,14 @@ class Overrides:
                         DropIn(unit.drop_ins, name).set_mark(mark)
             except OSError as error:
                 self._warn(container, f"the override of {unit.name} cannot be taken back later: {error}")
+
+    def follow(self, container: Container, unit: Unit, limits: Limits) -> None:
+        """Tell systemd of limits that the watcher has written. Raises the errors of `ContainerRuntime.update`."""
+        if container.id not in self._reviews:  # the mark must name what the owner states
+            self.review(container, unit)
+        ours = {name for name in SETTINGS if DropIn(unit.drop_ins, name).mark is not None}
+        if properties := self._kernel.plan_instant(container, limits, ours):
+            self.write(container, unit, properties)
 
     def _next_mark(self, container: Container, unit: Unit, name: str) -> Mark:
         drop_in, review = DropIn(unit.drop_ins, name), self._reviews.get(container.id)

@@ -65,6 +65,15 @@ class UnitUpdates:
             return Refusal(Reason.UNSUPPORTED, f"{text}; {systemd.remedy(unit)}")
         return None
 
+    def is_scaled(self, container: Container) -> bool:
+        """Whether the container has a unit whose limits count as its own."""
+        return self._kernel.unit(container) is not None and self._scales_unit(container)
+
+    def follow(self, container: Container, limits: Limits) -> None:
+        """Give a scaled unit the limits that the watcher has written to its cgroup."""
+        if self._scales_unit(container) and (unit := self._kernel.unit(container)):
+            self._overrides().follow(container, unit, limits)
+
     @contextmanager
     def applying(self, container: Container, changes: Limits) -> Iterator[Limits]:
         """Change the unit around the block, which gets the changes of the container itself."""

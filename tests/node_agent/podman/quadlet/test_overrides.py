@@ -202,3 +202,23 @@ def test_limits_in_cgroup_conf_are_known():
     command = ["podman", "run", "--cgroup-conf=memory.high=5,io.weight=1", "--cgroup-conf", "memory.max=9", "app"]
     found = from_inspect({"Name": "app", "Id": "1", "Config": {"CreateCommand": command}})
     assert found.options == {"memory_limit": "memory.high=5 memory.max=9"}
+
+
+def test_an_instant_raise_reaches_systemd_as_an_override_that_lasts(unit):
+    cgroup = unit.root / "sys/fs/cgroup" / UNIT
+    assert unit.kernel.why_not_writable(CONTAINER, "memory_limit") is None
+    (cgroup / "memory.max").write_text(str(400 * MIB))  # the watcher's second step
+    unit.agent.follow(CONTAINER, APP, Limits(memory_limit=200))
+    assert unit.review().stated["memory_limit"] == "MemoryMax=100M"
+    unit.edit()
+    assert unit.overridden == {"MemoryMax": 400 * MIB} == {"MemoryMax": unit.has["MemoryMax"]}
+
+
+def test_a_unit_that_allows_more_than_its_container_follows_only_once_it_was_raised(unit):
+    cgroup = unit.root / "sys/fs/cgroup" / UNIT
+    (payload,) = cgroup.glob("libpod-payload-*/memory.max")
+    for limit, overridden in ((80, {}), (160, {"MemoryMax": 160 * MIB}), (120, {"MemoryMax": 120 * MIB})):
+        payload.write_text(str(limit * MIB))
+        (cgroup / "memory.max").write_text(str(max(limit * MIB, unit.has["MemoryMax"])))
+        unit.agent.follow(CONTAINER, APP, Limits(memory_limit=limit))
+        assert unit.overridden == overridden
