@@ -5,6 +5,8 @@ from enum import StrEnum
 from typing import Any
 
 CPUS = os.cpu_count() or 1
+CAPACITY_CPUS = 0.9 * CPUS
+"""What piriscale shares out by default. Limits that are sized for the peak add up to the same."""
 THRESHOLD_MS = 100
 CREATED_CPUS = 0.2
 PRIORITIES = {
@@ -48,6 +50,12 @@ class Contender(StrEnum):
     """That release, with xz as background."""
     V060 = "0.6.0"
     """That release, with xz as background."""
+    V070 = "0.7.0"
+    """That release, with xz as background."""
+    OBSERVE = "observe"
+    """This tree with `observe`, so it changes nothing. The containers have the limits of `sized`."""
+    SIZED = "sized"
+    """The best fixed limits: each service has its peak, and an equal share of the rest. xz is as under `fit`."""
     FIT = "fit"
     """Fixed limits with equal shares of the node's free capacity. xz has the lowest weight, and no limit."""
     WEIGHTS = "weights"
@@ -63,13 +71,18 @@ class Contender(StrEnum):
 
     @property
     def runs_up(self) -> bool:
-        return self.has_background or self in (Contender.JOB, Contender.V030)
+        return self.has_background or self in (Contender.JOB, Contender.V030, Contender.OBSERVE)
 
     @property
     def has_background(self) -> bool:
         """Whether piriscale runs, and xz has the class background."""
         others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT)
-        return self.preallocates or self in (*others, Contender.V040, Contender.V050, Contender.V060)
+        releases = (Contender.V040, Contender.V050, Contender.V060, Contender.V070)
+        return self.preallocates or self in (*others, *releases)
+
+    @property
+    def knows_peaks(self) -> bool:
+        return self in (Contender.SIZED, Contender.OBSERVE)
 
     @property
     def preallocates(self) -> bool:
@@ -102,12 +115,14 @@ class Contender(StrEnum):
         if self is Contender.WEIGHTS:
             return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[priority]}"]}
         labels = {f"piriscale.{name.replace('_', '-')}": value for name, value in labels.items()}
-        cpus = round(peak_cpus, 2) if self in (Contender.FIT, Contender.PARTITION) else created_cpus * self.factor
+        is_sized = self.knows_peaks or self in (Contender.FIT, Contender.PARTITION)
+        cpus = round(peak_cpus, 2) if is_sized else created_cpus * self.factor
         return {"cpus": cpus, "memory_mib": mib, "labels": {"piriscale.priority": priority, **labels}}
 
     def job(self, mib: int, rest_cpus: float, *, probed: bool) -> dict[str, Any]:
         """The same for xz. `rest_cpus` is what limits that are sized for the peak leave."""
-        if self in (Contender.FIT, Contender.AMPLE) or (self is Contender.WEIGHTS and not probed):
+        is_static = self.knows_peaks or self in (Contender.FIT, Contender.AMPLE)
+        if is_static or (self is Contender.WEIGHTS and not probed):
             return {"memory_mib": mib, "options": [f"--cpu-shares={LOWEST_WEIGHT}"]}
         if self.has_background:
             return self.container(0, mib) | {"labels": {"piriscale.class": "background"}}

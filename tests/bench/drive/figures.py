@@ -15,6 +15,7 @@ LATE, FIRST, LATER = "late", "late in its first peak", "late in later peaks"
 ALL_PEAKS, SUMMED = "late in all peaks", "all services late"
 NEIGHBOUR = "the latest service without a peak"
 XZ, SCALINGS, UP = "xz used", "scalings", "up used"
+UP_WORST, SWINGS = "up used in its worst second", "changes of limits under a steady load"
 LONG_REQUEST_MS = 20
 
 
@@ -35,6 +36,10 @@ class Goal(NamedTuple):
 
 
 def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
+    if setup.scenario.startswith(("duet", "ensemble")):
+        above = 4 if setup.probed else 1.5 if contender is Contender.JOB else 0.5
+        goals = {SUMMED: Goal(Contender.SIZED, plus=above), UP_WORST: Goal(Contender.OBSERVE, 2)}
+        return goals.get(what) if contender in (Contender.PIRISCALE, Contender.JOB) else None
     if not setup.probed:
         each_service = dict.fromkeys((LATE, NEIGHBOUR), Goal(Contender.WEIGHTS, plus=0.25))
         heavy = {SUMMED: Goal(Contender.V050, of_worst=True)}
@@ -82,6 +87,8 @@ def measures(run: Run) -> dict[Measure, float]:
     found[Measure(XZ, "CPU")] = run.used_cpus("xz")
     if run.contender.runs_up:
         found |= {Measure(SCALINGS, ""): run.scalings, Measure(UP, "%"): 100 * run.up_cpus}
+    if run.contender.runs_up and scenario.cast:
+        found |= {Measure(UP_WORST, "%"): 100 * run.up_worst_cpus, Measure(SWINGS, ""): run.swings()}
     if scenario.leak:
         found[Measure("the leak took", "MiB")] = run.leaked_mib
     if "proxied" in scenario.programs and run.contender is not Contender.WEIGHTS:

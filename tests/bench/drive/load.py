@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import math
+import os
+import signal
 import threading
 import time
 
@@ -47,13 +49,16 @@ class Users:
         try:
             with contextlib.suppress(OSError):  # a time-out is one, too
                 async with asyncio.timeout(TIMEOUT_S):
-                    reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
-                    with contextlib.closing(writer):
-                        writer.write(REQUEST)
-                        if (await reader.read()).startswith(b"HTTP/1.1 200"):
-                            took = time.monotonic() - self.began - due
+                    if await self._is_answered():
+                        took = time.monotonic() - self.began - due
         finally:
             self.answers.append((due, took))
+
+    async def _is_answered(self):
+        reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
+        with contextlib.closing(writer):
+            writer.write(REQUEST)
+            return (await reader.read()).startswith(b"HTTP/1.1 200")
 
     def waits_ms(self):
         """The longest wait by the slot in which a request was due. No answer counts as the time-out."""
@@ -67,3 +72,31 @@ class Users:
             if len(self.answers) >= count
             else math.inf
         )
+
+
+class PipedUsers(Users):
+    """Users of a client program, which prints one line for each request that it reads, in the same order."""
+
+    def __init__(self, command, request, rate):
+        super().__init__(None, rate)
+        self._command, self._new_request = command, request
+
+    async def _come(self):
+        pipe = asyncio.subprocess.PIPE
+        self._client = await asyncio.create_subprocess_exec(
+            *self._command, stdin=pipe, stdout=pipe, start_new_session=True
+        )
+        self._turn = asyncio.Lock()
+        try:
+            await super()._come()
+        finally:
+            os.killpg(self._client.pid, signal.SIGKILL)
+            await self._client.communicate()
+
+    async def _is_answered(self):
+        self._client.stdin.write(self._new_request())
+        return await asyncio.shield(self._next_line())  # after a time-out, the line is still this request's
+
+    async def _next_line(self):
+        async with self._turn:
+            return bool(await self._client.stdout.readline())

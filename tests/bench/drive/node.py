@@ -15,11 +15,17 @@ from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up, up_on
 from tests.bench.drive.contenders import Contender
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import FIFTH, FOURTH, OURS, SEVENTH, SIXTH, Release, install
+from tests.releases.release import EIGHTH, FIFTH, FOURTH, OURS, SEVENTH, SIXTH, Release, install
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient, read
 
-RELEASES = {Contender.V030: FOURTH, Contender.V040: FIFTH, Contender.V050: SIXTH, Contender.V060: SEVENTH}
+RELEASES = {
+    Contender.V030: FOURTH,
+    Contender.V040: FIFTH,
+    Contender.V050: SIXTH,
+    Contender.V060: SEVENTH,
+    Contender.V070: EIGHTH,
+}
 PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0
 """Preallocation counts as complete when no limit has changed for this long."""
@@ -55,7 +61,7 @@ def up_under(
         yield None
         return
     jobs = ("leak",) if contender.has_background else ("xz", "leak")
-    policy = {"instant": False} if contender is Contender.NO_INSTANT else {}
+    policy = {Contender.NO_INSTANT: {"instant": False}, Contender.OBSERVE: {"observe": True}}.get(contender, {})
     sections = {
         "monitoring": {"thresholds": [{"workload": job} for job in jobs]},
         "resource_manager": {"overcommit": {"cpu": contender.overcommit}},
@@ -79,7 +85,7 @@ def node_under(contender: Contender, **sections: Any) -> Iterator[tuple[PrivateP
 
 def await_permit(contender: Contender, up: Up) -> None:
     """Wait until the agent watches containers, if the contender makes instant raises."""
-    if contender not in (Contender.V030, Contender.V040, Contender.V050, Contender.NO_INSTANT):
+    if contender not in (Contender.V030, Contender.V040, Contender.V050, Contender.NO_INSTANT, Contender.OBSERVE):
         with ForeignClient(up.port, subscribe=(topic := f"node/{NODE}/permit/status",)) as client:
             client.await_message(
                 topic,

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from random import Random
+from statistics import fmean
 
 import psutil
 
@@ -15,6 +15,7 @@ from tests.bench.against_release import Up
 from tests.bench.baselines import cpu_seconds, with_children
 from tests.bench.drive import services
 from tests.bench.drive.contenders import (
+    CAPACITY_CPUS,
     CPUS,
     CREATED_CPUS,
     DEFAULT_PRIORITY,
@@ -28,7 +29,7 @@ from tests.bench.drive.load import SLOT_S, Users
 from tests.bench.drive.node import await_permit, await_preallocation
 from tests.bench.drive.node import node_under as node_under
 from tests.bench.drive.results import Run, Setup, Slot
-from tests.bench.drive.scenarios import SCENARIOS, Load, Scenario
+from tests.bench.drive.scenarios import SCENARIOS, Load, Role, Scenario
 from tests.bench.drive.timeline import TOPICS, Messages
 from tests.bench.relief.controllers import LOOKS_A_SECOND, Amount, Look, ThrottleRatio
 from tests.fixtures import programs
@@ -37,8 +38,6 @@ from tests.fixtures.plain import PlainClient
 from tests.fixtures.podman import Box
 
 PEAK_HEADROOM = 1.4
-CAPACITY_CPUS = 0.9 * CPUS
-"""What piriscale shares out by default. Limits that are sized for the peak add up to the same."""
 SETTLE_S = 3
 """The load is calm for two more seconds at least. By then xz has taken the free CPU, which is the hard case."""
 LEAK = """
@@ -77,31 +76,42 @@ def start_containers(
     page_kb: int,
     *,
     probed: bool = True,
+    seed: int = 1,
 ) -> list[Box]:
     """Start a service on each port, and then xz. Unless they are `probed`, the services have only one label."""
-    shared = CAPACITY_CPUS - CREATED_CPUS * (scenario.leak + scenario.programs.count("proxied"))
-    sized = (shared - CREATED_CPUS) / len(ports)
-    if contender is not Contender.FIT:
-        sized = min(PEAK_HEADROOM * scenario.peak_cpus, sized)
+    roles = dict(zip(ports, scenario.roles(seed), strict=False))
+    shared = scenario.capacity_cpus - CREATED_CPUS * (scenario.leak + scenario.programs.count("proxied"))
+    even = (shared - CREATED_CPUS) / len(ports)
+    slack = even - fmean(role.peak_cpus for role in roles.values())
 
-    def start(name: str, program: str) -> list[Box]:
-        port, priority, mib = ports[name], PRIORITIES[name], services.MEMORY_MIB[program]
+    def fixed_cpus(role: Role) -> float:
+        if contender.knows_peaks:
+            return role.peak_cpus + slack
+        return even if contender is Contender.FIT else min(PEAK_HEADROOM * role.peak_cpus, even)
+
+    def start(name: str, role: Role) -> list[Box]:
+        program, sized, kb = role.program, fixed_cpus(role), _page_kb(role, page_kb)
+        port, priority, mib = ports[name], role.priority or PRIORITIES[name], services.MEMORY_MIB[program]
         watched = {"latency_ms": THRESHOLD_MS, "probe": f":{port}/health"}
         if program != "proxied":
             how = contender.container(priority, mib, sized, scenario.created_cpus, **watched)
             if not probed:
-                how = contender.container(DEFAULT_PRIORITY, mib, sized, scenario.created_cpus)
-                how["labels"] = ONE_LABEL
-            return [services.SERVERS[program](podman, name, port, page_kb=page_kb, **how)]
+                how = contender.container(role.priority or DEFAULT_PRIORITY, mib, sized, scenario.created_cpus)
+                how["labels"] = ONE_LABEL | ({"piriscale.priority": role.priority} if role.priority else {})
+            return [services.SERVERS[program](podman, name, port, page_kb=kb, **how)]
         upstream, unlabelled = free_port(), contender.container(priority, mib, sized) | {"labels": {}}
         server = programs.nginx(podman, "server", upstream, page_kb=page_kb, **unlabelled)
         front = contender.container(priority, mib, depends_on="server", **watched)
         return [services.proxy(podman, name, port, upstream, **front), server]
 
     with ThreadPoolExecutor() as pool:
-        boxes = [box for started in pool.map(start, ports, scenario.programs) for box in started]
-    rest = contender.job(64 * CPUS, shared - sized * len(ports), probed=probed)
+        boxes = [box for started in pool.map(start, roles, roles.values()) for box in started]
+    rest = contender.job(64 * CPUS, shared - sum(map(fixed_cpus, roles.values())), probed=probed)
     return [*boxes, programs.xz(podman, "xz", threads=CPUS, **rest)]
+
+
+def _page_kb(role: Role, of_run: int) -> int:
+    return programs.page_kb_for(role.request_ms) if role.request_ms else of_run
 
 
 def _sample(
@@ -128,10 +138,13 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
     scenario, messages = SCENARIOS[setup.scenario], Messages()
     loads = dict(zip(PRIORITIES, scenario.loads(seed, traces), strict=False))
     ports = {name: free_port() for name in loads}
-    with node_under(contender) as (podman, up), ExitStack() as stack:
+    roles = dict(zip(loads, scenario.roles(seed), strict=False))
+    for role in roles.values():
+        _page_kb(role, page_kb)  # it is measured while nothing else runs
+    with node_under(contender, **_capacity(scenario)) as (podman, up), ExitStack() as stack:
         if up:
             stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", messages.record, TOPICS))
-        boxes = start_containers(podman, scenario, contender, ports, page_kb, probed=setup.probed)
+        boxes = start_containers(podman, scenario, contender, ports, page_kb, probed=setup.probed, seed=seed)
         if up:
             await_permit(contender, up)
         if contender.preallocates:
@@ -141,12 +154,17 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
         leak = programs.python(podman, "leak", LEAK, **contender.container(0, 64)) if scenario.leak else None
         samples, leaked_mib = [], memory_mib(leak) if leak else 0
         began, spent, users, costs = time.monotonic(), _spent_s(up), {}, {}
-        for name, program in zip(loads, scenario.programs, strict=False):
-            costs[name] = RequestCost(setup.request_ms / 1000, "server" if program == "proxied" else name)
-            users[name] = Users(ports[name], lambda at, name=name: loads[name](at) / costs[name].seconds)
+        own, own_s = with_children(up.pid) if up else (), []
+        for name, role in roles.items():
+            cost_s = (role.request_ms or setup.request_ms) / 1000
+            costs[name] = RequestCost(cost_s, "server" if role.program == "proxied" else name)
+            users[name] = services.users_of(
+                role.program, podman, ports[name], lambda at, name=name: loads[name](at) / costs[name].seconds
+            )
             stack.enter_context(users[name])
         for sample in _sample(boxes, captains, began + setup.seconds, began):
             samples.append(sample)
+            own_s.append((time.monotonic(), sum(map(cpu_seconds, own))))
             for name, cost in costs.items():
                 cost.update(sample, len(users[name].answers))
             leaked_mib = max(leaked_mib, memory_mib(leak)) if leak else 0
@@ -160,15 +178,28 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
         contender=contender,
         seed=seed,
         page_kb=page_kb,
-        peaks=dict(zip(loads, scenario.peaks(Random(seed)) if scenario.peaks else [[]] * len(loads), strict=True)),
+        peaks={name: role.peaks for name, role in roles.items()},
         slots=slots | {name: _served(slots[name], loads[name], users[name]) for name in loads},
         events=messages.events(began),
         scalings=messages.scalings(began, began + setup.seconds),
         up_cpus=up_s / setup.seconds,
+        up_worst_cpus=_worst_second(own_s),
         leaked_mib=leaked_mib,
         measured_request_ms=1000 * used_s[costs["first"].container] / max(answered, 1),
         foreign_cpus=max(0, rest_s - sum(used_s.values())) / setup.seconds,
     )
+
+
+def _capacity(scenario: Scenario) -> dict[str, dict]:
+    """The settings that leave the containers less than the default."""
+    reserved = {"cpu": f"{round(1000 * (CPUS - scenario.capacity_cpus))}m"}
+    return {"resource_manager": {"reserved": reserved}} if scenario.capacity_cpus < CAPACITY_CPUS else {}
+
+
+def _worst_second(counted: Sequence[tuple[float, float]]) -> float:
+    """The highest usage in any second. Each pair has a time and the CPU time until then."""
+    pairs = zip(counted, counted[LOOKS_A_SECOND:], strict=False)
+    return max(((used - before) / (at - since) for (since, before), (at, used) in pairs), default=0)
 
 
 def _spent_s(up: Up | None) -> tuple[float, float]:

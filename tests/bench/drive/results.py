@@ -1,6 +1,7 @@
 """What a run leaves behind. Figures, time lines and charts are made from it, also later."""
 
 import math
+from itertools import pairwise
 from pathlib import Path
 from statistics import fmean
 from typing import NamedTuple
@@ -10,6 +11,8 @@ from pydantic import BaseModel, ValidationError
 from tests.bench.drive.contenders import THRESHOLD_MS, Contender
 from tests.bench.drive.load import SLOT_S
 from tests.bench.drive.scenarios import Peaks
+
+SETTLED_S = 2.0
 
 
 class Slot(NamedTuple):
@@ -53,6 +56,8 @@ class Run(BaseModel):
     events: list[tuple[float, str]] = []
     scalings: int = 0
     up_cpus: float = 0
+    up_worst_cpus: float = 0
+    """In its worst second."""
     leaked_mib: float = 0
     measured_request_ms: float = 0
     foreign_cpus: float = 0
@@ -66,6 +71,16 @@ class Run(BaseModel):
             late[sum(start // SLOT_S <= number for start in starts)] += SLOT_S * slot.late
         return late
 
+    def swings(self) -> int:
+        """How often a service's limit changed although no load had changed for `SETTLED_S`."""
+        edges = [edge for peaks in self.peaks.values() for peak in peaks for edge in peak]
+        return sum(
+            before.limit_cpus != after.limit_cpus
+            for service in self.peaks
+            for number, (before, after) in enumerate(pairwise(self.slots[service]), start=2)
+            if not any(0 <= number * SLOT_S - edge < SETTLED_S for edge in edges)
+        )
+
     def used_cpus(self, container: str) -> float:
         return fmean(slot.used_cpus for slot in self.slots[container])
 
@@ -76,7 +91,8 @@ class Run(BaseModel):
         late = ", ".join(f"{name} {' + '.join(f'{s:g}' for s in self.late_s(name))}" for name in self.peaks)
         return (
             f"{self.setup}, {self.contender}, seed {self.seed}: seconds late by peak: {late}; "
-            f"{self.scalings} scalings; CPU: xz {self.used_cpus('xz'):.2f}, up {self.up_cpus:.3f}, "
+            f"{self.scalings} scalings, {self.swings()} swings; CPU: xz {self.used_cpus('xz'):.2f}, "
+            f"up {self.up_cpus:.3f} and {self.up_worst_cpus:.2f} at worst, "
             f"foreign {self.foreign_cpus:.2f}; a request took {self.measured_request_ms:.1f} ms"
         )
 

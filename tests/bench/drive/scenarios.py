@@ -6,12 +6,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 from statistics import fmean
+from typing import NamedTuple
 
-from tests.bench.drive.contenders import CREATED_CPUS
+from tests.bench.drive.contenders import CAPACITY_CPUS, CREATED_CPUS
 
 CALM_CPUS = 0.06
 LEAST_CPUS = 0.02
 """Even in a silent part of a trace, somebody must ask to see whether the service is late."""
+ONE_THREAD_CPUS = 0.8
+"""One thread cannot serve a higher load in time, whatever its limit is."""
 TRACE_STEPS = 240
 ROUND_S = 17
 ROUNDS = range(2, 2 + 3 * ROUND_S, ROUND_S)
@@ -63,6 +66,51 @@ def one_step(chance: Random) -> list[Peaks]:
     return [[(chance.uniform(3, 7), 30)]]
 
 
+class Role(NamedTuple):
+    """One service of a run."""
+
+    program: str
+    peaks: Peaks
+    peak_cpus: float
+    priority: int | None = None
+    """None: it has one label, or with a probe the priority of its place."""
+    request_ms: int | None = None
+    """None: that of the run."""
+
+
+def duet(*priorities: int, programs: Sequence[str] = ("nginx", "nginx")) -> Callable[[Random], list[Role]]:
+    """One service needs 0.7 CPU from about second 4 to 19, and the other 0.55 from about 8 to 22."""
+
+    def draw(chance: Random) -> list[Role]:
+        parts = zip(programs, ((4, 19), (8, 22)), (0.7, 0.55), priorities, strict=True)
+        return [
+            Role(program, [(start + chance.uniform(-0.5, 0.5), end)], cpus, priority)
+            for program, (start, end), cpus, priority in parts
+        ]
+
+    return draw
+
+
+def ensemble(chance: Random) -> list[Role]:
+    """Two to five services whose peaks overlap, and then fill 60 to 90 % of what the job's baseline leaves."""
+    count, together = chance.randint(2, 5), chance.uniform(0.6, 0.9) * (CAPACITY_CPUS - CREATED_CPUS)
+    needs = [math.inf]
+    while max(needs) > ONE_THREAD_CPUS or sum(max(one, CREATED_CPUS) for one in needs) > together * 1.001:
+        parts = [chance.uniform(0.1, 1) for _ in range(count)]
+        needs = [together * part / sum(parts) for part in parts]
+        count -= count * CREATED_CPUS * 1.05 > together  # so many baselines alone would exceed the needs
+    return [
+        Role(
+            "nginx",
+            [(chance.uniform(2, 8), chance.uniform(14, 19))],
+            round(need, 3),
+            chance.choice((25, 50, 50, 100)),
+            chance.randint(2, 30),
+        )
+        for need in needs
+    ]
+
+
 @dataclass(frozen=True)
 class Scenario:
     """Services beside xz. The first has the highest priority."""
@@ -76,15 +124,26 @@ class Scenario:
     created_cpus: float = CREATED_CPUS
     calm_cpus: float = CALM_CPUS
     request_ms: int = 5
+    cast: Callable[[Random], list[Role]] | None = None
+    """Draws services that differ, in place of `programs`, `peak_cpus` and `peaks`."""
+    capacity_cpus: float = CAPACITY_CPUS
+    """What the limits may add up to."""
+
+    def roles(self, seed: int) -> list[Role]:
+        """The services of one run."""
+        if self.cast:
+            return self.cast(Random(seed))
+        peaks = self.peaks(Random(seed)) if self.peaks else [[]] * len(self.programs)
+        return [Role(program, own, self.peak_cpus) for program, own in zip(self.programs, peaks, strict=True)]
 
     def loads(self, seed: int, traces: Sequence[list[float]] = ()) -> list[Load]:
         """The load of each service."""
-        if self.peaks is None:
+        if self.peaks is None and self.cast is None:
             return [self._traced(trace) for trace in traces]
-        return [self._peaked(peaks) for peaks in self.peaks(Random(seed))]
+        return [self._peaked(role) for role in self.roles(seed)]
 
-    def _peaked(self, peaks: Peaks) -> Load:
-        return lambda at: self.peak_cpus if any(start <= at < end for start, end in peaks) else self.calm_cpus
+    def _peaked(self, role: Role) -> Load:
+        return lambda at: role.peak_cpus if any(start <= at < end for start, end in role.peaks) else self.calm_cpus
 
     def _traced(self, trace: list[float]) -> Load:
         """The whole trace within one run, with `peak_cpus` as its highest step."""
@@ -94,7 +153,18 @@ class Scenario:
         return lambda at: cpus[min(int(at / self.seconds * len(cpus)), len(cpus) - 1)]
 
 
+def _drawn(cast: Callable[[Random], list[Role]], seconds: float = 25, **fields: float) -> Scenario:
+    return Scenario((), seconds, 0, None, request_ms=8, cast=cast, **fields)
+
+
 SCENARIOS = {
+    "duet": _drawn(duet(100, 50)),
+    "duet-reversed": _drawn(duet(50, 100)),
+    "duet-equal": _drawn(duet(50, 50)),
+    "duet-programs": _drawn(duet(50, 50, programs=("postgres", "ffmpeg"))),
+    "ensemble": _drawn(ensemble, 20),
+    "clash": _drawn(duet(50, 100), capacity_cpus=1.2),
+    "clash-equal": _drawn(duet(50, 50), capacity_cpus=1.2),
     "again": Scenario(("nginx", "nginx"), 54, 0.5, peaks_together),
     "heavy": Scenario(("nginx", "nginx"), 36, 0.65, peaks_together, request_ms=20),
     "turns": Scenario(("nginx", "nginx", "nginx"), 19, 0.7, peaks_in_turns),
