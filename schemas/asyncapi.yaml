@@ -4280,6 +4280,14 @@ components:
       - workload_id
       - usage
       type: object
+    CpuBounds:
+      description: The rank with which a container gets and gives CPU.
+      properties:
+        job:
+          default: false
+          description: 'true: nobody waits for it, so it yields to services of its priority'
+          type: boolean
+      type: object
     CpuPlace:
       description: 'Where a container''s CPU weight counts: among the children of one cgroup.'
       properties:
@@ -4696,7 +4704,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Limits'
         least_cpu:
-          description: 'it may lower unused CPU to this for another container; absent: not at all'
+          description: 'it may lower the CPU limit to this for another container; absent: not at all'
           exclusiveMinimum: 0
           maximum: 1099511627776
           type: integer
@@ -4710,11 +4718,15 @@ components:
           description: 'set if the agent alone moves the memory limit; absent: it only raises that limit'
           allOf:
           - $ref: '#/components/schemas/MemoryBounds'
+        cpu:
+          description: 'set if the agent alone moves CPU between such containers; absent: it takes only unused CPU'
+          allOf:
+          - $ref: '#/components/schemas/CpuBounds'
         priority:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: who is served first when several need the last memory
+          description: who is served first when several need the last capacity
       required:
       - workload_id
       - runtime_id
@@ -4766,7 +4778,7 @@ components:
         for_workload:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: set if unused capacity was taken for this workload
+          description: set if capacity was taken for this workload
         carried_over:
           type: boolean
           description: 'true: a new run gets what the last one needed'
@@ -4785,6 +4797,9 @@ components:
           minimum: 0
           type: integer
           description: the recent usage of a lowered container, millicores
+        in_use:
+          type: boolean
+          description: 'true: a lowered container may have been using that CPU'
         throttled_ms:
           maximum: 9007199254740992
           minimum: 0

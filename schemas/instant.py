@@ -20,6 +20,12 @@ class MemoryBounds(Frozen):
     )
 
 
+class CpuBounds(Frozen):
+    """The rank with which a container gets and gives CPU."""
+
+    job: bool = Field(False, description="true: nobody waits for it, so it yields to services of its priority")
+
+
 class InstantBounds(Frozen):
     """How far the agent may change the limits of one container by itself."""
 
@@ -27,13 +33,17 @@ class InstantBounds(Frozen):
     runtime_id: str = Field(max_length=256, description="the container; a re-created one needs a new permit")
     most: Limits = Field(description="it may raise these limits up to these values; an absent limit stays")
     least_cpu: Millicores | None = Field(
-        None, description="it may lower unused CPU to this for another container; absent: not at all"
+        None, description="it may lower the CPU limit to this for another container; absent: not at all"
     )
     factor: float = Field(2.0, ge=1, le=100, description="one raise multiplies a limit by this")
     memory: MemoryBounds | None = Field(
         None, description="set if the agent alone moves the memory limit; absent: it only raises that limit"
     )
-    priority: Count | None = Field(None, description="who is served first when several need the last memory")
+    cpu: CpuBounds | None = Field(
+        None,
+        description="set if the agent alone moves CPU between such containers; absent: it takes only unused CPU",
+    )
+    priority: Count | None = Field(None, description="who is served first when several need the last capacity")
 
 
 class NodePause(Frozen):
@@ -124,9 +134,10 @@ class InstantChange(Message):
     runtime_id: str = Field("", max_length=256)
     before: Limits = Field(description="the limit before the change")
     after: Limits = Field(description="the limit that was written")
-    for_workload: Name | None = Field(None, description="set if unused capacity was taken for this workload")
+    for_workload: Name | None = Field(None, description="set if capacity was taken for this workload")
     carried_over: bool | None = Field(None, description="true: a new run gets what the last one needed")
     used_memory: MiB | None = Field(None, description="the memory that could not be reclaimed, MiB")
     growth_mib_s: Count | None = Field(None, description="how fast that memory grew, MiB per second")
     used_cpu: Count | None = Field(None, description="the recent usage of a lowered container, millicores")
+    in_use: bool | None = Field(None, description="true: a lowered container may have been using that CPU")
     throttled_ms: Count | None = Field(None, description="for how long the CPU limit had just held it back")

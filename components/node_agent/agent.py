@@ -299,11 +299,7 @@ class NodeAgent(Component):
     def _changed_instantly(self, change: InstantChange, now: Instant) -> list[Output]:
         """The watcher has written."""
         self._metrics.count(change)
-        return (
-            self._snapshots.limits_changed(now, by_watcher=True)
-            if change.after.memory_limit
-            else self._changed(now)
-        )
+        return self._snapshots.limits_changed(now, by_watcher=True)
 
     def _measured(self, news: WatcherMeasured, _now: Instant) -> list[Output]:
         if self._permits is not None:

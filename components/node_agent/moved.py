@@ -3,6 +3,7 @@
 from typing import Final
 
 MOVED_MODULES: Final = {
+    "cgroup.runqueue": "components.node_agent.watcher.runqueue",
     "commands": "components.node_agent.updating.commands",
     "endings": "components.node_agent.observing.endings",
     "fast_sampling": "components.node_agent.observing.fast_sampling",
@@ -18,7 +19,7 @@ MOVED_MODULES: Final = {
     "podman.cgroup.paths": "components.node_agent.cgroup.paths",
     "podman.cgroup.pods": "components.node_agent.cgroup.pods",
     "podman.cgroup.reading": "components.node_agent.cgroup.reading",
-    "podman.cgroup.runqueue": "components.node_agent.cgroup.runqueue",
+    "podman.cgroup.runqueue": "components.node_agent.watcher.runqueue",
     "podman.cgroup.sockets": "components.node_agent.cgroup.sockets",
     "podman.cgroup.starts": "components.node_agent.cgroup.starts",
     "podman.cgroup.units": "components.node_agent.cgroup.units",
@@ -41,7 +42,7 @@ MOVED_MODULES: Final = {
     "podman.private": "components.tools.cli.demo.private_podman",
     "podman.reading": "components.node_agent.cgroup.reading",
     "podman.rest": "components.node_agent.podman.api.rest",
-    "podman.runqueue": "components.node_agent.cgroup.runqueue",
+    "podman.runqueue": "components.node_agent.watcher.runqueue",
     "podman.sockets": "components.node_agent.cgroup.sockets",
     "podman.starts": "components.node_agent.cgroup.starts",
     "podman.systemd": "components.node_agent.podman.quadlet.systemd",

@@ -43,6 +43,9 @@ class Cgroup:
         self._kernel.meter(truth := self._truth())
         return CpuCounters(int(truth.cpu_time_us), truth.throttled_us)
 
+    def waited_us(self, _now):
+        return None
+
     def cpu_time_us(self):
         """It never counts as asleep."""
         return round(self._kernel.world.now * 1e6)

@@ -3,13 +3,13 @@
 The paths come from /proc. Podman's own cgroup path ends at systemd's scope, and is empty for a stopped container.
 """
 
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from components.node_agent.runtime import Container, NotRunningError, QueryFailedError
+from components.node_agent.watcher.kernel_text import read_text as read_text  # noqa: PLC0414
 
 CRUN_SUBGROUP: Final = "container"
 """crun, with systemd, puts a container's limits into a cgroup of this name below the scope."""
@@ -64,15 +64,6 @@ class _Found:
     memberships: str
     began: str
     placement: Placement
-
-
-def read_text(path: str) -> str:
-    """A small file of the kernel, in one read. It may hold names that are not valid UTF-8."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        return os.read(descriptor, 65_536).decode(errors="replace")
-    finally:
-        os.close(descriptor)
 
 
 class Cgroups:

@@ -18,11 +18,11 @@ from components.node_agent.cgroup.formats import Format, number, throttling
 from components.node_agent.cgroup.huge_pages import HugeFaults
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
 from components.node_agent.cgroup.paths import Levels, Placement, read_text
-from components.node_agent.cgroup.runqueue import RunQueue
 from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
+from components.node_agent.watcher.runqueue import RunQueue
 from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
 from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU

@@ -21,7 +21,7 @@ _log = logging.getLogger(__name__)
 DEBOUNCE_S: Final = 0.05
 """Events of a restart come in a row; one snapshot serves them all."""
 SPACING_S: Final = 0.8
-"""While the watcher moves memory, changed limits cause at most one snapshot in this time. Each costs a commit."""
+"""While the watcher moves limits, they cause at most one snapshot in this time. Each costs a commit."""
 RETRY_S: Final = 2.0
 """The delay after a failed observation."""
 OPEN_MAX: Final = 16
@@ -58,7 +58,7 @@ class Snapshots:
         self._wanted_fresh = False
         self._periodic_at = math.inf
         self._began_at = self._moved_at = -math.inf
-        """When the last snapshot began, and when the watcher last moved a memory limit."""
+        """When the last snapshot began, and when the watcher last moved a limit."""
         self._poller = Poller("snapshot")
 
     def start(self, now: Instant) -> list[Output]:
@@ -80,7 +80,7 @@ class Snapshots:
         return self._begin(now)
 
     def limits_changed(self, now: Instant, *, after_s: float = 0.0, by_watcher: bool = False) -> list[Output]:
-        """Request a snapshot for a changed limit. `by_watcher`: it is known to be an instant change of memory."""
+        """Request a snapshot for a changed limit. `by_watcher`: it is known to be an instant change."""
         self._moved_at = now.monotonic if by_watcher else self._moved_at
         if now.monotonic - self._moved_at < SPACING_S:
             after_s = max(after_s, self._began_at + SPACING_S - now.monotonic)

@@ -6,7 +6,7 @@ from typing import Final
 from schemas.instant import InstantChange
 
 SPACING_S: Final = 0.5
-"""A container's first step is published at once. Further steps of the same kind within this time become one."""
+"""A limit's first step is published at once. Further steps of the same kind within this time become one."""
 
 _Kind = tuple[bool, str | None]
 
@@ -17,12 +17,12 @@ def is_raise(change: InstantChange) -> bool:
 
 
 class Changes:
-    """Joins the steps of memory limits. Each container's messages stay in order. Times are monotonic."""
+    """Joins the steps of a limit. The messages about each limit stay in order. Times are monotonic."""
 
     def __init__(self) -> None:
-        self._published: dict[str, tuple[_Kind, float]] = {}
-        """By container id, the kind of its last message, and until when further steps are held."""
-        self._held: dict[str, InstantChange] = {}
+        self._published: dict[tuple[str, ...], tuple[_Kind, float]] = {}
+        """By container id and limit, the kind of its last message, and until when further steps are held."""
+        self._held: dict[tuple[str, ...], InstantChange] = {}
 
     @property
     def due_at(self) -> float:
@@ -31,9 +31,7 @@ class Changes:
 
     def add(self, change: InstantChange, now: float) -> list[InstantChange]:
         """The messages to publish now."""
-        if change.after.memory_limit is None:
-            return [change]
-        key, kind = change.runtime_id, (is_raise(change), change.for_workload)
+        key, kind = (change.runtime_id, *change.after.by_name), (is_raise(change), change.for_workload)
         held, (last, until) = self._held.pop(key, None), self._published.get(key, (None, now))
         if kind == last and now < until and (held is None or held.after == change.before):
             self._held[key] = change.model_copy(update={"before": (held or change).before})

@@ -61,7 +61,7 @@ class SharedPool:
     def __init__(self, pool: Pool, watcher: WatcherHandle, clock: Callable[[], float], *, in_use: bool) -> None:
         """Unless the files are `in_use` from an earlier agent, they are not touched before the first permit."""
         self.most: Mapping[str, Amounts] = {}
-        """By container id, the limits that the watcher may raise, each with its bound."""
+        """By container id, the limits that the watcher may raise, each with its bound. It may only lower some."""
         self.revertible: set[str] = set()
         """The containers whose raises systemd may undo. Podman must learn of those at once."""
         self._pool, self._watcher, self._clock, self._in_use = pool, watcher, clock, in_use
@@ -112,7 +112,7 @@ class SharedPool:
                     self._pool.store.save(state)
             self._in_use, self._early_claims = True, {}
             self._pool.install(plan, self._clock())
-            self.most = {key: member["most"] for key, member in plan["members"].items() if member["most"]}
+            self.most = {key: one["most"] for key, one in plan["members"].items() if one["most"] or one["least"]}
             self.revertible &= self.most.keys()
         if self.most or stand_by:
             self._watcher.start()

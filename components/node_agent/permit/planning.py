@@ -72,10 +72,14 @@ class Planner:
             if (bounds := permitted.get(sample.container.id)) and bounds.workload_id == sample.container.name:
                 is_early = sample.container.id in starts.early
                 obstacles = self._obstacles(sample, sample.reading, bounds, seen.at, is_early=is_early)
-                if obstacles:
-                    unwatched[bounds.workload_id] = "; ".join(dict.fromkeys(obstacles.values()))[:1000]
-                if not (most := bounds.most.only(ROOMS.keys() - obstacles.keys())).empty:
-                    watched.append(bounds.model_copy(update={"most": most}))
+                if whys := dict.fromkeys(why for name, why in obstacles.items() if bounds.most.number(name)):
+                    unwatched[bounds.workload_id] = "; ".join(whys)[:1000]
+                most, cpu = (
+                    bounds.most.only(ROOMS.keys() - obstacles.keys()),
+                    None if CPU in obstacles else bounds.cpu,
+                )
+                if cpu or not most.empty:
+                    watched.append(bounds.model_copy(update={"most": most, "cpu": cpu}))
                     _permit(member, watched[-1])
                     self._start(sample.container.id, member, starts)
         counted = self._still_counted(members, permit, seen, 0.0 if starts.is_stored else ENDED_S)
@@ -136,7 +140,8 @@ class Planner:
     ) -> Mapping[str, str]:
         """Why the watcher must not write a limit, by the limit's name. An update must be able to follow it."""
         found = {}
-        for name, most in bounds.most.only(ROOMS).numbers.items():
+        lowered = {CPU: bounds.least_cpu} if bounds.cpu and bounds.least_cpu else {}
+        for name, most in (lowered | bounds.most.only(ROOMS).numbers).items():
             if (key := (sample.container.id, sample.container.pid, name)) in self._writable_at:
                 continue
             try:
@@ -184,6 +189,9 @@ def _unwatched(member: Member, *, ended: bool) -> Member:
 def _permit(member: Member, bounds: InstantBounds) -> None:
     member["most"] = bounds.most.numbers
     floors = {CPU: bounds.least_cpu, MEMORY: bounds.memory.floor if bounds.memory else None}
-    member["least"] = {name: floor for name, floor in floors.items() if floor and name in member["most"]}
+    moved = member["most"].keys() | ({CPU} if bounds.cpu else set())
+    member["least"] = {name: floor for name, floor in floors.items() if floor and name in moved}
+    if bounds.cpu:
+        member["cpu_role"] = "job" if bounds.cpu.job else "service"
     member["restore_after_s"] = bounds.memory.restore_after_s if bounds.memory else None
     member["factor"], member["priority"] = bounds.factor, bounds.priority or 0

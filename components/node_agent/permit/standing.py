@@ -52,7 +52,9 @@ class StandingPermit:
             container = containers.get(bounds.runtime_id)
             if container and container.alive and bounds.memory and bounds.most.memory_limit:
                 last = known.pop(bounds.workload_id, None)
-                of_memory = bounds.model_copy(update={"most": bounds.most.only([MEMORY]), "least_cpu": None})
+                of_memory = bounds.model_copy(
+                    update={"most": bounds.most.only([MEMORY]), "least_cpu": None, "cpu": None}
+                )
                 known[bounds.workload_id] = Known(identity=self._identity(container, last), bounds=of_memory)
         known = {name: known[name] for name in list(known)[-PERMITTED_MAX:] if name not in starts.excluded}
         baselines = _baselines(seen, known)

@@ -57,6 +57,10 @@ class Budget:
         capacity = self.capacity
         return capacity.room(taker).limit - capacity.holdings[taker].limit if taker else capacity.free
 
+    def permitted(self, key: str, wanted: int) -> int:
+        """An update that is under way already has its capacity, and is not undercut within the permit."""
+        return min(max(wanted, self.held[key]), self.members[key]["most"].get(self.name, 0))
+
     def attainable(self, key: str) -> int:
         """The highest limit that fits for a member."""
         return self.held[key] + max(0, self.free(key)) // STEP[self.name] * STEP[self.name]

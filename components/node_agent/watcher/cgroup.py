@@ -8,6 +8,7 @@ from typing import Final
 from components.node_agent.watcher import reclaiming
 from components.node_agent.watcher.memory_usage import field, swapped, unreclaimable
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
+from components.node_agent.watcher.runqueue import RunQueue
 
 MIB: Final = 1024 * 1024
 UNLIMITED_BYTES: Final = 2**60
@@ -20,6 +21,7 @@ class CgroupFiles:
         self._place, self._v1 = place, place["version"] == 1
         self._open: dict[str, int] = {}
         self.group = place["cpu_time"].rpartition("/")[0]
+        self._run_queue = RunQueue("/proc", f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}")
 
     def limit(self, name: str) -> int | None:
         """The lowest limit of its own cgroups."""
@@ -82,6 +84,10 @@ class CgroupFiles:
             used_us = self.cpu_time_us()
             return CpuCounters(used_us, max(field(stat, b"throttled_time") for stat in stats) // 1000)
         return CpuCounters(field(stats[0], b"usage_usec"), max(field(stat, b"throttled_usec") for stat in stats))
+
+    def waited_us(self, now: float) -> int | None:
+        """The time that its tasks have spent in the run queue."""
+        return self._run_queue.waited_us(now)
 
     def cpu_time_us(self) -> int:
         """Its CPU time."""

@@ -1,142 +1,119 @@
-"""When a CPU limit is raised instantly, and how far. Pure. The permit and the node's capacity bound the result.
+"""The CPU law. Pure. Amounts are in millicores.
 
-If the limit has held the container back for a tenth of a period, and the container then uses up its next
-quota too, multiply the limit by `factor`. Repeat that as long as it uses up each new quota, up to a whole CPU.
-A queue does so at once: 100m become 200m after 8 ms, 400m after 24 ms and 1000m after 56 ms, and the container
-runs all that time. A burst ends earlier, and so gets only what it needs.
+1. A service that its limit holds back gets that limit times `factor`, from free CPU first. One that only waits for
+   a processor gets nothing.
+2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
+   500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
+   recent period. One that waits for a processor whenever it does not run has nothing unused.
+3. Then jobs of the same or a lower priority give what they have above their baselines.
+4. If it is still held back after half a second, services of a lower priority give what they use, a tenth of its
+   limit at a time, down to their baselines. Equals share evenly.
+5. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
-On a full node, the CPU comes from neighbours, and each keeps a quarter more than it uses. Against a queue it also
-keeps twice its usage, up to an even split of both limits. A first raise may be for a mere burst, so against that
-it keeps twice its busiest period, up to an equal limit. With less, two services would keep trading.
+`cpu_meter.py` finds out who is held back, and what each uses. The permit has each container's floor and maximum.
 """
 
 import math
-from collections import deque
+from bisect import bisect_left
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import WORTH
-from components.node_agent.watcher.plan import CpuCounters, Need
-from schemas._sharing import BUSY_MARGIN
+from components.node_agent.watcher.budget import STEP, WORTH, rounded_up
+from components.node_agent.watcher.cpu_meter import Shortage, Usage
+from components.node_agent.watcher.plan import CPU, CpuRole, Transfer
 
-CPU_PERIOD_S: Final = 0.025
-HELD_BACK_SHARE: Final = 0.1
-SUSPECT_PERIOD_S: Final = 0.01
-"""The time between two readings of a container that has just been held back."""
-QUOTA_SHARE: Final = 0.8
-"""A quota counts as used up from this share on, as under the default `cpu_percent` of ordinary raises."""
 WHOLE_CPU: Final = 1000
-START_S: Final = 2.0
-"""Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
-IDLE_WINDOW_S: Final = 0.3
-BURSTS_S: Final = 60.0
-"""A container's busiest period is remembered for this long."""
-QUEUE_PERIODS: Final = 2.5
-"""A container that needs another raise within this many periods has a queue."""
+SMALLEST_CHANGE: Final = 2 * STEP[CPU]
+"""The control plane takes two limits for the same if they differ by less."""
+BURST_MARGIN: Final = 2.0
+"""Against a mere burst, a neighbour keeps this multiple of its own largest one. With less, they would trade."""
 
 
-class _Suspicion(NamedTuple):
-    """A container was held back. If it uses up a quota beyond `used_us` by `until`, it is short of CPU."""
+class Party(NamedTuple):
+    """A container that gets or gives CPU."""
 
-    until: float
-    used_us: int
-    throttled_ms: int
-
-
-class Usage(NamedTuple):
-    """A container's millicores: in the last `IDLE_WINDOW_S`, and in the busiest period of the last minute."""
-
-    now: float
-    busiest: float
-
-    def keeps(self, limit: int, against: Need) -> int:
-        """The part of its `limit` that the container keeps when a neighbour has a need."""
-        if against.queued_under is None:
-            room = min(BUSY_MARGIN * self.busiest, against.wanted)
-        else:
-            room = min(BUSY_MARGIN * self.now, (limit + against.queued_under) / 2)
-        return math.ceil(max(self.now / QUOTA_SHARE, room))
+    limit: int
+    floor: int
+    priority: int
+    role: CpuRole | None
+    """None: its permit is from an older release, whose PolicyManager carries out rules 3 and 4."""
+    usage: Usage | None = None
+    """None: it has nothing unused, or that is not known."""
 
 
-class CpuRule:
-    """Follows the CPU counters of one container. `period_s` is the kernel's period for its limit."""
-
-    def __init__(self, period_s: float, started_at: float) -> None:
-        self._period_s, self._deaf_until = period_s, started_at + START_S
-        self._readings: deque[tuple[float, CpuCounters]] = deque()
-        self._busy_at = self._needed_at = -math.inf
-        """When the container was last held back or raised, and when it last needed a raise."""
-        self._suspicion: _Suspicion | None = None
-        self._busiest = (0, -math.inf)
-        """The CPU time of the busiest recent period in microseconds, and when that was."""
-
-    @property
-    def period_s(self) -> float:
-        """The time until the next reading."""
-        return SUSPECT_PERIOD_S if self._suspicion else CPU_PERIOD_S
-
-    def unchanged(self, now: float) -> None:
-        """Note that the container had not run until `now`."""
-        if self._readings and now > self._readings[-1][0]:
-            self._add(self._readings[-1][1], now)
-
-    def may_be_short(self, counters: CpuCounters, now: float) -> bool:
-        """Add a reading. Returns whether the limit has held the container back within the last period."""
-        before = self._readings[-1][1] if self._readings else counters
-        self._add(counters, now)
-        if self._suspicion and now > self._suspicion.until:
-            self._suspicion = None
-        if (held_us := counters.throttled_us - before.throttled_us) >= HELD_BACK_SHARE * self._period_s * 1e6:
-            self._busy_at = now
-            if now >= self._deaf_until:
-                used_us = (self._suspicion or before).used_us
-                self._suspicion = _Suspicion(now + self._period_s, used_us, held_us // 1000)
-        return self._suspicion is not None
-
-    def need(self, limit: int, factor: float) -> Need | None:
-        """The raise for a container that `may_be_short`; None: it has not used up its next quota so far."""
-        suspicion, (now, (used_us, _)) = self._suspicion, self._readings[-1]
-        if suspicion is None or used_us - suspicion.used_us < QUOTA_SHARE * limit * self._period_s * 1000:
-            return None
-        has_queue, self._needed_at = now - self._needed_at <= QUEUE_PERIODS * self._period_s, now
-        self._suspicion, wanted = None, math.ceil(limit * factor)
-        # A queue skips the last small step. Just below a whole CPU it would drain slowly, but be hardly throttled.
-        if _is_below_whole_cpu(limit) and wanted * (factor if has_queue else 1) > WHOLE_CPU:
-            wanted = WHOLE_CPU
-        return Need(wanted, wanted, {"throttled_ms": suspicion.throttled_ms}, limit if has_queue else None)
-
-    def changed_limit(self, limit: int, now: float, raised_for: Need | None = None) -> None:
-        """Note a new limit. The write has also given the container a fresh quota."""
-        # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
-        self._deaf_until = max(self._deaf_until, now + self._period_s / 2)
-        self._busy_at = self._busy_at if raised_for is None else now
-        if raised_for is not None and _is_below_whole_cpu(limit):
-            used_us, throttled_ms = self._readings[-1][1].used_us, raised_for.evidence["throttled_ms"]
-            self._suspicion = _Suspicion(now + self._period_s, used_us, throttled_ms)
-
-    def usage(self, now: float) -> Usage | None:
-        """None: the container was short of CPU a moment ago, or that is not known."""
-        if now - self._busy_at < IDLE_WINDOW_S or not self._readings or now - self._readings[0][0] < IDLE_WINDOW_S:
-            return None
-        busiest_us, at = self._busiest
-        busiest = busiest_us / 1000 / self._period_s if now - at <= BURSTS_S else 0
-        return Usage(self._work_us(IDLE_WINDOW_S) / 1000 / IDLE_WINDOW_S, busiest)
-
-    def _add(self, counters: CpuCounters, now: float) -> None:
-        moved = bool(self._readings) and counters.used_us != self._readings[-1][1].used_us
-        self._readings.append((now, counters))
-        while len(self._readings) > 2 and now - self._readings[1][0] >= max(IDLE_WINDOW_S, self._period_s):
-            self._readings.popleft()
-        if moved:
-            work_us, (busiest_us, at) = self._work_us(self._period_s), self._busiest
-            self._busiest = (work_us, now) if work_us >= busiest_us or now - at > BURSTS_S else self._busiest
-
-    def _work_us(self, seconds: float) -> int:
-        """The CPU time in the shortest span of readings that covers `seconds`."""
-        now, newest = self._readings[-1]
-        _, oldest = next((one for one in reversed(self._readings) if now - one[0] >= seconds), self._readings[0])
-        return newest.used_us - oldest.used_us
+Attainable = Callable[[Mapping[str, int]], int]
+"""Returns the highest limit that fits for the taker, if some neighbours have these limits."""
 
 
-def _is_below_whole_cpu(limit: int) -> bool:
+def transfer(
+    taker: Party, short: Shortage, wanted: int, neighbours: Mapping[str, Party], attainable: Attainable
+) -> Transfer:
+    """Apply the law for a container that is held back."""
+    step = rounded_up(CPU, taker.limit + max(SMALLEST_CHANGE, math.ceil(WORTH * taker.limit)))
+    smallest = min(wanted, taker.limit + SMALLEST_CHANGE if short.lasts else step)
+
+    def unused(other: Party, target: int) -> int:  # rule 2
+        if other.usage is None:
+            return other.limit
+        bursts = 0 if short.has_queue else min(BURST_MARGIN * other.usage.busiest_of_minute, wanted)
+        slack = max(WORTH * other.usage.mean, target - short.usage)
+        return math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
+
+    def of_jobs(other: Party, _target: int) -> int:  # rule 3
+        gives = taker.role == "service" and other.role == "job" and other.priority <= taker.priority
+        return other.floor if gives else other.limit
+
+    def in_use(other: Party, target: int) -> int:  # rule 4
+        if not (taker.role == other.role == "service" and other.priority <= taker.priority):
+            return other.limit
+        return other.floor if other.priority < taker.priority else other.floor + target - taker.floor
+
+    limit, lowered = _highest(smallest, wanted, (unused, of_jobs), neighbours, attainable)
+    if short.lasts and limit < (most := min(step, wanted)):
+        limit, lowered = _highest(smallest, most, (unused, of_jobs, in_use), neighbours, attainable)
+    return Transfer(wanted, smallest, lowered)
+
+
+def next_limit(short: Shortage, factor: float) -> int:
+    """A queue skips the last small step. Just below a whole CPU it would drain slowly, but be hardly throttled."""
+    wanted = math.ceil(short.limit * factor)
+    reaches_whole_cpu = is_below_whole_cpu(short.limit) and wanted * (factor if short.has_queue else 1) > WHOLE_CPU
+    return WHOLE_CPU if reaches_whole_cpu else rounded_up(CPU, wanted)
+
+
+def is_below_whole_cpu(limit: int) -> bool:
     """One thread can use up a whole CPU without being held back. Only new throttling shows that it has more."""
     return limit * (1 + WORTH) <= WHOLE_CPU
+
+
+_Keeps = Callable[[Party, int], int]
+"""Returns what a neighbour keeps under one rule, if the taker gets this limit."""
+
+
+def _highest(
+    smallest: int, most: int, rules: tuple[_Keeps, ...], neighbours: Mapping[str, Party], attainable: Attainable
+) -> tuple[int, dict[str, int]]:
+    """The highest limit that the rules pay for, with the new limits of those who give; 0: there is none."""
+
+    def kept(other: Party, target: int, among: tuple[_Keeps, ...]) -> int:
+        lowest = rounded_up(CPU, max(other.floor, min(keeps(other, target) for keeps in among)))
+        return lowest if lowest + min(SMALLEST_CHANGE, WORTH * lowest) <= other.limit else other.limit
+
+    def is_too_high(target: int) -> bool:
+        return attainable({key: kept(other, target, rules) for key, other in neighbours.items()}) < target
+
+    targets = [*range(smallest, most, STEP[CPU]), most]
+    if is_too_high(smallest):
+        return 0, {}
+    target, lowered = targets[bisect_left(targets, True, key=is_too_high) - 1], dict[str, int]()
+    for rule in rules:
+        lowest = {key: kept(other, target, (rule,)) for key, other in neighbours.items()}
+        rank = {
+            key: (0 if rule is rules[0] else one.priority, lowest[key] - one.limit)
+            for key, one in neighbours.items()
+        }
+        for key in sorted(rank, key=rank.__getitem__):
+            has, got = lowered.get(key, neighbours[key].limit), attainable(lowered)
+            if got < target and lowest[key] < has and attainable(lowered | {key: lowest[key]}) > got:
+                lowered[key] = max(lowest[key], rounded_up(CPU, has - max(SMALLEST_CHANGE, target - got)))
+    return target, lowered

@@ -1,13 +1,14 @@
 """The data that the agent and its watcher share. CPU is in millicores, memory in MiB, times are monotonic."""
 
 from contextlib import AbstractContextManager
-from typing import Final, NamedTuple, NotRequired, Protocol, TypedDict
+from typing import Final, Literal, NamedTuple, NotRequired, Protocol, TypedDict
 
 CPU: Final = "cpu_limit"
 MEMORY: Final = "memory_limit"
 
 Amounts = dict[str, int]
 """A value for `CPU`, for `MEMORY`, or for both."""
+CpuRole = Literal["service", "job"]
 
 
 class Place(TypedDict):
@@ -42,6 +43,8 @@ class Member(TypedDict):
     """The memory limit from somebody else than the watcher that `least` takes into account."""
     start_limit: NotRequired[int]
     """The memory limit that a run which has just begun gets once, as far as it fits."""
+    cpu_role: NotRequired[CpuRole]
+    """Set if the watcher alone moves CPU between it and the other members that have a role."""
     restore_after_s: float | None
     """None: its memory limit does not step back."""
     priority: int
@@ -115,14 +118,21 @@ def empty_state() -> State:
 
 
 class Need(NamedTuple):
-    """The limit that a container should get, and the measurements behind that."""
+    """The memory limit that a container should get, and the measurements behind that."""
 
     wanted: int
     needed: int
     """The part of `wanted` for which neighbours are lowered."""
     evidence: dict[str, int]
-    queued_under: int | None = None
-    """The present CPU limit, if the container has a queue."""
+
+
+class Transfer(NamedTuple):
+    """The CPU limit that a container should get, and the new limits of the neighbours that give to it."""
+
+    wanted: int
+    smallest: int
+    """The lowest new limit that is worth a change."""
+    lowered: Amounts
 
 
 class Refusal(TypedDict):
@@ -191,6 +201,9 @@ class Cgroup(Protocol):
 
     def cpu(self) -> CpuCounters:
         """Its CPU counters."""
+
+    def waited_us(self, now: float) -> int | None:
+        """The time that it has waited for a processor; None: the kernel does not count that."""
 
     def cpu_time_us(self) -> int:
         """Its CPU time. This is cheap to read."""

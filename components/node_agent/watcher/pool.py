@@ -11,10 +11,12 @@ from dataclasses import replace
 from functools import cache
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import WORTH, Budget, is_worth, rounded_up
+from components.node_agent.watcher.budget import WORTH, Budget, is_worth
 from components.node_agent.watcher.member_usage import MemberUsage
 from components.node_agent.watcher.plan import (
+    CPU,
     MEMORY,
+    Amounts,
     Cgroup,
     Growth,
     Member,
@@ -24,6 +26,7 @@ from components.node_agent.watcher.plan import (
     Refusal,
     State,
     Store,
+    Transfer,
 )
 from components.node_agent.watcher.refusals import Refusals, refusal_of
 from schemas._room import Bound
@@ -62,43 +65,56 @@ class Pool:
         self.cgroups: dict[str, Cgroup] = {}
         """The files of each member of the plan."""
         self.refusals = Refusals()
-        """Why `give` could not give what was wanted."""
+        """Why a container did not get what it wanted."""
         self._open_cgroup, self._available_mib, self._number = open_cgroup, available_mib, 0
         self._usage = MemberUsage()
 
     # Moving limits.
 
-    def give(self, key: str, name: str, need: Need, keeps: Keeps, now: float) -> list[Change]:
+    def give_memory(self, key: str, need: Need, keeps: Keeps, now: float) -> list[Change]:
         """Raise a limit as far as the plan and the capacity allow. Neighbours first give what the need lacks."""
         with self.locked() as state:
-            member = self.plan["members"].get(key)
-            if member is None or (before := self.limit(key, name)) is None:
+            if key not in self.plan["members"] or (before := self.limit(key, MEMORY)) is None:
                 return []
-            budget = self.budget(state, name, now).with_floors(key)
-            # An update that is under way already has its capacity, and is not undercut within the permit.
-            wanted = min(max(rounded_up(name, need.wanted), budget.held[key]), member["most"].get(name, 0))
+            budget = self.budget(state, MEMORY, now).with_floors(key)
+            wanted = budget.permitted(key, need.wanted)
             budget, changes = self._within_host(budget, wanted - before), list[Change]()
-            more = min(rounded_up(name, need.needed), wanted) - budget.held[key]
+            more = min(need.needed, wanted) - budget.held[key]
             if more > max(0, budget.free(key)):
-                if name == MEMORY and before < (first := budget.attainable(key)):
+                if before < (first := budget.attainable(key)):
                     # What is free comes first, because a neighbour may have to give up its page cache.
-                    changes, before = self._write(state, Change(key, name, before, first), now), first
+                    changes, before = self._write(state, Change(key, MEMORY, before, first), now), first
                 budget, taken = self._take(state, budget, key, more, keeps, now)
                 changes += taken
-            after = min(wanted, budget.attainable(key))
-            if is_worth(name, before, after):
-                changes += self._write(state, Change(key, name, before, after), now)
-            if after < need.wanted and (limit := self.limit(key, name)):
+            if before < (after := min(wanted, budget.attainable(key))):
+                changes += self._write(state, Change(key, MEMORY, before, after), now)
+            if after < need.wanted and (limit := self.limit(key, MEMORY)):
                 self._refuse(state, budget.having({key: max(limit, budget.held[key])}), key, need, keeps, now)
             return changes
 
+    def give_cpu(self, key: str, decide: Callable[[Budget, Amounts], Transfer], now: float) -> list[Change]:
+        """Carry out a transfer. `decide` gets the budget, and the floors of the neighbours that may be lowered."""
+        with self.locked() as state:
+            member = self.plan["members"].get(key)
+            if member is None or CPU not in member["most"] or (before := self.limit(key, CPU)) is None:
+                return []
+            budget, changes = self.budget(state, CPU, now).with_floors(key), list[Change]()
+            floors = {one: low for one in budget.held if one != key and (low := self._floor(state, one, CPU, now))}
+            wanted, smallest, lowered = decide(budget, floors)
+            for other, limit in lowered.items():
+                if done := self._write(state, Change(other, CPU, budget.held[other], limit), now):
+                    budget, changes = budget.having({other: limit}), changes + done
+            if (after := min(budget.permitted(key, wanted), budget.attainable(key))) >= max(smallest, before + 1):
+                changes += self._write(state, Change(key, CPU, before, after), now)
+            else:
+                room = budget.capacity.room(key, member["most"][CPU])
+                self.refusals.add(refusal_of(budget, key, room, before, wanted), before, now)
+            return changes
+
     def _refuse(self, state: State, budget: Budget, key: str, need: Need, keeps: Keeps, now: float) -> None:
-        """Say what stops a container. A memory peak is told early, so that the chain has time to free memory."""
-        name, limit, most = budget.name, budget.held[key], budget.members[key]["most"].get(budget.name, 0)
-        is_short = is_worth(name, limit, need.needed)
-        if not is_short:
-            if name != MEMORY:
-                return
+        """Say what stops a memory peak. That is told early, so that the chain has time to free memory."""
+        limit, most = budget.held[key], budget.members[key]["most"].get(MEMORY, 0)
+        if not (is_short := need.needed > limit):
             budget = budget.having(self._donors(state, budget, key, keeps, now))
         room = budget.capacity.room(key, most)
         if is_short or (room.limit < need.wanted and room.bound is not Bound.MAXIMUM):
@@ -167,16 +183,14 @@ class Pool:
         """Lower the neighbours of `taker`, the largest surplus first, until `more` is free."""
         name, held, changes = budget.name, budget.held, list[Change]()
         donors = self._donors(state, budget, taker, keeps, now)
-        if taker and not is_worth(
-            name, held[taker], min(held[taker] + more, budget.having(donors).attainable(taker))
-        ):
+        if taker and budget.having(donors).attainable(taker) <= held[taker]:
             return budget, []
         for key in sorted(donors, key=lambda one: donors[one] - held[one]):
             free = budget.free(taker)
             if free < more and budget.having({key: donors[key]}).free(taker) > free:
-                gives = rounded_up(name, max(more - free, math.ceil(WORTH * held[key])))
+                gives = max(more - free, math.ceil(WORTH * held[key]))
                 # The usage is read again, because an earlier write may have taken a while.
-                after = max(self._lowest(state, budget, key, keeps, now), rounded_up(name, held[key]) - gives)
+                after = max(self._lowest(state, budget, key, keeps, now), held[key] - gives)
                 if after < held[key] and (done := self._write(state, Change(key, name, held[key], after), now)):
                     budget, changes = budget.having({key: after}), changes + done
         return budget, changes
@@ -184,12 +198,12 @@ class Pool:
     def _donors(self, state: State, budget: Budget, taker: str | None, keeps: Keeps, now: float) -> dict[str, int]:
         """The neighbours that can give something, each with its lowest limit."""
         lowest = {key: self._lowest(state, budget, key, keeps, now) for key in budget.held if key != taker}
-        return {key: low for key, low in lowest.items() if is_worth(budget.name, low, budget.held[key])}
+        return {key: low for key, low in lowest.items() if low < budget.held[key]}
 
     def _lowest(self, state: State, budget: Budget, key: str, keeps: Keeps, now: float) -> int:
         name, held = budget.name, budget.held[key]
         floor = self._floor(state, key, name, now) or held
-        return max(floor, rounded_up(name, keeps(key) or held)) if floor < held else held
+        return max(floor, keeps(key) or held) if floor < held else held
 
     def _floor(self, state: State, key: str, name: str, now: float) -> int | None:
         """How far a limit may be lowered; None: not at all, as while Podman may write it.

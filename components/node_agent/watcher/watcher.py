@@ -5,10 +5,12 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
+from components.node_agent.watcher import cpu_rule
 from components.node_agent.watcher.activity import Activity, Siblings
-from components.node_agent.watcher.cpu_rule import CPU_PERIOD_S, CpuRule
+from components.node_agent.watcher.budget import Budget
+from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, CpuMeter, Shortage
 from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, SHORTEST_PERIOD_S, MemoryRule
-from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Growth, Member, Need, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Growth, Member, Need, Plan, Transfer
 from components.node_agent.watcher.pool import Change, Pool
 
 ENDED_RETRY_S: Final = 0.05
@@ -28,7 +30,7 @@ class _Watched:
         self.memory = MemoryRule(member["started_at"])
         self.start_limit: int | None = None
         """The plan's `start_limit` that was applied last."""
-        self.cpu = CpuRule(member["place"]["period_us"] / 1e6, member["started_at"])
+        self.cpu = CpuMeter(member["place"]["period_us"] / 1e6, member["started_at"])
         self.due_at = {MEMORY: 0.0, CPU: 0.0}
         self.looked_at = -math.inf
         self.is_outdated = True
@@ -40,8 +42,21 @@ class _Watched:
         return self.memory.period_s if is_raisable else LONGEST_PERIOD_S
 
     @property
+    def follows_cpu(self) -> bool:
+        return CPU in self.member["most"] or CPU in self.member["least"]
+
+    @property
+    def next_look_at(self) -> float:
+        at = self.due_at[MEMORY] if MEMORY in self.member["most"] else math.inf
+        return min(at, self.due_at[CPU]) if self.follows_cpu else at
+
+    @property
     def has_raise(self) -> bool:
         return self.memory.limit > self.member["least"].get(MEMORY, math.inf)
+
+    def ended(self, name: str, now: float) -> None:
+        self.cgroup.close()
+        self.due_at[name] = now + ENDED_RETRY_S
 
     def slept_until(self, moment: float) -> None:
         if self.looked_at < moment:
@@ -88,7 +103,7 @@ class Watcher:
         while self._growth:
             self._pool.note_growth(*self._growth.popitem())
         self._rest_s = self._rest_s or min((one.period_s for one in self._watched.values()), default=math.inf)
-        due = (one.due_at[name] for one in awake for name in one.member["most"])
+        due = (one.next_look_at for one in awake)
         self.due_at = max(min([now + self._rest_s, *due]), now + SHORTEST_PERIOD_S)
         return reports
 
@@ -99,7 +114,7 @@ class Watcher:
         for key, member in self._plan["members"].items():
             cgroup, known = self._pool.cgroups[key], before.get(key)
             groups.setdefault(cgroup.group, []).append(activity := Activity(cgroup.cpu_time_us))
-            if member["most"]:
+            if member["most"] or member["least"]:
                 one = known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
                 one.member, one.due_at[MEMORY], one.is_outdated = member, 0.0, True
                 self._watched[key] = self._by_activity[activity] = one
@@ -109,20 +124,21 @@ class Watcher:
     def _look_at(self, one: _Watched, now: float) -> Iterator[Report]:
         one.slept_until(self._looked_at)
         one.looked_at = now
-        for name, find_need in ((MEMORY, self._memory_need), (CPU, self._cpu_need)):
-            if name not in one.member["most"] or now < one.due_at[name]:
-                continue
+        if MEMORY in one.member["most"] and now >= one.due_at[MEMORY]:
             try:
-                need = find_need(one, now)
+                need = self._memory_need(one, now)
             except (OSError, ValueError):
-                one.cgroup.close()
-                one.due_at[name] = now + ENDED_RETRY_S
-                continue
-            if name == MEMORY:
+                one.ended(MEMORY, now)
+            else:
                 yield from self._carry_over(one, now)
                 yield from self._raise_memory(one, need, now) if need else self._step_back(one, now)
-            elif need:
-                yield from self._raise_cpu(one, need, now)
+        if one.follows_cpu and now >= one.due_at[CPU]:
+            try:
+                short = self._cpu_shortage(one, now)
+            except (OSError, ValueError):
+                one.ended(CPU, now)
+            else:
+                yield from self._raise_cpu(one, short, now) if short else ()
 
     # Memory.
 
@@ -155,7 +171,7 @@ class Watcher:
         return one.memory.keeps()
 
     def _raise_memory(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
-        for change in self._pool.give(one.key, MEMORY, need, partial(self._keeps_memory, now), now):
+        for change in self._pool.give_memory(one.key, need, partial(self._keeps_memory, now), now):
             is_raise = change.container_id == one.key
             yield self._memory_report(change, now) | (
                 need.evidence if is_raise else {"for_workload": one.member["name"]}
@@ -196,29 +212,48 @@ class Watcher:
 
     # CPU.
 
-    def _cpu_need(self, one: _Watched, now: float) -> Need | None:
+    def _cpu_shortage(self, one: _Watched, now: float) -> Shortage | None:
         limit = one.cgroup.limit(CPU) if one.cpu.may_be_short(one.cgroup.cpu(), now) else None
-        raisable = limit is not None and limit < one.member["most"][CPU]
+        if one.cpu.is_run_queue_due(now):
+            has_extra = (one.cgroup.limit(CPU) or 0) > one.member["least"].get(CPU, math.inf)
+            one.cpu.add_run_queue(one.cgroup.waited_us(now) if has_extra else None, now)
+        raisable = limit is not None and limit < one.member["most"].get(CPU, 0)
         one.due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
-        return one.cpu.need(limit, one.member["factor"]) if limit and raisable else None
+        return one.cpu.shortage(limit) if limit and raisable else None
 
-    def _raise_cpu(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
+    def _raise_cpu(self, one: _Watched, short: Shortage, now: float) -> Iterator[Report]:
         for other in self._watched.values():
             other.slept_until(self._looked_at)
-        usage = {key: used for key, other in self._watched.items() if (used := other.cpu.usage(now))}
+        usage = {key: other.cpu.usage(now) for key, other in self._watched.items()}
 
-        def keeps(key: str) -> int | None:
-            return max(1, usage[key].keeps(self._pool.limit(key, CPU) or 0, need)) if key in usage else None
+        def decide(budget: Budget, floors: Amounts) -> Transfer:
+            def party(key: str, floor: int) -> cpu_rule.Party:
+                member = budget.members[key]
+                return cpu_rule.Party(
+                    budget.held[key], floor, member["priority"], member.get("cpu_role"), usage.get(key)
+                )
 
-        for change in self._pool.give(one.key, CPU, need, keeps, now):
+            taker = party(one.key, one.member["least"].get(CPU, 0))._replace(limit=short.limit)
+            wanted = cpu_rule.next_limit(short, one.member["factor"])
+            return cpu_rule.transfer(
+                taker,
+                short,
+                budget.permitted(one.key, wanted),
+                {key: party(key, floor) for key, floor in floors.items() if floor < budget.held[key]},
+                lambda lowered: budget.having(lowered).attainable(one.key),
+            )
+
+        for change in self._pool.give_cpu(one.key, decide, now):
             if change.container_id == one.key:
-                one.cpu.changed_limit(change.after, now, raised_for=need)
+                one.cpu.raised(short, now, may_follow=cpu_rule.is_below_whole_cpu(change.after))
                 one.due_at[CPU] = now + one.cpu.period_s
-                yield self._report(change) | need.evidence
-            else:
-                self._watched[change.container_id].cpu.changed_limit(change.after, now)
-                used_cpu = round(usage[change.container_id].now)
-                yield self._report(change) | {"used_cpu": used_cpu, "for_workload": one.member["name"]}
+                yield self._report(change) | {"throttled_ms": short.throttled_ms}
+                continue
+            if donor := self._watched.get(change.container_id):
+                donor.cpu.changed_limit(now)
+            used = usage.get(change.container_id)
+            why = {"used_cpu": round(used.mean)} if used and used.mean < change.after else {"in_use": True}
+            yield self._report(change) | why | {"for_workload": one.member["name"]}
 
     def _report(self, change: Change) -> Report:
         return {

@@ -155,4 +155,6 @@ def _allowed(
         row = work.ledger.open_row(record.key)
         floor = max(memory.floor, _memory_baseline(record), (row and row.target.memory_limit) or 0)
         memory = memory.model_copy(update={"floor": floor})
-    return None if most.empty else asked.model_copy(update={"most": most, "memory": memory})
+    if asked.cpu and "cpu_limit" in barred:
+        asked = asked.model_copy(update={"cpu": None, "least_cpu": None})
+    return None if most.empty and not asked.cpu else asked.model_copy(update={"most": most, "memory": memory})

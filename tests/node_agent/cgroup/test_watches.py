@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 from inotify_simple import INotify
 
-from components.node_agent.cgroup import formats, paths, reading, runqueue
+from components.node_agent.cgroup import formats, paths, reading
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.runtime import ContainersChanged, NotRunningError
+from components.node_agent.watcher import runqueue
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot

@@ -33,6 +33,9 @@ class FakeCgroup:
     memory_us: int = 0
     seen: tuple = ()
     polls: int = 0
+    processor: float = 1.0
+    """The share of a processor that other programs leave to it."""
+    run_queue_us: int = 0
 
     def limit(self, name):
         self._check()
@@ -54,6 +57,9 @@ class FakeCgroup:
         self._check()
         return CpuCounters(self.used_us, self.throttled_us)
 
+    def waited_us(self, _now):
+        return self.run_queue_us
+
     def cpu_time_us(self):
         self.polls += 1
         return self.ran_us()
@@ -74,7 +80,10 @@ class FakeCgroup:
 
     def run(self, *, period_ends):
         self.queue_us += round(self.load * STEP_S * 1000)
-        work_us = min(self.queue_us, round(STEP_S * 1e6), max(0, self.limits[CPU] * 100 - self.spent_us))
+        work_us = min(
+            self.queue_us, round(STEP_S * 1e6 * self.processor), max(0, self.limits[CPU] * 100 - self.spent_us)
+        )
+        self.run_queue_us += round(work_us / self.processor) - work_us
         self.queue_us -= work_us
         self.used_us, self.spent_us = self.used_us + work_us, self.spent_us + work_us
         self.held_us += round(STEP_S * 1e6) if self.queue_us and not work_us else 0

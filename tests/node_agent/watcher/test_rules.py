@@ -180,14 +180,3 @@ def test_an_idle_neighbour_gives_only_what_is_lacking():
         node.run(1)
         web.load = 0
     assert node.limits(CPU) == {"first": 600, "second": 1000}
-
-
-@pytest.mark.parametrize(("load", "keeps"), [(300, 600), (500, 800), (660, 860)])
-def test_a_busy_neighbour_keeps_twice_its_usage_up_to_an_even_split(load, keeps):
-    node = Node(cpu=1600)
-    node.add("first", cpu=1000, least={CPU: 200}).load = load
-    second = node.add("second", cpu=600)
-    node.run(1)
-    second.load = 1000
-    node.run(0.35)
-    assert node.limits(CPU)["first"] == pytest.approx(keeps, abs=40)

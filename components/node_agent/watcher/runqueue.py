@@ -10,7 +10,7 @@ seconds, so for such tasks a wait that is still going on is counted too.
 from dataclasses import dataclass
 from typing import Final
 
-from components.node_agent.cgroup.paths import read_text
+from components.node_agent.watcher.kernel_text import read_text
 
 TASKS_MAX: Final = 64
 """The most tasks of one container that one reading looks at."""

@@ -1,0 +1,12 @@
+"""Reads the kernel's small text files, for the agent and its watcher."""
+
+import os
+
+
+def read_text(path: str) -> str:
+    """A small file of the kernel, in one read. It may hold names that are not valid UTF-8."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        return os.read(descriptor, 65_536).decode(errors="replace")
+    finally:
+        os.close(descriptor)

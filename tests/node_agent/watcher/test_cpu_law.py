@@ -1,0 +1,167 @@
+"""The five rules of the CPU law, with the real watcher and pool."""
+
+from random import Random
+
+import pytest
+
+from components.node_agent.watcher.plan import CPU, MEMORY
+from tests.node_agent.watcher.node import Node
+
+
+def serve(node, name, cpu=200, load=0, priority=50, role="service", **member):
+    cgroup = node.add(
+        name, cpu, least={CPU: 200}, priority=priority, **({"cpu_role": role} if role else {}), **member
+    )
+    cgroup.load = load
+    return cgroup
+
+
+def add_job(node, cpu, priority=50):
+    job = serve(node, "job", cpu, 1000, priority, "job", most={MEMORY: 256})
+    node.run(1)
+    return job
+
+
+def rests(node, seconds=5):
+    before = len(node.reports)
+    node.run(seconds)
+    return len(node.reports) == before
+
+
+def wait_ms(cgroup):
+    """How long its queue takes at its limit."""
+    return cgroup.queue_us / cgroup.limits[CPU]
+
+
+def test_a_service_that_only_waits_for_a_processor_gets_nothing():
+    node = Node()
+    web = serve(node, "web", 400, load=700)
+    web.processor = 0.3
+    node.run(3)
+    assert wait_ms(web) > 1000
+    assert not node.reports
+
+
+@pytest.mark.parametrize("priorities", [(100, 50), (50, 100), (50, 50)])
+def test_two_peaks_that_fit_are_in_time_and_rest_with_a_share_of_the_slack(priorities):
+    node = Node(cpu=1600)
+    first, second = (serve(node, name, priority=one) for name, one in zip("ab", priorities, strict=True))
+    waits = []
+    for service, load in ((first, 700), (second, 550)):
+        node.run(1)
+        service.load = load
+        node.run(2, lambda: waits.append(max(first.queue_us, second.queue_us)))
+    assert rests(node)
+    assert first.limits[CPU] >= 770 and second.limits[CPU] >= 620
+    assert max(waits) < 70_000
+    assert not any(one.get("in_use") for one in node.reports)
+
+
+def test_a_neighbour_that_waits_for_a_processor_is_not_idle():
+    limits = {}
+    for processor in (1.0, 0.3):
+        node = Node(cpu=1200)
+        serve(node, "starved", 1000, load=300 if processor == 1 else 800).processor = processor
+        other = serve(node, "other", priority=10)
+        node.run(1)
+        other.load = 700
+        node.run(2)
+        limits[processor] = node.limits(CPU)["starved"]
+    assert limits[1.0] < 500 and limits[0.3] == 1000
+
+
+def test_a_neighbour_keeps_the_quota_for_its_large_requests():
+    node = Node(cpu=1000)
+    web, other = serve(node, "web", 800, priority=100), serve(node, "other", load=1000)
+
+    def request():
+        web.queue_us += 30_000 * (node.steps % 40 == 0)
+
+    node.run(5, request)
+    assert 300 <= web.limits[CPU] <= 330, "its mean is 150"
+    assert other.limits[CPU] == 1000 - web.limits[CPU]
+
+
+@pytest.mark.parametrize(("priority", "gives"), [(0, True), (50, True), (51, False)])
+def test_a_job_gives_its_extra_at_once_unless_it_ranks_higher(priority, gives):
+    node = Node(cpu=1000)
+    web = serve(node, "web")
+    add_job(node, 800, priority)
+    web.load = 600
+    node.run(0.3 if gives else 3)
+    assert node.limits(CPU) == ({"web": 800, "job": 200} if gives else {"web": 200, "job": 800})
+    assert all(one["in_use"] for one in node.reports if one["workload_id"] == "job")
+
+
+def test_unused_cpu_is_taken_before_that_of_a_job():
+    node = Node(cpu=2200)
+    serve(node, "idle", 1400)
+    web = serve(node, "web")
+    add_job(node, 600)
+    web.load = 700
+    node.run(1)
+    assert node.limits(CPU) == {"idle": 600, "web": 1000, "job": 600}
+
+
+@pytest.mark.parametrize("late_comer", ["high", "low"])
+def test_if_the_demands_do_not_fit_the_higher_priority_is_in_time_within_a_second(late_comer):
+    node = Node(cpu=1000)
+    services = {"high": serve(node, "high", priority=100), "low": serve(node, "low")}
+    for name in sorted(services, key=lambda name: name == late_comer):
+        node.run(2)
+        services[name].load = 600
+    node.run(0.45)
+    assert not any(one.get("in_use") for one in node.reports)
+    node.run(0.55)
+    assert wait_ms(services["high"]) < 100
+    node.run(2)
+    assert rests(node)
+    assert node.limits(CPU) == pytest.approx({"high": 670, "low": 330}, abs=20)
+
+
+def test_the_lowest_priority_gives_first_and_keeps_its_baseline():
+    node = Node(cpu=1500)
+    for name, priority in (("low", 10), ("middle", 40)):
+        serve(node, name, 650, load=1000, priority=priority)
+    high = serve(node, "high")
+    node.run(1)
+    high.load = 750
+    node.run(4)
+    assert node.limits(CPU) == pytest.approx({"low": 200, "middle": 470, "high": 830}, abs=20)
+    assert node.limits(CPU)["low"] == 200
+
+
+def test_equals_share_evenly():
+    node = Node(cpu=1500)
+    for name in "abc":
+        serve(node, name, load=900)
+        node.run(2)
+    node.run(2)
+    assert rests(node)
+    assert list(node.limits(CPU).values()) == pytest.approx([500] * 3, abs=30)
+
+
+@pytest.mark.parametrize("roles", [(None, None), ("job", "service")])
+def test_only_a_service_with_a_new_permit_takes_cpu_that_is_in_use(roles):
+    node = Node(cpu=1000)
+    serve(node, "low", 800, load=1000, priority=0, role=roles[1])
+    serve(node, "high", load=600, priority=100, role=roles[0])
+    node.run(3)
+    assert not node.reports
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_demands_that_fit_are_all_met_and_the_limits_come_to_rest(seed):
+    chance, node = Random(seed), Node(cpu=1600)
+    parts = [chance.uniform(0.7, 1) for _ in range(chance.randint(2, 5))]
+    together = chance.uniform(0.6, 0.85) * 1600
+    services = [
+        serve(node, f"web-{number}", priority=chance.choice((25, 50, 100))) for number in range(len(parts))
+    ]
+    for service, part in zip(services, parts, strict=True):
+        node.run(chance.uniform(0.1, 1))
+        service.load = round(together * part / sum(parts))
+    node.run(3)
+    assert rests(node)
+    assert sum(node.limits(CPU).values()) <= 1600
+    assert all(one.limits[CPU] >= one.load and wait_ms(one) < 100 for one in services)
