@@ -119,6 +119,7 @@ def test_on_the_model_a_late_first_peak_names_the_switch():
 
 
 def test_on_the_model_a_service_that_got_none_is_told_why():
+    """With instant raises it is not late, because the watcher gives it its neighbour's unused preallocation."""
     with closing(Play(policy_manager={"instant": False})) as play:
         play.serve("first", 450, {"preallocate": "true", "priority": "90"}, load=0.02)
         web = play.service(cpu=200, labels={"preallocate": "true"})

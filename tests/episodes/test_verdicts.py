@@ -150,6 +150,7 @@ def test_help_is_doubted_when_a_relapse_shows_the_noise(play):
 
 
 def test_help_is_doubted_although_another_raise_was_judged_since(play):
+    """With instant raises there is no second action to judge, because the watcher raises a helped service."""
     play.spin(steady(play, labels={"instant": "false"}))
     for added_ms in (40, 150):  # in time at its limit, so each late sample gets one step
         play.added_ms = lambda added_ms=added_ms: added_ms if play.cpu("web") == 200 else 10
@@ -189,6 +190,7 @@ def test_one_that_is_late_throughout_is_not_advised_less(play):
 
 
 def test_a_raise_of_a_service_without_a_metric_is_told_by_its_throttling(play):
+    """With instant raises it has no episode, because the watcher raises it before it counts as late."""
     web = steady(play, 100, threshold_ms=None, labels={"class": "service", "instant": "false"})
     web.load = 0.8
     play.until(lambda: play.cpu("web") >= 800, 10)

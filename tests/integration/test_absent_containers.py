@@ -6,7 +6,7 @@ import pytest
 
 from schemas.limits import Limits
 from schemas.node import Deployment
-from tests.integration.marks import without_instant
+from tests.integration.marks import only_without_instant
 from tests.integration.status import needs, noted
 from tests.integration.vehicle import NODE
 
@@ -45,7 +45,7 @@ def test_holds_yield_to_preallocation_as_far_as_it_needs(queues):
     assert (is_held(car, "first"), is_held(car, "second")) == (False, True)
 
 
-@without_instant
+@only_without_instant("A service whose CPU the watcher raises does not ask for its headroom back.")
 def test_a_hold_yields_to_headroom(queues):
     car = queues()
     web = car.serve("web", 200, load=0.6)

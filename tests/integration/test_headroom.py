@@ -9,7 +9,7 @@ from schemas.limits import Limits
 from schemas.metrics import AppMetrics
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
-from tests.integration.marks import both_ways, without_instant
+from tests.integration.marks import both_ways, only_without_instant
 from tests.integration.vehicle import NODE
 
 CALM = 0.05
@@ -91,13 +91,14 @@ def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(queues,
     assert (peak(vehicle, app) == 0) == ready
 
 
-@without_instant
-def test_a_peak_that_ends_before_its_queue_is_measured_by_the_whole_episode(queues):
+@both_ways
+def test_a_peak_that_ends_before_its_queue_is_measured_by_the_whole_episode(queues, instant):
     vehicle = queues(8)
     app = vehicle.serve("app", load=CALM, threads=4)
     vehicle.wait(3)
     assert peak(vehicle, app, load=1.0, seconds=1) > 0
-    assert vehicle.cpu("app") > 2000 > vehicle.plan("app").peak_need > 900
+    assert vehicle.cpu("app") >= 2000 > vehicle.plan("app").peak_need > 900
+    assert instant or vehicle.cpu("app") > 2000
 
 
 def test_what_a_start_took_is_no_peak(queues):
@@ -119,7 +120,9 @@ def test_raises_that_did_not_help_leave_no_peak(queues):
 
 
 @pytest.mark.parametrize("overcommit", [1.0, 2.0])
-@without_instant
+@only_without_instant(
+    "The watcher moves the CPU from one peak to the next, so nobody is late or needs the advice."
+)
 def test_peaks_that_do_not_fit_together_take_turns_and_name_overcommit(queues, overcommit):
     vehicle = queues(resource_manager={"overcommit": {"cpu": overcommit}})
     services = [helped(vehicle, f"app-{rank}", 0.8, labels={"priority": rank}) for rank in ("100", "50", "0")]
@@ -228,8 +231,8 @@ def test_the_stored_peaks_are_few_and_a_lower_one_outlives_a_higher():
     assert kept.peak_need == pytest.approx(5000, rel=0.1)
 
 
-@without_instant
-def test_services_that_search_at_once_take_nothing_from_each_other(queues):
+@both_ways
+def test_services_that_search_at_once_take_nothing_from_each_other(queues, instant):
     vehicle = queues()
     services = [
         vehicle.serve(f"app-{number}", 80, load=0.02, seed=number, sample_s=0.1 + number / 20)
@@ -238,8 +241,11 @@ def test_services_that_search_at_once_take_nothing_from_each_other(queues):
     vehicle.wait(4)
     for one in services:
         one.load = 0.2
-    vehicle.wait(1.5)
-    assert [vehicle.changes(name)[:2] for name in vehicle.runtime.services] == [[160, 450]] * 4
+    seen = [[vehicle.cpu(name) for name in vehicle.runtime.services] for _ in vehicle.run(1.5)]
+    for limits in zip(*seen, strict=True):
+        enough = [limit > 200 for limit in limits]
+        assert enough[-1] and enough == sorted(enough), limits
+    assert instant or [vehicle.changes(name)[:2] for name in vehicle.runtime.services] == [[160, 450]] * 4
 
 
 def test_two_services_that_work_off_a_queue_do_not_pull_at_each_other(queues):

@@ -9,7 +9,7 @@ from schemas.metrics import AppMetrics, Strain
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.fixtures.simulated import Fault
-from tests.integration.marks import both_ways, without_instant
+from tests.integration.marks import both_ways, only_without_instant
 from tests.integration.queues import Service
 from tests.integration.vehicle import NODE
 
@@ -179,7 +179,7 @@ def test_a_limit_follows_a_rising_load_before_the_application_is_late_again(queu
     assert (app.late_s(since), vehicle.cpu("app") > 700) == (0, True)
 
 
-@without_instant
+@only_without_instant("The watcher raises a service that more CPU has helped whenever it is throttled.")
 def test_an_application_that_is_in_time_and_soaks_up_cpu_is_not_followed(node):
     vehicle = node()
     vehicle.add("app", 100, needs=150, latency_ms="300")
@@ -223,15 +223,16 @@ def test_an_oom_kill_overrides_giving_up(node):
     assert vehicle.changes("app", "memory_limit") == [200, 100, 200]
 
 
-@without_instant
-def test_memory_that_is_in_use_is_not_taken_for_a_higher_priority(node):
+@both_ways
+def test_memory_that_is_in_use_is_not_taken_for_a_higher_priority(node, instant):
     vehicle = node(policy=[{"memory_percent": 80}])
     for name, priority in (("job-low", "0"), ("job-high", "100")):
         vehicle.add(name, 100, 1200, needs=5, priority=priority)
     for name, memory in (("job-low", 1100), ("job-low", 1600), ("job-high", 1100)):
         vehicle.need(name, memory=memory)
-        vehicle.wait(5)
-    assert vehicle.changes("job-low", "memory_limit")[:2] == [2400, 1632]
+        lowest = min(vehicle.memory("job-low") for _ in vehicle.run(5, 0.25))
+    assert lowest > 1600
+    assert instant or vehicle.changes("job-low", "memory_limit")[:2] == [2400, 1632]
 
 
 @pytest.mark.parametrize(("sleeper", "lends"), [(600, True), (800, False)])
@@ -278,15 +279,15 @@ def test_the_labels_and_the_pause_of_a_dependency_hold(queues, labels, most):
     assert vehicle.cpu("tiles") == most
 
 
-@without_instant
-def test_a_dependency_that_two_callers_share_is_raised_once(queues):
+@both_ways
+def test_a_dependency_that_two_callers_share_is_raised_once(queues, instant):
     vehicle = queues()
     vehicle.latency["other"] = 900
     vehicle.serve("other", load=0.02, labels={"depends_on": "tiles"})
     chain(vehicle, {"depends_on": "tiles"})
-    assert vehicle.changes("tiles") == [200, 1000]
-    vehicle.wait(70)
-    assert min(vehicle.changes("tiles")[1:]) > 400, "the caller that stays late does not undo what the other needs"
+    assert vehicle.changes("tiles") == ([200] if instant else [200, 1000])
+    lowest = min(vehicle.cpu("tiles") for _ in vehicle.run(70))
+    assert lowest > 400, "the caller that stays late does not undo what the other needs"
 
 
 def test_an_unknown_dependency_is_told_and_the_throttled_container_is_named(queues):

@@ -10,13 +10,14 @@ from components.policy_manager.allocation.preallocation import RAISES_AT_ONCE
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType
+from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import Parent
 from schemas.performance import PerfEffect
 from schemas.resources import ResourceState, ValidateReply, ValidateRequest
 from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus
-from tests.integration.marks import both_ways, without_instant
+from tests.integration.marks import both_ways, only_without_instant
 from tests.integration.queues import QueueVehicle
 from tests.integration.vehicle import NODE
 
@@ -247,7 +248,8 @@ def test_memory_that_grows_beside_holders_is_raised_in_time(full, instant):
         use(full, "grows", used := 64 + 15 * step)
         assert used < full.memory("grows")
         full.wait(0.5)
-    assert fits(full) and (instant or full.memory("grows") == 512)
+    assert fits(full) and full.memory("grows") <= 512
+    assert instant or full.memory("grows") == 512, "neighbours give to the watcher only for the need"
 
 
 @pytest.mark.parametrize(("cpu", "labels"), [(200, {}), (200, {"cpu_max": "700m"}), (400, {})])
@@ -384,13 +386,13 @@ def test_overcommit_lets_more_targets_fit(make):
     assert [car.cpu(name) for name in "abcd"] == [800] * 4
 
 
-@without_instant
-def test_a_service_that_got_none_is_raised_to_its_target_in_one_step(full):
+@both_ways
+def test_a_service_that_got_none_is_raised_to_its_target_in_one_step(full, instant):
     full.serve("late", 100, {"priority": "0", **ON}, load=0.02)
     full.wait(3)
     full.runtime.services["late"].load = 0.25
-    full.wait(3)
-    assert full.changes("late")[0] == 400, full.history()
+    full.until(lambda: full.cpu("late") >= 400, 3)
+    assert instant or full.changes("late")[0] == 400, full.history()
 
 
 def test_the_search_of_one_service_does_not_make_a_busy_neighbour_late(make):
@@ -413,7 +415,7 @@ def test_a_raise_that_ends_after_the_switch_is_off_is_taken_back_too(make):
     assert car.changes("web") == [800, 200] and limits(car, "web") == (200, 256), car.history()
 
 
-@without_instant
+@only_without_instant("The watcher takes preallocation at the moment of need, so no room is made ahead of it.")
 def test_preallocation_makes_room_before_fast_growth_needs_its_raise(full):
     add(full, "grows", 100, 400, **{"class": "service"})
     full.wait(7)
@@ -439,8 +441,8 @@ def test_one_large_allocation_is_no_leak_although_several_samples_see_it_grow(ca
     assert not any(one.attention for one in car.all(WorkloadDemand))
 
 
-@without_instant
-def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make):
+@both_ways
+def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make, instant):
     car = make()
     for name, memory, priority in (("a", 800, "90"), ("b", 800, "90"), ("grows", 400, "10")):
         add(car, name, 200, memory, priority=priority, **ON)
@@ -450,8 +452,10 @@ def test_room_for_fast_growth_is_not_taken_from_the_workload_that_grows(make):
     for share in (0.3, 0.7):
         use(car, "grows", round(share * remainder))
         car.wait(1)
-    assert not car.actions("grows", began) and car.memory("grows") == remainder, car.history()
-    assert {one.cause.for_workload for one in car.actions("b", began)} == {"grows"}
+    assert not car.actions("grows", began) and car.memory("grows") >= remainder, car.history()
+    lowered = car.all(InstantChange) if instant else [one.cause for one in car.actions("b", began)]
+    assert {one.for_workload for one in lowered if one.for_workload} == {"grows"}
+    assert instant or car.memory("grows") == remainder
 
 
 def test_a_stopped_workload_loses_its_preallocation_first_whatever_its_priority(make):

@@ -214,7 +214,7 @@ def test_a_camera_with_a_label_is_helped_by_bare_frame_rates_and_hears_what_is_d
 
 def test_a_job_that_is_killed_and_gone_gives_an_event_and_needs_attention(bench, box):
     since = bench.client.mark()
-    options = ["--rm", "--label", "piriscale.latency-ms=30", "--label", "piriscale.instant=false"]
+    options = ["--rm", "--label", "piriscale.latency-ms=30", "--label", "piriscale.memory-max=16Mi"]
     job = box(
         "killed-job-1",
         "sh",
