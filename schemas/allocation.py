@@ -1,10 +1,15 @@
 """What PolicyManager plans for a workload."""
 
+from typing import Final
+
 from pydantic import Field
 
 from schemas.diagnosis import Diagnoses
 from schemas.limits import Amount, Limits
 from schemas.message import Count, Frozen, Message, Name, Text
+from schemas.metrics import Measure
+
+_TIMES: Final = (("s", 1), ("min", 60), ("h", 3600))
 
 
 class PullpiriPolicy(Frozen):
@@ -13,6 +18,39 @@ class PullpiriPolicy(Frozen):
     name: Text = Field(description="the name of the Policy")
     workload_id: Name = Field(description="a container of that package")
     cpu_percent: Count | None = Field(None, description="the threshold; absent: no listed file shows this Policy")
+
+
+class Leak(Frozen):
+    """A likely memory leak: the usage between the workload's peaks has grown steadily."""
+
+    mib_per_s: Measure = Field(description="the sustained growth, MiB per second")
+    from_mib: Count = Field(description="the usage when the growth began, MiB")
+    to_mib: Count = Field(description="the usage that it has reached, MiB")
+    maximum: Count | None = Field(
+        None, description="the highest limit that it can get, MiB; absent: it is not growing towards one"
+    )
+    killed: bool | None = Field(None, description="true: an OOM kill has ended the growth")
+
+    @property
+    def seconds_left(self) -> float | None:
+        """The time until it reaches its maximum at this rate; None: it is not growing towards one."""
+        return max(0, self.maximum - self.to_mib) / self.mib_per_s if self.maximum and self.mib_per_s else None
+
+    @property
+    def evidence(self) -> str:
+        """Its growth in words, and what came or will come of it."""
+        per_s = self.mib_per_s
+        unit, seconds = next((one for one in _TIMES if per_s * one[1] >= 0.95), _TIMES[-1])
+        rate = f"{per_s * seconds:.0f}" if per_s * seconds >= 10 else f"{per_s * seconds:.2g}"
+        text = f"it grew by {rate} MiB/{unit}, from {self.from_mib}Mi to {self.to_mib}Mi"
+        if (left_s := self.seconds_left) is None:
+            return f"{text}, where it was killed" if self.killed else text
+        unit, seconds = next((one for one in reversed(_TIMES) if left_s >= 2 * one[1]), _TIMES[0])
+        left = f"{max(1, left_s / seconds):.0f} {unit}"
+        return f"{text}, and will reach its maximum of {self.maximum}Mi in about {left}"
+
+    def __str__(self) -> str:
+        return f"likely a memory leak: {self.evidence}"
 
 
 class WorkloadDemand(Message):
@@ -67,3 +105,4 @@ class WorkloadDemand(Message):
     outgrown_memory: Count | None = Field(
         None, description="the memory limit that it was created with, MiB, if its steady usage is above that"
     )
+    leak: Leak | None = Field(None, description="its likely memory leak; `attention` has the same in words")

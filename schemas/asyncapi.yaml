@@ -4830,6 +4830,36 @@ components:
       - action_id
       - ts
       type: object
+    Leak:
+      description: 'A likely memory leak: the usage between the workload''s peaks has grown steadily.'
+      properties:
+        mib_per_s:
+          description: the sustained growth, MiB per second
+          minimum: 0
+          type: number
+        from_mib:
+          description: the usage when the growth began, MiB
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        to_mib:
+          description: the usage that it has reached, MiB
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        maximum:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the highest limit that it can get, MiB; absent: it is not growing towards one'
+        killed:
+          type: boolean
+          description: 'true: an OOM kill has ended the growth'
+      required:
+      - mib_per_s
+      - from_mib
+      - to_mib
+      type: object
     Limits:
       additionalProperties: false
       description: Limits of one container. In `target` and `desired`, an absent limit is not requested. In `actual`,
@@ -7727,6 +7757,10 @@ components:
           minimum: 0
           type: integer
           description: the memory limit that it was created with, MiB, if its steady usage is above that
+        leak:
+          description: its likely memory leak; `attention` has the same in words
+          allOf:
+          - $ref: '#/components/schemas/Leak'
       type: object
       required:
       - priority

@@ -231,6 +231,7 @@ class State:
             overcommitted=node.overcommitted,
             paused=None if pause is None else str(pause),
             usage=usage,
+            memory_floor=workload.memory_floor,
             memory_peak=max((peak for peak in peaks if peak is not None), default=None),
             run_peak=self.sizing.run_peak(workload.node, workload.name),
             margin_mib=self.settings.node_agent.memory_margin_mib,

@@ -80,6 +80,15 @@ groups:
             {{ with printf `piriscale_extra_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}no{{ end }} extra memory.
           runbook: components/docs/observing.md#alerts
 
+      - alert: PiriscaleLeakNearsMaximum
+        expr: piriscale_leak_remaining_seconds < 6 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} probably leaks, and will be killed"
+          description: At its present rate, it reaches its memory maximum in about {{ $value | humanizeDuration }}.
+          runbook: components/docs/observing.md#alerts
+
       - alert: PiriscaleOomKills
         expr: >-
           (

@@ -207,8 +207,7 @@ def test_a_leak_gets_four_times_its_memory_and_is_told_with_its_rate(node, insta
     vehicle = leak(node(), 20)
     assert (vehicle.changes("job", "memory_limit"), vehicle.changes("job")) == ([] if instant else [128, 256], [])
     assert vehicle.memory("job") == 256
-    # With the watcher there are no fast samples, so the last one comes after the growth has ended.
-    assert f"likely a memory leak: it grew by {19 if instant else 20} MiB/s" in vehicle.plan("job").attention
+    assert "likely a memory leak: it grew by 20 MiB/s" in vehicle.plan("job").attention
     assert reasons(vehicle)[-1] is Reason.AT_MAXIMUM
 
 

@@ -23,6 +23,7 @@ CAPPED, DRIFTING, SCALED = "sim-1", "sim-2", "sim-3"
 WITHOUT_SAMPLES = {
     "piriscale_certificate_expires_timestamp_seconds",
     "piriscale_workload_needs_attention",
+    "piriscale_leak_remaining_seconds",
     "piriscale_outgrown_memory_bytes",
 }
 """There is no certificate here, no leak, and no workload above its created limit."""

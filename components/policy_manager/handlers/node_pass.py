@@ -23,6 +23,7 @@ from components.policy_manager.rules import (
     control_law,
     early_return,
     episodes,
+    leak,
     memory_growth,
     preallocation,
     spare,
@@ -51,9 +52,8 @@ _RULES: Final = (
     verdict.reconsider,
     control_law.remember_peaks,
     control_law.next_need,
-    memory_growth.record_preallocated_growth,
     memory_growth.end_trial,
-    memory_growth.forget_growth,
+    leak.judge,
     spare.release,
     spare.step_back,
     early_return.release,
@@ -144,6 +144,10 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
         facts = replace(facts, record=record)
     if facts.record != before:
         work.edit(workload, facts.record)
+    if (growth := facts.record.growth) or before.growth:
+        state.sizing.note_leak(
+            workload.node, workload.name, leaks=bool(growth), killed=bool(growth and growth.killed)
+        )
     return facts
 
 

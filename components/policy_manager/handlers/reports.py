@@ -92,6 +92,8 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
             _note_outgrowth(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
             _note_fast_growth(state, workload, sample, work.at)
+            if workload.watched and sample.limits.memory_limit:
+                workload.memory_floor.add(sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
             if (unseen := unseen_in(sample)) is not None:
                 workload.unseen = unseen

@@ -12,6 +12,7 @@ from components.policy_manager.inputs.headroom import Headroom
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Account, Episode, Record
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.cpu_estimate import Interval
+from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas.allocation import PullpiriPolicy
 from schemas.limits import CPU, KERNEL_CPU_SHARES
@@ -61,6 +62,7 @@ class Facts:
     paused: str | None = None
     """The pause that stops automatic scaling here, in words."""
     usage: Usage = field(default_factory=Usage)
+    memory_floor: MemoryFloor = field(default_factory=MemoryFloor)
     memory_peak: int | None = None
     """The most memory that the workload is known to have used in MiB, including its starts."""
     run_peak: int | None = None

@@ -17,10 +17,6 @@ from schemas.enums import CauseType
 CPU_LIMIT: Final = "cpu_limit"
 MEMORY_LIMIT: Final = "memory_limit"
 WEIGHT: Final = "cpu_shares"
-LEAK_AFTER: Final = 3
-"""A workload that ran short of memory under this many successive limits probably has a leak."""
-SUDDEN_S: Final = 0.5
-"""Growth within preallocated memory that ends this soon is a single large allocation, and not a leak."""
 LONG_AGO: Final = -1e12
 """The time of something that has never happened. JSON cannot store minus infinity."""
 UNTIL_NEXT_RAISE: Final = -LONG_AGO
@@ -164,22 +160,16 @@ class Episode:
 
 @dataclass(frozen=True, kw_only=True)
 class Growth:
-    """The history of a workload that ran short of memory under one limit after another."""
+    """A likely leak: a time in which the memory usage between its peaks grew steadily."""
 
     first_at: float
     first_mib: int
     last_at: float
     last_mib: int
-    limits: tuple[int, ...]
-    """The limits under which memory ran short. Within preallocated memory, these are levels of usage instead."""
-    leak_from_mib: int = 0
-    """Growth within preallocated memory reaches no limit. It counts as a leak only from this usage on."""
-
-    @property
-    def leaks(self) -> bool:
-        """Whether the growth is a likely leak."""
-        sudden = self.leak_from_mib and self.last_at - self.first_at < SUDDEN_S
-        return len(self.limits) >= LEAK_AFTER and self.last_mib >= self.leak_from_mib and not sudden
+    mib_per_s: float
+    goes_on: bool = False
+    killed: bool = False
+    """Whether an OOM kill at `last_mib` has ended it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -296,6 +286,7 @@ class Record:
             cpu_unproven=self.cpu_unproven,
             starvation=self.starvation,
             killed_at_mib=self.killed_at_mib,
+            growth=self.growth,
             pending_event_id=self.pending_event_id,
             recovered_at=now,
             generation=self.generation,

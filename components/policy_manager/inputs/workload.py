@@ -10,6 +10,7 @@ from components.common.settings import PolicySettings
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement import tuning
+from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas._capacity import allocation
 from schemas.diagnosis import Diagnosis
@@ -81,6 +82,7 @@ class Workload:
     """The kinds of shortage for which the node's kernel has no counter."""
     usage: Usage | None = None
     """The usage history. It is kept only once the workload has been `involved`, or was throttled as a service."""
+    memory_floor: MemoryFloor = field(default_factory=MemoryFloor)
     foreign: dict[str, Foreign] = field(default_factory=dict)
     """The open actions of other senders, by action id."""
     refusals: dict[str, Refused] = field(default_factory=dict)
@@ -167,7 +169,7 @@ class Workload:
         unaccounted = self.reported and self.reported.off_baseline - record.accounts.keys()
         instant = self.reported.instant.items() if self.reported else ()
         changed |= any(name in record.accounts and record.accounts[name].given != limit for name, limit in instant)
-        return bool(changed or record.growth or unaccounted or self._has_open_work)
+        return bool(changed or self.memory_floor.rises_for_long or unaccounted or self._has_open_work)
 
     def awaits_run(self, now: float) -> bool:
         """Whether its container is stopped or gone, and time changes nothing for it until its next run."""
@@ -186,6 +188,7 @@ class Workload:
             or record.pending_event_id
             or record.results
             or record.headroom
+            or record.growth
             or record.boost_until > LONG_AGO
         )
         has_standing_rule = (

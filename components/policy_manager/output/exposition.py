@@ -90,11 +90,22 @@ def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metr
     text = "The memory limit that a workload was created with, bytes; only while its steady usage is above that"
     outgrown = (((one.node, one.name), one.outgrown_mib * BYTES_PER_MIB) for one in running if one.outgrown_mib)
     yield gauges("piriscale_outgrown_memory_bytes", text, _WORKLOAD, outgrown)
+    yield from _leaks(nodes)
     paused = sum(pause.paused for pause in pauses)
     yield GaugeMetricFamily("piriscale_policy_pauses", "Pauses of automatic scaling in force", paused)
     text = "Actions of the policies that have not ended"
     yield GaugeMetricFamily("piriscale_policy_open_actions", text, sum(len(one.actions) for one in workloads))
     yield from _parts_of_limits(nodes, running)
+
+
+def _leaks(nodes: Mapping[str, Node]) -> Iterator[Metric]:
+    """The forecast for each likely leak that goes on."""
+    plans = (one for node in nodes.values() for one in node.demands.values())
+    left = (((one.node, one.workload_id), one.leak.seconds_left) for one in plans if one.leak)
+    text = "Time until a likely leak reaches the workload's memory maximum, seconds; only while it grows"
+    yield gauges(
+        "piriscale_leak_remaining_seconds", text, _WORKLOAD, ((key, s) for key, s in left if s is not None)
+    )
 
 
 def _parts_of_limits(nodes: Mapping[str, Node], running: list[Workload]) -> Iterator[Metric]:

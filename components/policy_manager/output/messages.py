@@ -11,14 +11,15 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.control_law import phase_of
-from components.policy_manager.rules.demand import baseline_in_mode
+from components.policy_manager.rules.demand import baseline_in_mode, ceiling
 from components.policy_manager.rules.preallocation import target
-from schemas.allocation import WorkloadDemand
+from schemas.allocation import Leak, WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
 from schemas.limits import KINDS, ROOMS, Limits, amount_of
 from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome, RaiseVerdict
 from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
+from schemas.units import LARGEST_QUANTITY
 
 FREED_WITHIN_S: Final = 3.0
 """How long a raise waits for other workloads' limits to be lowered, so that their capacity becomes free."""
@@ -179,6 +180,20 @@ def demand_of(
         unmet=Limits.model_validate(plan.unmet) if plan.unmet else None,
         not_preallocated=_why_not_preallocated(plan),
         outgrown_memory=plan.workload.outgrown_mib,
+        leak=_leak(facts),
+    )
+
+
+def _leak(facts: Facts) -> Leak | None:
+    if (growth := facts.record.growth) is None or MEMORY_LIMIT not in facts.limits:
+        return None
+    maximum = ceiling(facts, MEMORY_LIMIT).limit
+    return Leak(
+        mib_per_s=float(f"{max(0, growth.mib_per_s):.3g}"),
+        from_mib=growth.first_mib,
+        to_mib=growth.last_mib,
+        maximum=maximum if growth.goes_on and growth.last_mib < maximum < LARGEST_QUANTITY else None,
+        killed=growth.killed or None,
     )
 
 
@@ -315,16 +330,8 @@ def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
 
 def _application_faults(plan: Plan) -> Iterable[str]:
     """The signs that the application itself needs repair: a memory leak, or a hang."""
-    growth = plan.facts.record.growth
-    if growth is not None and growth.leaks and MEMORY_LIMIT in plan.facts.limits:
-        rate = (growth.last_mib - growth.first_mib) / max(growth.last_at - growth.first_at, 0.1)
-        per = f"{rate:.0f} MiB/s" if rate >= 1 else f"{rate * 60:.1f} MiB/min"
-        ahead = "within its preallocation" if plan.facts.is_preallocated(MEMORY_LIMIT) else "beyond its baseline"
-        how = ahead if growth.leak_from_mib else f"through {len(growth.limits) - 1} raises"
-        yield (
-            f"likely a memory leak: it grew by {per}, from {growth.first_mib}Mi to {growth.last_mib}Mi, {how}. "
-            "Mend the application, or create it with more memory"
-        )
+    if leak := _leak(plan.facts):
+        yield f"{leak}. Mend the application: more memory would only delay a kill"
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
 

@@ -4,5 +4,5 @@
 `startup`, `spare` and `verdict` correct a need over time. `demand` turns the need into a limit within its bounds.
 
 `instant` bounds and follows the agent's own raises, `preallocation` sets the target of preallocated limits, and
- `starvation` protects background jobs.
+`starvation` protects background jobs. `leak` only reports, and changes no limit.
 """

@@ -75,7 +75,7 @@ def degraded(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> D
     if left_s > 0 and not _measured_under(facts.limits, event) and not memory_ran_out(facts, event):
         return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
     found = findings(facts, event)
-    record = verdict.while_late(replace(facts, record=_record_findings(facts, event, found)), previous)
+    record = verdict.while_late(replace(facts, record=_record_findings(facts, found)), previous)
     return _answer(replace(facts, record=record), event, found)
 
 
@@ -87,21 +87,14 @@ def _is_lending(facts: Facts) -> bool:
     )
 
 
-def _record_findings(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Record:
+def _record_findings(facts: Facts, found: Mapping[str, Finding]) -> Record:
     """The record with the limits that are short. An unmet need for any other limit is dropped."""
     short = frozenset(name for name, finding in found.items() if finding.short)
     diagnoses = tuple(found[name].diagnosis(name) for name in sorted(short))
     record = facts.record.with_episode(short=short, diagnoses=diagnoses)
     # An event may be based on a single sample. So the CPU need also stays if the recent samples show a shortage.
     still_needed = short | {CPU_LIMIT} if facts.cpu_short else short
-    record = _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in still_needed})
-    if (
-        MEMORY_LIMIT in short
-        and found[MEMORY_LIMIT].bottleneck is not Bottleneck.PAGE_CACHE
-        and not _node_follows_growth(facts, event, found)
-    ):
-        record = memory_growth.record_growth(facts, record, event)
-    return record
+    return _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in still_needed})
 
 
 def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Decision:
@@ -251,8 +244,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         )
         account = _with_preallocation(facts, name, account, cause)
         record = record.with_accounts(**{name: account})
-    shrinks = record.growth is not None and 0 < target.get(MEMORY_LIMIT, 0) < record.growth.limits[-1]
-    record = replace(record, ended_at=facts.now, generation=generation, growth=None if shrinks else record.growth)
+    record = replace(record, ended_at=facts.now, generation=generation)
     if cause.type is CauseType.LEND and CPU_LIMIT in target and facts.borrows:
         return replace(record, borrowed_at=facts.now)
     if cause.type is not CauseType.PERF:

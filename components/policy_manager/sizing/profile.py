@@ -42,6 +42,8 @@ class Window:
     kills: int = 0
     killed_at_limit: int = 0
     """The highest memory limit at which a process was OOM-killed. Releases before 0.5.0 did not store it."""
+    leak_killed: bool = False
+    """Whether a likely leak ended in an OOM kill."""
     cpu_held: int = 0
     """The highest CPU need that was only estimated, because the container was throttled."""
     cpu_cured: int = 0
@@ -139,6 +141,8 @@ class Profile:
     leak_mib: int = 0
     leak_s: int = 0
     """Memory that cannot be reclaimed grew steadily by `leak_mib` in a run of this length."""
+    leaks: bool = False
+    """Whether PolicyManager reports a likely leak at present. It needs more evidence than `leak_mib` does."""
     cache_grows: bool = False
     runtime_id: str = ""
     started_at: int = 0

@@ -172,6 +172,15 @@ class Sizing:
             record.background, record.max_memory_factor = background, max_memory_factor
             self._changed((node, workload))
 
+    def note_leak(self, node: str, workload: str, *, leaks: bool, killed: bool) -> None:
+        """Note whether a workload is reported to leak, and whether an OOM kill has ended that leak."""
+        if (record := self._records.get((node, workload))) is None:
+            return
+        window = record.usage.windows[-1]
+        if record.leaks != leaks or killed > window.leak_killed:
+            record.leaks, window.leak_killed = leaks, window.leak_killed or killed
+            self._changed((node, workload))
+
     def follow(self, plans: Iterable[WorkloadDemand]) -> None:
         """Take the baselines of these plans. After a lost journal, only they tell own limits from raised ones."""
         for plan in plans:

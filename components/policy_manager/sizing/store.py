@@ -22,6 +22,7 @@ MIGRATIONS: Final = (
     "SELECT 1",  # and `killed_at_limit`, `shared_memory`, `shm_full`, `died_of_sigbus`
     "SELECT 1",  # and `heap`, `deployment`, `background`
     "SELECT 1",  # and `max_memory_factor`
+    "SELECT 1",  # and `leaks`, `leak_killed`
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
 PROFILE: Final = TypeAdapter(Profile)

@@ -91,6 +91,18 @@ _MIGRATIONS: Final = (
     "",
     # Records note a CPU raise that has not proved its use. Earlier raises count as proved.
     "",
+    # A record's growth is now always a likely leak, and has its rate. Other growth is measured anew.
+    """
+    UPDATE record SET body = CASE
+        WHEN json_array_length(body, '$.growth.limits') >= 3
+            AND json_extract(body, '$.growth.last_mib') >= ifnull(json_extract(body, '$.growth.leak_from_mib'), 0)
+            AND json_extract(body, '$.growth.last_at') - json_extract(body, '$.growth.first_at') >= 0.5
+        THEN json_set(json_remove(body, '$.growth.limits', '$.growth.leak_from_mib'), '$.growth.mib_per_s',
+            1.0 * (json_extract(body, '$.growth.last_mib') - json_extract(body, '$.growth.first_mib'))
+            / (json_extract(body, '$.growth.last_at') - json_extract(body, '$.growth.first_at')))
+        ELSE json_remove(body, '$.growth') END
+    WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.growth') = 'object' END;
+    """,
 )
 _RECORD: Final = TypeAdapter(Record)
 

@@ -188,6 +188,23 @@ tests:
               description: It probably leaks memory, or a limit is refused again and again. It has 192MiB extra memory.
               runbook: components/docs/observing.md#alerts
 
+  - name: a leak nears its maximum
+    interval: 1m
+    input_series:
+      - series: 'piriscale_leak_remaining_seconds{node="hpc-1",workload="nav"}'
+        values: 36000x2 18000x3
+    alert_rule_test:
+      - alertname: PiriscaleLeakNearsMaximum
+        eval_time: 2m
+      - alertname: PiriscaleLeakNearsMaximum
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav}
+            exp_annotations:
+              summary: nav on hpc-1 probably leaks, and will be killed
+              description: At its present rate, it reaches its memory maximum in about 5h 0m 0s.
+              runbook: components/docs/observing.md#alerts
+
   - name: OOM kills
     interval: 1m
     input_series:

@@ -166,3 +166,13 @@ def test_renamed_fields_are_read_and_written_under_their_stored_keys():
     record = _RECORD.validate_json(json.dumps(stored))
     assert (record.pending_event_id, record.accounts["cpu_limit"].steady_usage_mib) == ("event", 30)
     assert json.loads(_RECORD.dump_json(record, by_alias=True, exclude_defaults=True)) == stored
+
+
+@pytest.mark.parametrize(("limits", "rate"), [([128, 256, 512], 2), ([512], None)])
+def test_a_leak_of_version_13_is_still_reported(tmp_path, limits, rate):
+    growth = {"first_at": 0.0, "first_mib": 20, "last_at": 40.0, "last_mib": 100, "limits": limits}
+    record = {"accounts": {"memory_limit": {"own": 128, "given": 512, "need": 512}}, "growth": growth}
+    driver = opened(tmp_path, 13, {"record": ("hpc-1", "nav", record), "clock": (1, 200.0, NOW_MS, 0)}, 1000)
+    driver.wait(3)
+    plan = driver.retained["scaling/demand/hpc-1/nav"]
+    assert (plan.baseline.memory_limit, plan.leak and plan.leak.mib_per_s) == (128, rate)

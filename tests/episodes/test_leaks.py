@@ -1,0 +1,118 @@
+"""A leak is named with its true rate and a forecast, and nobody advises feeding it. On a simulated clock."""
+
+import math
+import re
+
+import pytest
+
+from components.policy_manager.measurement.memory_floor import POINTS_MAX, MemoryFloor
+from schemas.allocation import WorkloadDemand
+from schemas.limits import Amount
+from schemas.metrics import ContainerUse
+from tests.episodes.test_rescues import metric
+from tests.integration.status import needs
+from tests.integration.test_instant import SmallNode
+from tests.integration.vehicle import NODE
+
+GAUGE = "piriscale_leak_remaining_seconds"
+HOUR_S = 3600
+
+
+def play(car, seconds, step_s=0.25, **mib_at):
+    """Each named container uses what its function says for the seconds since this call."""
+    began = car.seconds
+    for _ in car.run(seconds, step_s):
+        for name, usage in mib_at.items():
+            car.need(name, memory=min(car.memory(name), round(usage(car.seconds - began))))
+
+
+def leak_of(car, name="app"):
+    return car.plan(name) and car.plan(name).leak
+
+
+def kill(car):
+    car.runtime.oom_kill("app")
+    car.changed()
+    car.wait(1)
+    car.runtime.restart("app")
+    car.need("app", memory=8)
+    car.changed()
+    car.wait(5)
+
+
+@pytest.fixture
+def car():
+    one = SmallNode()
+    one.serve("app")
+    yield one
+    one.close()
+
+
+def test_the_rate_is_that_of_the_usage_between_peaks(car):
+    play(car, 205, app=lambda s: 10 + s + (30 if s % 20 > 17 else 0))
+    rates = [one.leak.mib_per_s for one in car.all(WorkloadDemand) if one.leak]
+    assert rates and all(0.85 <= rate <= 1.15 for rate in rates), rates
+    assert metric(car, GAUGE) == pytest.approx(256 - 215, abs=8)
+
+
+def test_a_peak_after_the_kill_does_not_renew_the_warning(car):
+    play(car, 245, app=lambda s: 10 + s)
+    kill(car)
+    told = "likely a memory leak: it grew by 1 MiB/s, from 10Mi to 256Mi, where it was killed"
+    assert str(leak_of(car)) == told
+    assert metric(car, GAUGE) == 0
+    play(car, 580, 1, app=lambda s: 8 + (25 * (s - 300) if 300 < s < 306 else 0))
+    assert str(leak_of(car)) == told
+    play(car, 30, app=lambda _: 8)
+    assert leak_of(car) is None
+
+
+def test_a_slow_peak_is_no_leak_once_it_is_freed_and_is_not_suspected_again(car):
+    play(car, 20, app=lambda s: 10 + 25 * s if s < 9 else 8)
+    assert leak_of(car) is None
+    car.said.clear()
+    play(car, 60, app=lambda s: 10 + 25 * (s % 20) if s % 20 < 9 else 8)
+    assert not any(one.leak for one in car.all(WorkloadDemand))
+
+
+def test_a_leak_that_begins_late_has_its_own_rate(car):
+    play(car, 600, 1, app=lambda _: 30)
+    play(car, 48, app=lambda s: 30 + 4 * s)
+    assert leak_of(car).mib_per_s == pytest.approx(4, rel=0.1)
+
+
+def test_recommend_names_a_killed_leak_and_keeps_its_limit_also_after_the_warning_has_ended(car):
+    play(car, 62, app=lambda s: 10 + 4 * s)
+    kill(car)
+    for seconds in (1, 700):
+        play(car, seconds, 4)
+        advice = car.retained[f"scaling/recommendation/{NODE}/app"]
+        assert advice.recommended.memory_limit == 64
+        assert "likely a memory leak" in advice.message
+    assert leak_of(car) is None
+
+
+def test_a_leak_of_10_mib_an_hour_is_forecast_beside_a_cache_that_warms_up_and_stays():
+    car = SmallNode(node_agent={"metrics_interval_s": 8}, monitoring={"stale_s": 60})
+    car.serve("app", "cache")
+    play(
+        car,
+        3 * HOUR_S,
+        8,
+        app=lambda s: 20 + 10 * s / HOUR_S + (12 if s % 600 < 30 else 0),
+        cache=lambda s: 10 + 110 * (1 - math.exp(-s / 900)),
+    )
+    assert not any(one.leak for one in car.all(WorkloadDemand, "cache"))
+    assert metric(car, GAUGE) / HOUR_S == pytest.approx((256 - 50) / 10, rel=0.08)
+    (text,) = (one for one in needs(car) if "leak" in one)
+    assert re.search("it grew by 10 MiB/h.* will reach its maximum of 256 MiB in about 2[01] h", text), text
+    assert len(car.all(WorkloadDemand, "app")) < 30, "a slow leak causes few messages and writes"
+    car.close()
+
+
+def test_the_floor_of_a_long_leak_stays_small_and_exact():
+    floor = MemoryFloor()
+    for minute in range(5 * 24 * 60):
+        floor.add(ContainerUse(workload_id="app", usage=Amount(memory=50 + minute // 6)), 60.0 * minute)
+    assert len(floor._points) <= POINTS_MAX
+    assert floor.rises[0].mib_per_s * HOUR_S == pytest.approx(10, rel=0.02)
