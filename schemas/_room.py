@@ -103,10 +103,13 @@ class Capacity:
         return Room(self.holdings[taker].limit + self.host - total, Bound.HOST, self.host)
 
     def holders(self, taker: str, room: Room) -> dict[str, int]:
-        """The other containers that hold most of the capacity of a bound, each with its amount."""
+        """The other containers that hold most of the capacity of a bound, each with its amount.
+
+        On the node, those that were raised most come first.
+        """
         if room.bound is Bound.MAXIMUM:
             return {}
-        held = _largest_first(self._inside(room.parent, room.size)) if room.parent else self._by_size
+        held = _largest_first(self._inside(room.parent, room.size)) if room.parent else self._on_node_by_raise
         return dict(islice(((key, taken) for key, taken in held if key != taker and taken), HOLDERS_NAMED))
 
     def having(self, limits: Mapping[str, int]) -> "Capacity":
@@ -152,14 +155,15 @@ class Capacity:
         return min(limit, used + math.ceil(self.margin_share * max(LEAST_USAGE_MARGIN, USAGE_MARGIN * used)))
 
     @cached_property
-    def _by_size(self) -> list[tuple[str, int]]:
+    def _on_node_by_raise(self) -> list[tuple[str, int]]:
         """The members of a parent that have no limits of their own would each show the parent's whole limit."""
         held, named = {}, set[str]()
         for key, one in sorted(self.holdings.items()):
             filled = {parent for parent, size in one.parents if size is not None and size <= one.limit}
             held[key] = 0 if filled & named else one.limit
             named |= filled
-        return _largest_first(held)
+        raised = {key: max(0, one.limit - (one.baseline or one.limit)) for key, one in self.holdings.items()}
+        return sorted(_largest_first(held), key=lambda one: -raised[one[0]])
 
 
 def taken_together(shares: Iterable[tuple[int, Parents]]) -> int:

@@ -4810,6 +4810,69 @@ components:
       - workload_id
       - before
       - after
+    InstantRefusal:
+      description: How far the agent can raise a limit, which bound stops it there, and who holds that capacity.
+      properties:
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the container's name; on input also its full id
+        runtime_id:
+          maxLength: 256
+          type: string
+          description: full container id
+        limit:
+          enum:
+          - cpu_limit
+          - memory_limit
+          type: string
+          description: ''
+        attainable:
+          description: the highest limit that it can get, in millicores or MiB
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        needed:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: set if it needs more than `attainable` already
+        bound:
+          description: MAXIMUM, PARENT, NODE, or HOST (real memory); later releases may add others
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+        size:
+          description: the capacity of that bound
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        parent:
+          maxLength: 256
+          type: string
+          description: 'with PARENT: its pod, unit or slice, as a path'
+        holders:
+          default: {}
+          description: who holds most of it, and how much
+          maxProperties: 16
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maximum: 9007199254740992
+              minimum: 0
+              type: integer
+          type: object
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'when it was refused, UTC epoch ms; absent: it has not asked'
+      required:
+      - workload_id
+      - runtime_id
+      - limit
+      - attainable
+      - bound
+      - size
+      type: object
     LastFailure:
       description: The last failed action of a workload.
       properties:
@@ -6114,6 +6177,23 @@ components:
           maxLength: 4096
           type: string
           description: 'why the watcher does not work; absent: it does'
+        refusals:
+          items:
+            $ref: '#/components/schemas/InstantRefusal'
+          maxItems: 50
+          type: array
+          description: 'the raises that it could not make in full during the last 10 s; absent: it does not say'
+        blocked:
+          items:
+            $ref: '#/components/schemas/InstantRefusal'
+          maxItems: 50
+          type: array
+          description: 'the limits that it could not raise at all; absent: none'
+        more_blocked:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: how many further ones `blocked` has no room for
       type: object
       required:
       - boot_id

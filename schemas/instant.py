@@ -1,6 +1,6 @@
 """Instant raises: the chain grants a permit in advance, and the agent applies it at the moment of need."""
 
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
@@ -9,6 +9,8 @@ from schemas.message import Count, Frozen, Message, Name, Text
 
 PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
+REFUSALS_MAX: Final = 50
+"""The most entries in each of a status's two lists of refusals."""
 
 
 class MemoryBounds(Frozen):
@@ -111,6 +113,21 @@ class Permit(Message):
     )
 
 
+class InstantRefusal(Frozen):
+    """How far the agent can raise a limit, which bound stops it there, and who holds that capacity."""
+
+    workload_id: Name
+    runtime_id: str = Field(max_length=256)
+    limit: Literal["cpu_limit", "memory_limit"]
+    attainable: Count = Field(description="the highest limit that it can get, in millicores or MiB")
+    needed: Count | None = Field(None, description="set if it needs more than `attainable` already")
+    bound: Name = Field(description="MAXIMUM, PARENT, NODE, or HOST (real memory); later releases may add others")
+    size: Count = Field(description="the capacity of that bound")
+    parent: str | None = Field(None, max_length=256, description="with PARENT: its pod, unit or slice, as a path")
+    holders: dict[Name, Count] = Field({}, max_length=16, description="who holds most of it, and how much")
+    ts: Count | None = Field(None, description="when it was refused, UTC epoch ms; absent: it has not asked")
+
+
 class PermitStatus(Message):
     """The part of its permit that an agent applies now. It answers a permit, and follows each change."""
 
@@ -124,6 +141,15 @@ class PermitStatus(Message):
     covers_starts: bool | None = Field(None, description="true: it also applies to runs that begin later")
     expired: bool = Field(False, description="the permit was not renewed in time")
     problem: Text | None = Field(None, description="why the watcher does not work; absent: it does")
+    refusals: tuple[InstantRefusal, ...] | None = Field(
+        None,
+        max_length=REFUSALS_MAX,
+        description="the raises that it could not make in full during the last 10 s; absent: it does not say",
+    )
+    blocked: tuple[InstantRefusal, ...] | None = Field(
+        None, max_length=REFUSALS_MAX, description="the limits that it could not raise at all; absent: none"
+    )
+    more_blocked: Count | None = Field(None, description="how many further ones `blocked` has no room for")
 
 
 class InstantChange(Message):

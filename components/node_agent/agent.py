@@ -24,7 +24,7 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
 from components.node_agent.permit.store import PermitStore
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherMeasured
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherMeasured, WatcherRefused
 from components.node_agent.permit.validity import RENEWERS
 from components.node_agent.runtime import (
     Container,
@@ -164,6 +164,7 @@ class NodeAgent(Component):
             self._reporter.carries_over = self._permits.carries_over
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
+            self.handlers[WatcherRefused] = self._permits.on_refusal
             self.handlers[WatcherMeasured] = self._measured
             self.handlers[WatcherHealth] = self._permits.on_health
 

@@ -194,6 +194,7 @@ def test_a_node_is_not_called_full_beside_an_unused_raise(drive, other_uses, ful
     assert car.peak("other", 180, 200)
     car.need("other", memory=other_uses)
     car.wait(4)
+    assert car.peak("app", 100, 200) != full
     assert ("the node was full: other held 192 MiB" in killed(drive, car, 64)) == full
 
 

@@ -1,7 +1,7 @@
 """A node's real watcher and pool on the simulated kernel."""
 
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
 from components.node_agent.watcher.plan import CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
@@ -62,7 +62,7 @@ class WatcherProcess:
     def __init__(self, kernel, instant):
         self._kernel, self._world, self._instant = kernel, kernel.world, instant
         self._files = SharedMemory()
-        self._watcher, self._is_wanted = None, False
+        self._watcher, self._own_pool, self._is_wanted = None, None, False
         self.dies = None
         """Whether it is killed "before" or "after" its next write to a cgroup; None: it is not."""
 
@@ -87,7 +87,8 @@ class WatcherProcess:
 
     def _start(self):
         if self._is_wanted and not self.runs:
-            self._watcher = Watcher(self._pool(self._write))
+            self._own_pool = self._pool(self._write)
+            self._watcher = Watcher(self._own_pool)
             self._world.after(IDLE_LOOK_S, self._idle, self._watcher)
             self.wake()
 
@@ -131,6 +132,8 @@ class WatcherProcess:
             return
         for report in reports:
             self._post(WatcherChanged(report))
+        for refusal in self._own_pool.refusals.take():
+            self._post(WatcherRefused(refusal))
 
     def _restart(self):
         self._start()

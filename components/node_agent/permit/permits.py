@@ -2,7 +2,7 @@
 
 import logging
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -13,16 +13,17 @@ from components.node_agent.permit.changes import Changes, is_raise
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.early_runs import EarlyRuns
 from components.node_agent.permit.planning import Planned, Planner, Starts
+from components.node_agent.permit.refusals import RecentRefusals
 from components.node_agent.permit.runs import Runs
 from components.node_agent.permit.saving import Saver
 from components.node_agent.permit.scopes import Scopes
 from components.node_agent.permit.standing import StandingPermit
 from components.node_agent.permit.store import PermitStore
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
 from components.node_agent.permit.validity import Validity
 from components.node_agent.runtime import Container, ContainerRuntime, RunBegins
 from components.node_agent.work import Poller, explain
-from schemas.instant import InstantChange, Permit, PermitStatus
+from schemas.instant import REFUSALS_MAX, InstantChange, Permit, PermitStatus
 from schemas.operations import ComponentStatus
 from schemas.resources import credible
 
@@ -54,7 +55,7 @@ class Permits:
         stored = self._saver.saved
         self._standing, self._runs = StandingPermit(settings, stored), Runs(stored)
         self._permit = self._stored_terms = stored.terms if stored else None
-        self._early = EarlyRuns()
+        self._early, self._refusals = EarlyRuns(), RecentRefusals()
         self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
         self._expired = False
         self._moved: set[str] = set()
@@ -75,7 +76,8 @@ class Permits:
     def due_at(self) -> float:
         """When the permit expires, held changes are published, or a failed plan is tried again."""
         retry_at = self._poller.due_at if self._install_problem else math.inf
-        return min(self._expires_at, self._changes.due_at, self._scopes.due_at, self._saver.due_at, retry_at)
+        parts = (self._changes, self._scopes, self._saver, self._refusals)
+        return min(self._expires_at, retry_at, *(part.due_at for part in parts))
 
     @property
     def _expires_at(self) -> float:
@@ -149,7 +151,10 @@ class Permits:
         if self._permit is not None and now.monotonic >= self._expires_at:
             self._permit = self._permit.model_copy(update={"workloads": (), "starts": None})
             self._expired = self._outdated = True
-        held = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
+        held: Sequence[Output] = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
+        if now.monotonic >= self._refusals.due_at:
+            self._refusals.expire(now.monotonic)
+            held = [*held, *self._publish()]
         return [*held, *self._scopes.tick(now), *self._begin(now), *self._saver.tick(now)]
 
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
@@ -161,6 +166,11 @@ class Permits:
             self._runs.raised(message.workload_id, message.after.memory_limit, message.used_memory or 0)
         protection = self._scopes.changed(message.runtime_id, now, is_raise=is_raise(message))
         return [*protection, *self._changes.add(message, now.monotonic), *self._changed(message, now)]
+
+    def on_refusal(self, news: WatcherRefused, now: Instant) -> list[Output]:
+        """Publish what the watcher could not give, and why."""
+        self._refusals.add(news.refusal, now.monotonic, now.epoch_ms)
+        return self._publish()
 
     def on_health(self, health: WatcherHealth, now: Instant) -> list[Output]:
         """Publish that the watcher has failed, or works again. It may not have reported its last change."""
@@ -220,6 +230,7 @@ class Permits:
     def _publish(self) -> list[Output]:
         """The status, if it has changed. It describes the plan that the watcher really has."""
         permit, planned = self._installed or (None, None)
+        blocked = planned.blocked if planned and self._pool.most else ()
         status = PermitStatus(
             node=self._node,
             boot_id=self._boot_id,
@@ -229,6 +240,9 @@ class Permits:
             covers_starts=bool(permit and permit.starts) or None,
             expired=self._expired and permit is self._permit,
             problem=self.problem and self.problem[:4096],
+            refusals=self._refusals.all,
+            blocked=blocked[:REFUSALS_MAX] or None,
+            more_blocked=len(blocked[REFUSALS_MAX:]) or None,
         )
         before, self.status = self.status, status
         return [] if status == before else [status]

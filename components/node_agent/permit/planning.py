@@ -5,9 +5,10 @@ from typing import Final, NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.claims import SharedPool
+from components.node_agent.permit.refusals import blocked
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
 from components.node_agent.watcher.plan import CPU, MEMORY, Member, Plan
-from schemas.instant import InstantBounds, Permit
+from schemas.instant import InstantBounds, InstantRefusal, Permit
 from schemas.limits import ROOMS, rooms
 
 OBSTACLES_S: Final = 10.0
@@ -27,6 +28,8 @@ class Planned(NamedTuple):
     """The permit's workloads, with only the limits that can be raised."""
     unwatched: dict[str, str]
     """Why a limit of a permitted workload cannot be raised, by the workload's name."""
+    blocked: tuple[InstantRefusal, ...]
+    """The watched limits for which there is no room at all."""
 
 
 class Starts(NamedTuple):
@@ -91,7 +94,8 @@ class Planner:
             host_margin=permit.host_margin,
             members=members,
         )
-        return Planned(plan, tuple(watched), unwatched)
+        used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
+        return Planned(plan, tuple(watched), unwatched, tuple(blocked(plan, used)))
 
     def _start(self, key: str, member: Member, starts: Starts) -> None:
         if key in starts.unnamed:

@@ -15,6 +15,7 @@ from typing import Any, Final, Protocol
 
 import components
 from components.node_agent.runtime import MemoryStep
+from components.node_agent.watcher.plan import Refusal
 
 _log = logging.getLogger(__name__)
 
@@ -35,6 +36,13 @@ class WatcherChanged:
 
     fields: dict[str, Any]
     step: MemoryStep | None = None
+
+
+@dataclass(frozen=True)
+class WatcherRefused:
+    """The watcher could not give a container what it wanted."""
+
+    refusal: Refusal
 
 
 @dataclass(frozen=True)
@@ -142,6 +150,8 @@ class Supervisor:
             for fields in map(json.loads, lines):
                 if "problem" in fields:
                     self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
+                elif "refused" in fields:
+                    self._post(WatcherRefused(fields["refused"]))
                 elif "highest" in fields:
                     self._post(WatcherMeasured(fields["highest"]))
                 else:

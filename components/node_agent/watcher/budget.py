@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
 from schemas._room import Capacity, Holding
 
 WORTH: Final = 0.1
@@ -22,11 +22,20 @@ class Budget:
     members: Mapping[str, Member]
     held: Amounts
     baselines: Amounts
-    """Of the members of a pod, unit or slice."""
     usage: Callable[[str], int | None]
     node: int
     host: int | None = None
     """What the limits may add up to on the node, and in the machine's real memory."""
+
+    @classmethod
+    def of(
+        cls, plan: Plan, name: str, held: Amounts, baselines: Amounts, usage: Callable[[str], int | None]
+    ) -> "Budget":
+        """The budget under a plan's ceiling. Where the host needs more than the reserve, that is its bound."""
+        ceiling, for_host = plan["ceiling"].get(name, 0), plan["kept_for_host"] if name == MEMORY else 0
+        return cls(
+            name, plan["members"], held, baselines, usage, ceiling + for_host, ceiling if for_host else None
+        )
 
     def having(self, limits: Mapping[str, int]) -> "Budget":
         """The budget in which some members hold other amounts."""

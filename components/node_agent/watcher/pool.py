@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cache
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import WORTH, Budget, is_worth
+from components.node_agent.watcher.budget import WORTH, Budget
 from components.node_agent.watcher.member_usage import MemberUsage
 from components.node_agent.watcher.plan import (
     CPU,
@@ -23,7 +23,6 @@ from components.node_agent.watcher.plan import (
     Need,
     Note,
     Plan,
-    Refusal,
     State,
     Store,
     Transfer,
@@ -120,19 +119,6 @@ class Pool:
         if is_short or (room.limit < need.wanted and room.bound is not Bound.MAXIMUM):
             self.refusals.add(refusal_of(budget, key, room, limit, need.needed if is_short else None), limit, now)
 
-    def blocked(self, name: str, now: float) -> list[Refusal]:
-        """The limits that could not be raised at all, even if every neighbour went back to its floor."""
-        with self.locked() as state:
-            present, found = self.budget(state, name, now), []
-            floors = {key: one["least"][name] for key, one in present.members.items() if name in one["least"]}
-            budget = present.having({key: min(floor, present.held[key]) for key, floor in floors.items()})
-            for key, member in budget.members.items():
-                limit = present.held[key]
-                is_at_floor = limit == budget.held[key] < member["most"].get(name, 0)
-                if is_at_floor and not is_worth(name, limit, budget.attainable(key)):
-                    found.append(refusal_of(budget, key, budget.capacity.room(key), limit))
-            return found
-
     def make_room(self, keeps: Keeps, now: float) -> list[Change]:
         """Take unused memory back while the limits and the floors exceed the node, a pod or a slice."""
         with self.locked() as state:
@@ -146,7 +132,7 @@ class Pool:
     def _make_room_in_parents(self, state: State, budget: Budget, keeps: Keeps, now: float) -> list[Change]:
         """When a member that counts with its usage grows, a raise that is unused no longer fits beside it."""
         changes = list[Change]()
-        for key in budget.baselines:
+        for key in (key for key, member in budget.members.items() if member["parents"]):
             held, floor = budget.held[key], self._floor(state, key, MEMORY, now)
             if floor is None or floor >= held:
                 continue
@@ -330,18 +316,15 @@ class Pool:
             for claim in state["claims"].values():
                 if claim["container_id"] == key and now < claim["until"]:
                     held[key] = max(held[key], noted, claim["limits"].get(name, 0))
-            if member["parents"]:
-                baselines[key] = (
-                    member["least"].get(name) or (note and limit in note["values"] and note["base"]) or held[key]
-                )
+            base = note["base"] if note and limit in note["values"] else 0
+            baselines[key] = member["least"].get(name) or base or held[key]
 
         @cache
         def usage(key: str) -> int | None:
             used = self._usage.read(key, self.cgroups[key], name, members[key]["started_at"], now)
             return 0 if used is None and members[key]["ended"] else used
 
-        ceiling, for_host = self.plan["ceiling"].get(name, 0), self.plan["kept_for_host"] if name == MEMORY else 0
-        return Budget(name, members, held, baselines, usage, ceiling + for_host, ceiling if for_host else None)
+        return Budget.of(self.plan, name, held, baselines, usage)
 
 
 def is_claimed(state: State, key: str, now: float) -> bool:

@@ -1,9 +1,9 @@
 """The watcher's main loop. Its only argument is the directory of the shared files.
 
 Each line on its input has it read the plan again. It ends with its input, so it never outlives the agent. Each
-line of its output is a JSON object: a change, the highest memory usages under the key `highest`, or a heartbeat,
-which has the key `problem`. A change of a memory limit also has the fields of a `MemoryStep`, under the key
-`step`.
+line of its output is a JSON object: a change, a refusal under the key `refused`, the highest memory usages under
+the key `highest`, or a heartbeat, which has the key `problem`. A change of a memory limit also has the fields of a
+`MemoryStep`, under the key `step`.
 """
 
 import json
@@ -50,6 +50,8 @@ def main() -> None:
                 outdated, problem = False, None
             for report in watcher.look(now):
                 _say(report | _step(report, pool.plan))
+            for refusal in pool.refusals.take():
+                _say({"refused": refusal})
         except OSError as error:
             outdated, problem, retry_at = True, str(error), now + RETRY_S
             beat_at = min(beat_at, now + RETRY_S)

@@ -1,14 +1,22 @@
-"""Finds the limits that a node is too small for. `check` remarks on them."""
+"""Finds the limits that a node, a pod or a slice is too small for. `check` remarks on them."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
 
 import psutil
 
+from components.common import _refusals
 from components.common.settings import PolicySettings, Settings
-from components.node_agent.runtime import Container
+from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.identity import scales_unit
+from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntimeError, Enforced
 from components.node_agent.simulated import populated
-from schemas._capacity import allocatable
-from schemas.limits import ROOMS, Amount, Limits, amount_of
+from components.node_agent.watcher.budget import is_worth
+from schemas._capacity import allocatable, limits_above
+from schemas._room import Capacity, Holding
+from schemas.instant import InstantRefusal
+from schemas.limits import MEMORY, ROOMS, Amount, Limits, amount_of
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 
@@ -56,3 +64,46 @@ def beyond_capacity(
                 f"{kind.words(kind.room(most))} may be allocated on this node. Unless their pods allow less, "
                 "nothing can be raised: lower some, or set `overcommit` in [resource_manager]"
             )
+
+
+def without_room(
+    containers: Sequence[Container],
+    watched: Mapping[str, Collection[str]],
+    settings: Settings,
+    total: Amount,
+) -> Iterator[str]:
+    """The `watched` limits that could not be raised at all, even if no other container were raised."""
+    rules, readings = settings.resource_manager, _readings(containers, settings)
+    most = allocatable(total, rules.reserved.of(total), vars(rules.overcommit))
+    created = {one.name: one.created_with or NO_LIMITS for one in containers if one.name in readings}
+    blocked = []
+    for name, kind in ROOMS.items():
+        used = {key: one.memory_peak if kind is MEMORY else 0 for key, one in readings.items()}
+        limits = {key: one.limits.at_most(created[key]).number(name) for key, one in readings.items()}
+        holdings = {
+            key: Holding(limits[key] or used[key], limits_above(one.groups, name)) for key, one in readings.items()
+        }
+        capacity = Capacity(holdings, kind.room(most), usage=used.get)
+        for key, limit in limits.items():
+            if (
+                limit
+                and name in watched.get(key, ())
+                and not is_worth(name, limit, (room := capacity.room(key)).limit)
+            ):
+                fields = {"workload_id": key, "runtime_id": "", "limit": name, "attainable": limit}
+                fields |= {"bound": room.bound, "size": room.size, "parent": room.parent}
+                blocked.append(InstantRefusal.model_validate(fields | {"holders": capacity.holders(key, room)}))
+    return (f"{text}. To mend it, {remedy}" for text, remedy in _refusals.by_bound(blocked))
+
+
+def _readings(containers: Sequence[Container], settings: Settings) -> dict[str, Enforced]:
+    """What the kernel enforces on each running container. Where it cannot be read, the created limits count."""
+    running = [one for one in containers if one.alive]
+    found = {one.name: Enforced(one.created_with or NO_LIMITS) for one in running}
+    if settings.node_agent.runtime != "simulated":
+        with suppress(ContainerRuntimeError):
+            kernel = Kernel(scales_unit=partial(scales_unit, settings))
+            for one in running:
+                with suppress(ContainerRuntimeError):
+                    found[one.name] = kernel.read(one)
+    return found

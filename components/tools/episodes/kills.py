@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from components.common import _refusals
 from components.tools.episodes.missed_raises import MissedRaise, Obstacle
 from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.limits import MEMORY
@@ -47,12 +48,11 @@ def with_kill_first(found: tuple[Diagnosis, ...], cause: OomCause | None, eviden
 
 def diagnosis_of(missed: MissedRaise) -> Diagnosis | None:
     """The bound at which instant raises ended. PolicyManager sees only the state after the kill."""
-    bound = {Obstacle.MAXIMUM: Bottleneck.MAXIMUM, Obstacle.POOL_EMPTY: Bottleneck.NODE_FULL}.get(missed.obstacle)
-    if bound is None:
-        return None
-    return Diagnosis(
-        bottleneck=bound, evidence=missed.text, limit=MEMORY_LIMIT, workloads=tuple(missed.holders or ())
-    )
+    if missed.obstacle is Obstacle.MAXIMUM:
+        return Diagnosis(bottleneck=Bottleneck.MAXIMUM, evidence=missed.text, limit=MEMORY_LIMIT)
+    if missed.obstacle is Obstacle.POOL_EMPTY:
+        return _refusals.diagnosis_of(MEMORY_LIMIT, missed.text, tuple(missed.holders or ()), missed.parent)
+    return None
 
 
 def is_about_cpu(diagnosis: Diagnosis) -> bool:

@@ -1,19 +1,21 @@
-"""Why no instant raise prevented an OOM kill. The messages of the last seconds before the kill tell that."""
+"""Why no instant raise prevented an OOM kill, as the agent has published it in the status of its permit."""
 
+import math
 from collections import deque
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, NamedTuple
 
 from pydantic import BaseModel
 
-from components.tools.overview.diagnoses import LISTED_MAX
+from components.common._refusals import describe
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
+from schemas._room import Bound
 from schemas.codec import Cleared, Decoded
-from schemas.instant import InstantChange, Permit, PermitStatus
+from schemas.instant import InstantRefusal, PermitStatus
 from schemas.limits import MEMORY
-from schemas.metrics import ContainerMetrics, OomCause
+from schemas.metrics import OomCause
 from schemas.node import NodeSnapshot
 from schemas.performance import WorkloadHealth
 
@@ -23,11 +25,7 @@ SLACK_S: Final = 1.0
 """The time of a kill is known this exactly."""
 START_MS: Final = 2000
 """A kill this soon after a start comes before any raise through the chain, including a preallocation."""
-NEIGHBOURS_MARGIN_MIB: Final = 32
-"""The watcher leaves a neighbour this much above its usage if that grows by 800 MiB/s, and otherwise less."""
-MOMENTS_MAX: Final = 200
-LITTLE_SHARE: Final = 8
-"""The watcher raises a limit when this fraction of it is left, so less free memory than that is no help."""
+STATUSES_MAX: Final = 200
 
 
 class Obstacle(StrEnum):
@@ -37,8 +35,9 @@ class Obstacle(StrEnum):
     WATCHER_DOWN = "WATCHER_DOWN"
     MAXIMUM = "MAXIMUM"
     POOL_EMPTY = "POOL_EMPTY"
+    """The node had nothing left, or the workload's pod, unit or slice."""
     TOO_FAST = "TOO_FAST"
-    """Nothing was seen in the way. A watcher that stalled for a moment looks the same as very fast growth."""
+    """The watcher refused nothing. A watcher that stalled for a moment looks the same as very fast growth."""
     UNKNOWN = "UNKNOWN"
 
 
@@ -48,7 +47,9 @@ class MissedRaise(BaseModel):
     obstacle: Obstacle
     text: str
     holders: dict[str, int] | None = None
-    """With POOL_EMPTY: the memory limits of the neighbours that were raised most, MiB."""
+    """With POOL_EMPTY: the memory that the neighbours held, MiB. Those that were raised most come first."""
+    parent: str | None = None
+    """With POOL_EMPTY: the cgroup of the pod, unit or slice that was full; None: the node was."""
     at_start: bool | None = None
     """True if its run had only just begun."""
 
@@ -60,102 +61,58 @@ class Explained(NamedTuple):
     missed: MissedRaise
 
 
-@dataclass(frozen=True)
-class _Moment:
-    """What was known of a node from the monotonic time `at` on."""
+@dataclass
+class _Node:
+    boot_id: int | None = None
+    runs: dict[tuple[str, int], float] = field(default_factory=dict)
+    """By workload and start, the monotonic time at which a run left the snapshots; infinite: it has not."""
+    statuses: deque[tuple[float, PermitStatus]] = field(default_factory=lambda: deque(maxlen=STATUSES_MAX))
 
-    at: float = 0.0
-    snapshot_boot: int | None = None
-    limits: dict[str, int] = field(default_factory=dict)
-    """The memory limits of the running containers, MiB."""
-    created: dict[str, int] = field(default_factory=dict)
-    used: dict[str, int] = field(default_factory=dict)
-    started_at: dict[str, int] = field(default_factory=dict)
-    complete: bool = False
-    """Whether `limits` has all containers."""
-    status: PermitStatus | None = None
-    ceiling: int | None = None
+    def follow(self, snapshot: NodeSnapshot, now: float) -> None:
+        earlier = {run: min(left_at, now) for run, left_at in self.runs.items() if now - left_at < KEPT_S}
+        self.runs = earlier | {(one.workload_id, one.started_at): math.inf for one in snapshot.containers}
+        self.boot_id = snapshot.boot_id
 
-    @property
-    def permit(self) -> PermitStatus | None:
-        """The status, unless an earlier boot of the agent has left it."""
-        return self.status if self.status and self.status.boot_id == self.snapshot_boot else None
-
-    def most(self, name: str) -> int | None:
-        bounds = self.permit.workloads if self.permit else ()
-        return next((one.most.memory_limit for one in bounds if one.workload_id == name), None)
-
-    @property
-    def free(self) -> int | None:
-        known = self.complete and self.ceiling is not None
-        return max(0, (self.ceiling or 0) - sum(self.limits.values())) if known else None
+    def statuses_since(self, at: float) -> list[PermitStatus]:
+        """Those of the agent's present boot that were in force from the monotonic time `at` on."""
+        first = max((place for place, (since, _) in enumerate(self.statuses) if since <= at), default=0)
+        return [status for _, status in list(self.statuses)[first:] if status.boot_id == self.boot_id]
 
 
 class MissedRaises:
-    """The permits, limits and usage of each node during the last seconds, and each workload's newest obstacle."""
+    """What the agent of each node has said during the last seconds, and each workload's newest obstacle."""
 
     def __init__(self) -> None:
-        self._moments: dict[str, deque[_Moment]] = {}
+        self._nodes: dict[str, _Node] = {}
         self._kills: dict[Key, tuple[float, WorkloadHealth]] = {}
         """The newest kill of each workload, with its monotonic time."""
         self.newest: dict[Key, MissedRaise] = {}
 
     def interrupt(self) -> None:
         """Forget the last seconds, because messages will be missed."""
-        self._moments.clear()
+        self._nodes.clear()
 
     def update(self, message: Decoded, now: float, *, retained: bool = False) -> list[Explained]:
         """Take one message in. Returns the kills that it explains, or explains better than before."""
         match message:
-            case NodeSnapshot():
-                self._on_snapshot(message, now)
-            case InstantChange() | ContainerMetrics() if message.node in self._moments:
-                self._on_measurement(message, self._moments[message.node][-1], now)
-            case PermitStatus():
-                self._add(message.node, now, status=message)
-                return self._blame_watcher(message.node, message.problem, now) if message.problem else []
-            case Permit():
-                self._add(message.node, now, ceiling=message.ceiling.memory)
+            case NodeSnapshot() if node := self._node(message.node):
+                node.follow(message, now)
+            case PermitStatus() if node := self._node(message.node):
+                node.statuses.append((now, message))
+                while len(node.statuses) > 1 and node.statuses[1][0] <= now - KEPT_S:
+                    node.statuses.popleft()
+                return self._explain_again(message.node, now)
             case WorkloadHealth():
                 return self._on_health(message, now, retained=retained)
             case Cleared() if message.message is WorkloadHealth:
                 self._forget((message.values["node"], message.values["workload_id"]))
             case Cleared() if message.message is NodeSnapshot:
-                self._moments.pop(message.values["node"], None)
+                self._nodes.pop(message.values["node"], None)
         return []
 
-    def _on_snapshot(self, snapshot: NodeSnapshot, now: float) -> None:
-        running = {one.workload_id: one for one in snapshot.containers if one.running}
-        self._add(
-            snapshot.node,
-            now,
-            snapshot_boot=snapshot.boot_id,
-            complete=not snapshot.truncated,
-            limits={name: mib for name, one in running.items() if one.actual and (mib := one.actual.memory_limit)},
-            created={
-                name: one.created_with.memory_limit or 0 for name, one in running.items() if one.created_with
-            },
-            used={name: one.usage.memory for name, one in running.items()},
-            started_at={one.workload_id: one.started_at for one in snapshot.containers},
-        )
-
-    def _on_measurement(self, message: InstantChange | ContainerMetrics, last: _Moment, now: float) -> None:
-        if isinstance(message, ContainerMetrics):
-            used = {one.workload_id: one.usage.memory for one in message.containers} | (
-                message.highest_memory or {}
-            )
-            if last.permit and any(last.used.get(name, mib) != mib for name, mib in used.items()):
-                self._add(message.node, now, used={name: used.get(name, mib) for name, mib in last.used.items()})
-        elif message.after.memory_limit and (name := message.workload_id) in last.limits:
-            used = last.used | {name: message.used_memory or last.used[name]}
-            self._add(message.node, now, limits=last.limits | {name: message.after.memory_limit}, used=used)
-
-    def _add(self, node: str, now: float, **news: object) -> None:
-        if node in self._moments or len(self._moments) < NODES_MAX:
-            moments = self._moments.setdefault(node, deque([_Moment(now)], MOMENTS_MAX))
-            moments.append(replace(moments[-1], at=now, **news))  # type: ignore[arg-type]
-            while moments[1].at <= now - KEPT_S:
-                moments.popleft()
+    def _node(self, name: str) -> _Node | None:
+        has_room = name in self._nodes or len(self._nodes) < NODES_MAX
+        return self._nodes.setdefault(name, _Node()) if has_room else None
 
     def _forget(self, key: Key) -> None:
         self._kills.pop(key, None)
@@ -168,52 +125,56 @@ class MissedRaises:
         self._forget(key)
         if not health.killed_at or len(self._kills) >= WORKLOADS_MAX:
             return []
-        at = now - max(0, (health.ts or 0) - health.killed_at) / 1000
-        self._kills[key] = (at, health)
-        if retained or (missed := _explain(health, at, [*self._moments.get(health.node, ())])) is None:
-            return []
-        self.newest[key] = missed
-        return [Explained(health, missed)]
+        self._kills[key] = (now - max(0, (health.ts or 0) - health.killed_at) / 1000, health)
+        return [] if retained else self._explain(key)
 
-    def _blame_watcher(self, node: str, problem: str, now: float) -> list[Explained]:
-        """The agent notices a hung watcher only after seconds. It explains the kills that had no obstacle."""
-        keys = [
+    def _explain_again(self, node: str, now: float) -> list[Explained]:
+        """A refusal can arrive after its kill, and the agent notices a hung watcher only after seconds."""
+        unexplained = [
             key
             for key, missed in self.newest.items()
-            if key[0] == node
-            and missed.obstacle in (Obstacle.TOO_FAST, Obstacle.UNKNOWN)
-            and now - self._kills[key][0] <= KEPT_S
+            if key[0] == node and missed.obstacle in (Obstacle.TOO_FAST, Obstacle.UNKNOWN)
+            if now - self._kills[key][0] <= KEPT_S
         ]
-        self.newest |= dict.fromkeys(keys, _watcher_down(problem))
-        return [Explained(self._kills[key][1], self.newest[key]) for key in keys]
+        return [one for key in unexplained for one in self._explain(key)]
+
+    def _explain(self, key: Key) -> list[Explained]:
+        at, kill = self._kills[key]
+        missed = _obstacle(kill, at, self._nodes[key[0]]) if key[0] in self._nodes else None
+        if missed is None or missed == self.newest.get(key):
+            return []
+        self.newest[key] = missed
+        return [Explained(kill, missed)]
 
 
-def _explain(kill: WorkloadHealth, at: float, moments: Sequence[_Moment]) -> MissedRaise | None:
-    """The obstacle for a kill at the monotonic time `at`; None: not known, or no own limit caused the kill."""
-    name, limit = kill.workload_id, kill.oom_limit
-    if not limit or not moments or kill.oom_cause in (OomCause.PARENT, OomCause.NODE):
+def _obstacle(kill: WorkloadHealth, at: float, node: _Node) -> MissedRaise | None:
+    """The obstacle for a kill at the monotonic time `at`; None: no raise could have prevented that kill."""
+    name, limit, statuses = kill.workload_id, kill.oom_limit, node.statuses_since(at - SLACK_S)
+    if not limit or kill.oom_cause is OomCause.NODE:
         return None
-    starts = {one.started_at[name] for one in moments if name in one.started_at}
+    refusal = _refusal_at(statuses, name, limit)
+    if kill.oom_cause is OomCause.PARENT and not (refusal and refusal.parent):
+        return None
+    starts = [start for workload, start in node.runs if workload == name]
     at_start = any(0 <= (kill.killed_at or 0) - start < START_MS for start in starts)
-    first = max((place for place, one in enumerate(moments) if one.at <= at - SLACK_S), default=0)
-    around = [one for one in moments[first:] if one.at <= at + SLACK_S]
-    running = [one for one in around if name in one.limits and one.at <= at]
-    relevant = [one for one in around if one.limits.get(name) == limit] or running[-1:]
-    if permitted := [one for one in relevant if one.most(name)]:
-        missed = _despite_permit(permitted, around, name, limit)
+    permitted = (one for status in statuses for one in status.workloads if one.workload_id == name)
+    if most := next(filter(None, (one.most.memory_limit for one in permitted)), None):
+        missed = _despite_permit(statuses, refusal, limit, most)
     elif at_start:
         missed = MissedRaise(obstacle=Obstacle.NO_PERMIT, text="it was killed just after its start")
-    elif running:
-        missed = _without_permit(relevant[0].permit, name)
+    elif starts:
+        missed = _without_permit(statuses[0] if statuses else None, name)
     else:
-        missed = MissedRaise(
-            obstacle=Obstacle.UNKNOWN, text="its run was not being recorded at the time of the kill"
-        )
+        text = "its run was not being recorded at the time of the kill"
+        missed = MissedRaise(obstacle=Obstacle.UNKNOWN, text=text)
     return missed.model_copy(update={"at_start": at_start or None})
 
 
-def _watcher_down(problem: str) -> MissedRaise:
-    return MissedRaise(obstacle=Obstacle.WATCHER_DOWN, text=f"it could not be raised instantly: {problem}")
+def _refusal_at(statuses: Sequence[PermitStatus], name: str, limit: int) -> InstantRefusal | None:
+    """The newest answer that a workload can get no more memory than `limit`."""
+    said = (one for status in reversed(statuses) for one in (*(status.refusals or ()), *(status.blocked or ())))
+    own = (one for one in said if (one.workload_id, one.limit) == (name, "memory_limit"))
+    return next((one for one in own if one.attainable == limit), None)
 
 
 def _without_permit(status: PermitStatus | None, name: str) -> MissedRaise:
@@ -225,41 +186,19 @@ def _without_permit(status: PermitStatus | None, name: str) -> MissedRaise:
     return MissedRaise(obstacle=Obstacle.NO_PERMIT, text=text)
 
 
-def _despite_permit(moments: Sequence[_Moment], around: Sequence[_Moment], name: str, limit: int) -> MissedRaise:
-    """`moments` are those in which the workload had its permit and this limit, out of all `around` the kill."""
-    most = moments[0].most(name) or 0
-    if limit >= most:
-        return MissedRaise(
-            obstacle=Obstacle.MAXIMUM, text=f"instant raises end at its maximum of {MEMORY.words(most)}"
-        )
-    if problem := next((one.permit.problem for one in moments if one.permit and one.permit.problem), None):
-        return _watcher_down(problem)
+def _despite_permit(
+    statuses: Sequence[PermitStatus], refusal: InstantRefusal | None, limit: int, most: int
+) -> MissedRaise:
     permit = f"it had a permit for up to {MEMORY.words(most)}"
-    rooms = [(one.free + _unused(one, around, name), one) for one in moments if one.free is not None]
-    if not rooms:
-        return MissedRaise(obstacle=Obstacle.UNKNOWN, text=f"{permit}; the node's free memory was not recorded")
-    room, fullest = min(reversed(rooms), key=lambda one: one[0])
-    if room < limit / LITTLE_SHARE:
-        return _full_node(fullest, name)
-    text = f"no raise came in time, although {permit}, and its node had {MEMORY.words(room)} to give"
-    return MissedRaise(obstacle=Obstacle.TOO_FAST, text=text)
-
-
-def _unused(moment: _Moment, around: Sequence[_Moment], beside: str) -> int:
-    """The raises of neighbours that the watcher could have taken, MiB."""
-    unused = 0
-    for bounds in moment.permit.workloads if moment.permit else ():
-        name, floor = bounds.workload_id, bounds.memory and bounds.memory.floor
-        if floor and name != beside and name in moment.limits:
-            used = max(one.used.get(name, 0) for one in around)
-            unused += max(0, moment.limits[name] - max(floor, used + NEIGHBOURS_MARGIN_MIB))
-    return unused
-
-
-def _full_node(moment: _Moment, beside: str) -> MissedRaise:
-    others = [one for one in moment.limits.items() if one[0] != beside]
-    others.sort(key=lambda one: (moment.created.get(one[0], one[1]) - one[1], -one[1]))
-    holders = dict(others[:LISTED_MAX])
-    held = ", ".join(f"{name} held {MEMORY.words(limit)}" for name, limit in holders.items())
-    text = f"the node was full: {held}" if held else "the node was full"
-    return MissedRaise(obstacle=Obstacle.POOL_EMPTY, text=text, holders=holders or None)
+    if limit >= most or (refusal and refusal.bound == Bound.MAXIMUM):
+        text = f"instant raises end at its maximum of {MEMORY.words(min(limit, most))}"
+        return MissedRaise(obstacle=Obstacle.MAXIMUM, text=text)
+    if refusal:
+        text, holders = describe(refusal, past=True), refusal.holders or None
+        return MissedRaise(obstacle=Obstacle.POOL_EMPTY, text=text, holders=holders, parent=refusal.parent)
+    if problem := next(filter(None, (status.problem for status in statuses)), None):
+        return MissedRaise(obstacle=Obstacle.WATCHER_DOWN, text=f"it could not be raised instantly: {problem}")
+    if statuses[-1].refusals is None:
+        text = f"{permit}; its agent is of an earlier release, which does not say why it refuses a raise"
+        return MissedRaise(obstacle=Obstacle.UNKNOWN, text=text)
+    return MissedRaise(obstacle=Obstacle.TOO_FAST, text=f"no raise came in time, although {permit}")

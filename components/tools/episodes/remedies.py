@@ -44,11 +44,11 @@ def _against_kill(episode: Episode) -> Remedy | None:
         return Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
     if episode.obstacle is Obstacle.WATCHER_DOWN:
         return Remedy("see whether the watcher works again", f"piriscale status --node {node}")
+    if episode.obstacle is Obstacle.MAXIMUM or (episode.missed_raise and episode.missed_raise.parent):
+        return None
     if episode.obstacle is Obstacle.POOL_EMPTY:
         text = "keep these peaks apart, or make room on the node; see who has more than they need"
         return Remedy(text, f"piriscale recommend --node {node}")
-    if episode.obstacle is Obstacle.MAXIMUM:
-        return None
     if episode.missed_raise and episode.missed_raise.at_start and episode.killed_under_mib:
         return give_memory(deployment, max(2 * episode.killed_under_mib, episode.limits.memory_limit or 0))
     return give_memory(deployment, episode.limits.memory_limit) if episode.killed_before_raise else None

@@ -28,6 +28,7 @@ _MIGRATIONS: Final = (
     # In the same version, an episode has keys for its deployments and its switch, and each has a default.
     # An episode and a kill may also have the key `missed_raise`, and a scaling may be an instant change.
     "SELECT 1",  # there are entries of the kind `peak`, and a missed raise has further keys with defaults
+    "SELECT 1",  # a missed raise may name the parent that was full
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from components.common import _refusals
 from components.common.labels import LABEL_OF
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -40,6 +41,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
+    yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
     if text := describe_next_start(overview, key):
         yield Note(text, "its next start depends on piriscale")
@@ -55,6 +57,14 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
             "To have its limits managed, create it with --cpus and --memory"
         )
         yield Note(text, "a service without a limit to raise")
+
+
+def _blocked(overview: Overview, key: Key) -> Iterator[Note]:
+    permit = overview.permit_of(key[0])
+    for refusal in (permit and permit.blocked) or ():
+        if refusal.workload_id == key[1]:
+            why, remedy = f"its {ROOMS[refusal.limit].noun} cannot be raised instantly", _refusals.remedy(refusal)
+            yield Note(f"{why}, because {_refusals.describe(refusal)}. To mend it, {remedy}", why)
 
 
 def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:

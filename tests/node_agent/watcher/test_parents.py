@@ -1,9 +1,12 @@
 """Raises inside a pod or slice with a limit, and the answer when there is no more to give."""
 
+import math
+
 import pytest
 
+from components.node_agent.permit import refusals as refusing
 from components.node_agent.watcher.plan import CPU, MEMORY
-from tests.node_agent.watcher.node import Node
+from tests.node_agent.watcher.node import Node, plan_of
 
 
 def in_pod(node, name, size, *, memory=None, used=10.0, cpu=None):
@@ -22,10 +25,11 @@ def refusals(node):
     return node.watcher._pool.refusals.take()
 
 
-def blocked(node, name=MEMORY):
-    return {
-        one["workload_id"]: (one["bound"], one["holders"]) for one in node.watcher._pool.blocked(name, node.now)
-    }
+def blocked(node):
+    members = {key: one | {"limits": node.cgroups[key].limits} for key, one in node.members.items()}
+    used = {key: math.ceil(cgroup.used) for key, cgroup in node.cgroups.items()}
+    found = refusing.blocked(plan_of(node.size, members), used)
+    return {one.workload_id: (one.bound, one.holders) for one in found if one.limit == MEMORY}
 
 
 def test_an_infra_container_counts_with_its_usage_even_if_the_pod_fills_the_node():

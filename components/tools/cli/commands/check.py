@@ -27,7 +27,7 @@ from components.node_agent.runtime import Container, ContainerRuntimeError, Unkn
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
-from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node
+from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node, without_room
 from components.tools.cli.policies import allows_instant
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.deployed import BY_HAND, describe_switch
@@ -103,7 +103,8 @@ def check(
     warnings = [*settings.unreachable, *settings.warnings]
     notes = [note for note in settings.notes if note not in warnings]
     try:
-        found, total = _containers(settings), size_of_node(settings)
+        with_infra, total = _containers(settings), size_of_node(settings)
+        found = [container for container in with_infra if not container.infra]
         labels = _labels_by_name(found)
         inferred = _inferred(settings, found, labels)
         applied = [
@@ -114,6 +115,8 @@ def check(
         notes += _not_raised(settings, found, labels)
         policies = {name: policy_for(settings, name, own) for name, own in labels.items()}
         notes += beyond_capacity(found, policies, settings, total)
+        raisable = {one.workload_id: _raisable(settings, one, labels[one.workload_id]) for one in applied}
+        notes += without_room(with_infra, raisable, settings, total)
     except (ContainerRuntimeError, ValueError) as error:
         applied = None
         notes.append(f"the containers are not shown, because Podman did not list them: {error}")
@@ -138,7 +141,13 @@ def _containers(settings: Settings) -> Sequence[Container]:
         for container in catalog.listed(fresh=True):
             with suppress(UnknownContainerError):  # Podman's list lacks annotations and the labels of pods
                 found.append(container if catalog.inspected(container) else catalog.inspect(container.id))
-        return [container for container in found if not container.infra]
+        return found
+
+
+def _raisable(settings: Settings, one: Applied, own: OwnPolicy | None) -> list[str]:
+    """The limits of a container that need room for a peak."""
+    is_service = is_declared_service(settings, one.workload_id, own)
+    return ["memory_limit", *["cpu_limit"] * is_service] if one.watched and one.instant else []
 
 
 def _labels_by_name(containers: Sequence[Container]) -> dict[str, OwnPolicy | None]:

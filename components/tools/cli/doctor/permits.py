@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from components.common import _refusals
 from components.common.messaging.presence import away
 from components.common.settings import Settings
 from components.common.shell.status import version
@@ -11,6 +12,7 @@ from components.tools.cli.policies import allows_instant
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
+from schemas.instant import PermitStatus
 from schemas.limits import ROOMS
 from schemas.topics import Role
 
@@ -25,12 +27,21 @@ def judge_permits(overview: Overview, settings: Settings) -> Iterator[Finding]:
         if away(agent) or (node in overview.infos and overview.infos[node].simulated):
             continue
         if (permit := overview.permit_of(node)) is not None:
+            yield from _blocked(permit)
             if permit.unwatched:
                 reasons = some_of([f"{name}: {why}" for name, why in sorted(permit.unwatched.items())], "; ")
                 remedy = "remove that cause, or preallocate these limits; ordinary raises do not need it"
                 yield note(f"the agent of {node} cannot raise some limits instantly: {reasons}", remedy)
         elif any(key[0] == node and _could_use_permit(overview, settings, key) for key in overview.health):
             yield from _without_permit(overview, node)
+
+
+def _blocked(permit: PermitStatus) -> Iterator[Finding]:
+    for text, remedy in _refusals.by_bound(permit.blocked or ()):
+        yield note(f"on {permit.node}, {text}", remedy)
+    if permit.more_blocked:
+        text = f"on {permit.node}, {permit.more_blocked} more limits cannot be raised instantly"
+        yield note(text, "mend those above, and run doctor again")
 
 
 def _could_use_permit(overview: Overview, settings: Settings, key: Key) -> bool:

@@ -1,0 +1,64 @@
+"""Why a limit cannot be raised, in words. PolicyManager and the tools all say it the same way."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from schemas._room import Bound
+from schemas.diagnosis import Bottleneck, Detail, Diagnosis
+from schemas.instant import InstantRefusal
+from schemas.limits import ROOMS
+
+_REMEDIES: Final = {
+    "pod": "give the pod more {noun}, or its members less",
+    "slice": "give the slice more {noun}, or its members less",
+    "unit": "give the unit more {noun}, or add the label piriscale.scale-unit=true",
+}
+
+
+def kind_of_parent(path: str) -> str:
+    """The word "pod", "unit" or "slice". A unit such as `user@1000.service` holds all containers of that user."""
+    above, _, name = path.rpartition("/")
+    if "libpod_pod_" in name or above.endswith("libpod_parent"):
+        return "pod"
+    return "unit" if name.endswith(".service") and not name.startswith("user@") else "slice"
+
+
+def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
+    """Such as "its pod of 128 MiB is full: map holds 64 MiB"."""
+    words, (is_, holds) = ROOMS[refusal.limit].words, ("was", "held") if past else ("is", "holds")
+    if refusal.bound == Bound.MAXIMUM:
+        return f"instant raises end at its maximum of {words(refusal.size)}"
+    what = f"its {kind_of_parent(refusal.parent)} of {words(refusal.size)}" if refusal.parent else "the node"
+    holders = [f"{name} {holds} {words(held)}" for name, held in refusal.holders.items()]
+    if refusal.bound == Bound.HOST:
+        holders.append(f"the host {'needed' if past else 'needs'} the rest")
+    return f"{what} {is_} full{': ' * bool(holders)}{', '.join(holders)}"
+
+
+def remedy(refusal: InstantRefusal) -> str:
+    """What makes room for a limit that cannot be raised at all."""
+    if refusal.parent:
+        return _REMEDIES[kind_of_parent(refusal.parent)].format(noun=ROOMS[refusal.limit].noun)
+    on_host = "free memory on the host, or " * (refusal.bound == Bound.HOST)
+    return f"{on_host}lower the limits of its neighbours; `piriscale recommend` shows what they need"
+
+
+def by_bound(blocked: Iterable[InstantRefusal]) -> Iterator[tuple[str, str]]:
+    """One sentence and one remedy for all limits that the same bound blocks."""
+    groups: dict[tuple[str, str | None], list[InstantRefusal]] = {}
+    for refusal in sorted(blocked, key=lambda one: one.workload_id):
+        groups.setdefault((refusal.limit, refusal.parent), []).append(refusal)
+    for first, *others in groups.values():
+        text = f"the {ROOMS[first.limit].noun} of {first.workload_id} cannot be raised instantly, because "
+        more = f". The same holds for {', '.join(one.workload_id for one in others)}" if others else ""
+        yield text + describe(first) + more, remedy(first)
+
+
+def diagnosis_of(limit: str, evidence: str, holders: tuple[str, ...], parent: str | None) -> Diagnosis:
+    """The bottleneck of a workload whose node, or whose `parent`, has nothing left."""
+    if parent is None:
+        return Diagnosis(bottleneck=Bottleneck.NODE_FULL, evidence=evidence, limit=limit, workloads=holders)
+    detail = Detail.UNIT if kind_of_parent(parent) == "unit" else Detail.POD_OR_SLICE
+    return Diagnosis(
+        bottleneck=Bottleneck.PARENT_LIMIT, evidence=evidence, limit=limit, workloads=holders, detail=detail
+    )
