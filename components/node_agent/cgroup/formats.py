@@ -13,7 +13,7 @@ from components.node_agent.cgroup.paths import read_text
 from components.node_agent.cgroup.weights import Weights
 from components.node_agent.meters import MemoryUse
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
-from components.node_agent.watcher.memory_usage import machine_slab, swapped, unreclaimable
+from components.node_agent.watcher.memory_usage import KernelMemoryV1, swapped, unreclaimable
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 UNLIMITED_BYTES: Final = 2**60
@@ -66,15 +66,13 @@ class V1:
         text = _text(f"{directory}/memory.memsw.limit_in_bytes")
         return (None, False) if text is None else (_bounded(text), True)
 
-    def memory_use(self, directory: str, meminfo: str) -> MemoryUse:
-        """Memory in use. `meminfo` is the path of the machine's /proc/meminfo."""
+    def memory_use(self, directory: str, meminfo: str, kernel_v1: KernelMemoryV1) -> MemoryUse:
+        """Memory in use. `meminfo` is the path of /proc/meminfo, and `kernel_v1` has the run's last readings."""
         text = read_text(f"{directory}/memory.stat")
         stat = _fields(text)
-        # v1 does not report a cgroup's reclaimable kernel memory. The whole machine's value is an upper bound.
-        slab = min(machine_slab(meminfo), number(f"{directory}/memory.kmem.usage_in_bytes") or 0)
         use = replace(
-            _usage(self.version, directory, text, meminfo),
-            reclaimable=slab,
+            _usage(self.version, directory, text, meminfo, kernel_v1),
+            reclaimable=kernel_v1.cache,
             unwritten=sum(stat.get(kind, 0) for kind in ("total_dirty", "total_writeback")),
             highest=number(f"{directory}/memory.max_usage_in_bytes") or 0,
         )
@@ -151,14 +149,14 @@ class V2:
         swap = number(file := f"{directory}/memory.swap.max")
         return (None if swap is None else swap + (self.memory(directory) or 0)), _text(file) is not None
 
-    def memory_use(self, directory: str, meminfo: str) -> MemoryUse:
+    def memory_use(self, directory: str, meminfo: str, kernel_v1: KernelMemoryV1) -> MemoryUse:
         """The kernel reports the reclaimable slab of each cgroup."""
         text = _text(f"{directory}/memory.stat")
         if text is None:
             return MemoryUse(0)
         stat = _fields(text)
         use = replace(
-            _usage(self.version, directory, text, meminfo),
+            _usage(self.version, directory, text, meminfo, kernel_v1),
             reclaimable=stat.get("slab_reclaimable", 0),
             unwritten=sum(stat.get(kind, 0) for kind in ("file_dirty", "file_writeback")),
             highest=number(f"{directory}/memory.peak") or 0,  # since Linux 5.19
@@ -209,9 +207,9 @@ def throttling(levels: Sequence[str]) -> Mapping[str, int]:
     return max(stats, key=lambda one: one.get("nr_periods", -1), default={})
 
 
-def _usage(version: int, directory: str, text: str, meminfo: str) -> MemoryUse:
+def _usage(version: int, directory: str, text: str, meminfo: str, kernel_v1: KernelMemoryV1) -> MemoryUse:
     stat, read = text.encode(), partial(_bytes, directory)
-    return MemoryUse(unreclaimable(version, stat, read, meminfo), swapped=swapped(version, stat, read))
+    return MemoryUse(unreclaimable(version, stat, read, meminfo, kernel_v1), swapped=swapped(version, stat, read))
 
 
 def _bytes(directory: str, file: str) -> bytes:

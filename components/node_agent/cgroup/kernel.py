@@ -43,7 +43,7 @@ from components.node_agent.runtime import (
     QuickReading,
     RuntimeRefusedError,
 )
-from components.node_agent.watcher.memory_usage import available, machine_memory
+from components.node_agent.watcher.memory_usage import KernelMemoryV1, available, machine_memory
 from components.node_agent.watcher.plan import Place
 from schemas.enums import Reason
 from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
@@ -228,7 +228,7 @@ class Kernel:
         """The bytes that the container's unit uses, and that the kernel cannot take back."""
         directory = unit_directory(self.cgroups.of(container), "memory_limit")
         try:
-            return self._form.memory_use(directory, self._meminfo).used
+            return self._form.memory_use(directory, self._meminfo, KernelMemoryV1()).used
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 

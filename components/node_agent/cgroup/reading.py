@@ -22,6 +22,7 @@ from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters
 from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
+from components.node_agent.watcher.memory_usage import KernelMemoryV1
 from components.node_agent.watcher.runqueue import RunQueue
 from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
 from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
@@ -71,7 +72,7 @@ class RunReader:
         self._measured = bool(self._cpu and self._memory and self._counting)
         self._queue = RunQueue(proc, f"{self._cpu[0]}/{form.tasks_file}") if self._measured else None
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
-        self._working_set = WorkingSet()
+        self._working_set, self._kernel_v1 = WorkingSet(), KernelMemoryV1()
         self._huge_faults = HugeFaults(proc) if form.version == 1 else None
         self._unit: UnitCounters | None = None
         self._last: Enforced | None = None
@@ -127,7 +128,7 @@ class RunReader:
             return None
 
     def _memory_use(self) -> MemoryUse:
-        use = self._form.memory_use(self._memory[-1], self._meminfo)
+        use = self._form.memory_use(self._memory[-1], self._meminfo, self._kernel_v1)
         huge_faults = self._huge_faults.count() if self._huge_faults else use.huge_faults
         return replace(use, huge_faults=huge_faults, dirtied=dirtied_pages(self._proc))
 

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 
 from components.node_agent.watcher import reclaiming
-from components.node_agent.watcher.memory_usage import field, swapped, unreclaimable
+from components.node_agent.watcher.memory_usage import MEMINFO, KernelMemoryV1, field, swapped, unreclaimable
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
 from components.node_agent.watcher.runqueue import RunQueue
 
@@ -20,6 +20,7 @@ class CgroupFiles:
     def __init__(self, place: Place) -> None:
         self._place, self._v1 = place, place["version"] == 1
         self._open: dict[str, int] = {}
+        self._kernel_v1 = KernelMemoryV1()
         self.group = place["cpu_time"].rpartition("/")[0]
         self._run_queue = RunQueue("/proc", f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}")
 
@@ -73,9 +74,8 @@ class CgroupFiles:
         read, version = partial(self._poll, self._place["memory"][0]), self._place["version"]
         stat = read("memory.stat")
         unwritten = 0 if self._v1 else field(stat, b"file_dirty") + field(stat, b"file_writeback")
-        return Memory(
-            unreclaimable(version, stat, read) / MIB, swapped(version, stat, read) / MIB, unwritten / MIB
-        )
+        resident = unreclaimable(version, stat, read, MEMINFO, self._kernel_v1)
+        return Memory(resident / MIB, swapped(version, stat, read) / MIB, unwritten / MIB)
 
     def cpu(self) -> CpuCounters:
         """With crun, two cgroups have the same quota, and either of them may do the throttling."""

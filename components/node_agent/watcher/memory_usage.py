@@ -10,7 +10,9 @@ from typing import Final
 
 MEMINFO: Final = "/proc/meminfo"
 NEGLIGIBLE: Final = 1024 * 1024
-"""Kernel memory up to this size is not worth reading another file."""
+"""Kernel memory up to this size is within the error of the kernel's counters."""
+NAME_BYTES: Final = 512
+"""The most that the kernel's cache takes for the name of one file."""
 
 Read = Callable[[str], bytes]
 """Returns the file with this name from the cgroup's directory, or raises OSError."""
@@ -27,14 +29,47 @@ _KERNEL_PARTS: Final = (b"kernel_stack", b"pagetables", b"percpu", b"slab_unrecl
 _ITEMIZED: Final = (b"anon", b"file", b"sock", b"slab_reclaimable", *_KERNEL_PARTS)
 
 
-def unreclaimable(version: int, stat: bytes, read: Read, meminfo: str = MEMINFO) -> int:
+class KernelMemoryV1:
+    """The part of one run's kernel memory that is no cache. Cgroup v1 has only one number for both.
+
+    When a cache of names and inodes grows, the machine's counters of such caches grow with it. Growth that they
+    do not show is something else, such as the buffers of Unix sockets.
+    """
+
+    def __init__(self) -> None:
+        self._last: tuple[int, int, int] | None = None
+        self._pinned = 0
+        self.cache = 0
+        """The rest of the kernel memory at the last reading."""
+
+    def measure(self, read: Read, meminfo: str) -> int:
+        """Read it now."""
+        kernel = _number(read, "memory.kmem.usage_in_bytes")
+        slab, names = _machine_or_zero(b"SReclaimable", meminfo), _names(meminfo)
+        kernel_before, slab_before, names_before = self._last or (kernel, slab, names)
+        grown = kernel - kernel_before
+        # New names first fill the gaps in the slab, and only then enlarge it.
+        as_cache = max(0, slab - slab_before, (names - names_before) * NAME_BYTES)
+        pinned = self._pinned + (max(0, grown - as_cache) if grown > 0 else grown)
+        self._last, self._pinned = (kernel, slab, names), max(0, pinned, kernel - slab)
+        counted = self._pinned if self._pinned > NEGLIGIBLE else 0
+        self.cache = kernel - counted
+        return counted
+
+
+def unreclaimable(
+    version: int, stat: bytes, read: Read, meminfo: str = MEMINFO, kernel_v1: KernelMemoryV1 | None = None
+) -> int:
     """The RAM that the kernel cannot take from a cgroup without swapping or killing. `stat` is its `memory.stat`.
 
-    Shared memory, locked files, pipes and sockets count. The caches of files, names and inodes do not.
+    Shared memory, locked files, pipes, sockets and hugetlb pages count. The caches of files, names and inodes do
+    not. `kernel_v1` has the earlier readings of the same run.
     """
     by_type, by_list = _PAGES[version]
     pages = max(_sum(stat, by_type), _sum(stat, by_list))
-    return pages + (_kernel_v1(read, meminfo) if version == 1 else _kernel_v2(stat, read) + field(stat, b"sock"))
+    if version == 1:
+        return pages + (kernel_v1 or KernelMemoryV1()).measure(read, meminfo)
+    return pages + field(stat, b"sock") + _kernel_v2(stat, read, meminfo)
 
 
 def swapped(version: int, stat: bytes, read: Read) -> int:
@@ -63,10 +98,9 @@ def _free_on_processors(zoneinfo: str) -> int:
     return sum(int(one.partition(b"\n")[0]) for one in lists) * os.sysconf("SC_PAGE_SIZE")
 
 
-def machine_slab(meminfo: str = MEMINFO) -> int:
-    """The reclaimable slab of the whole machine; 0: not known."""
+def _machine_or_zero(key: bytes, meminfo: str) -> int:
     try:
-        return machine_memory(b"SReclaimable", meminfo)
+        return machine_memory(key, meminfo)
     except (OSError, ValueError):
         return 0
 
@@ -92,21 +126,36 @@ def field(text: bytes, key: bytes) -> int:
     return int(text[start + len(key) : end if end > 0 else None])
 
 
-def _kernel_v1(read: Read, meminfo: str) -> int:
-    """Cgroup v1 has one number for all kernel memory. At most the machine's reclaimable slab is cache."""
-    kernel = _number(read, "memory.kmem.usage_in_bytes")
-    return max(0, kernel - machine_slab(meminfo)) if kernel > NEGLIGIBLE else 0
+def _names(meminfo: str) -> int:
+    """How many names of files the machine has in its cache; 0: not known."""
+    try:
+        with open(f"{meminfo.rpartition('/')[0]}/sys/fs/dentry-state", "rb", 0) as file:
+            return int(file.read(128).split()[0])
+    except (OSError, ValueError, IndexError):
+        return 0
 
 
-def _kernel_v2(stat: bytes, read: Read) -> int:
-    """Before Linux 5.18 there is no line `kernel`, and pipes are the part of the total that no line explains."""
-    if kernel := field(stat, b"kernel"):
-        return max(0, kernel - field(stat, b"slab_reclaimable"))
+def _kernel_v2(stat: bytes, read: Read, meminfo: str) -> int:
+    """Older kernels lack lines. What these would count is the part of the total that no line explains.
+
+    Before Linux 5.18 there is no line `kernel`, which has the pipes. Hugetlb pages can be charged since Linux 6.7,
+    and have a line only since 6.13.
+    """
+    if not (kernel := field(stat, b"kernel")):
+        return _sum(stat, _KERNEL_PARTS) + _unexplained(stat, read, _ITEMIZED)
+    if b"\nhugetlb " in stat:
+        huge = field(stat, b"hugetlb")
+    elif huge := _unexplained(stat, read, (b"anon", b"file", b"sock", b"kernel")):
+        huge = min(huge, _machine_or_zero(b"Hugetlb", meminfo))  # without such pages, `stat` only lags
+    return max(0, kernel - field(stat, b"slab_reclaimable")) + huge
+
+
+def _unexplained(stat: bytes, read: Read, lines: tuple[bytes, ...]) -> int:
     total = _number(read, "memory.current")
-    unexplained = total - _sum(stat, _ITEMIZED)
+    unexplained = total - _sum(stat, lines)
     if unexplained > NEGLIGIBLE:  # the cache may have grown since `stat` was read
-        unexplained = min(unexplained, total - _sum(read("memory.stat"), _ITEMIZED))
-    return _sum(stat, _KERNEL_PARTS) + (unexplained if unexplained > NEGLIGIBLE else 0)
+        unexplained = min(unexplained, total - _sum(read("memory.stat"), lines))
+    return unexplained if unexplained > NEGLIGIBLE else 0
 
 
 def _sum(stat: bytes, keys: tuple[bytes, ...]) -> int:

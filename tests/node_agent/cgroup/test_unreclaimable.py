@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from components.node_agent.watcher.memory_usage import available, field, unreclaimable
+from components.node_agent.watcher.memory_usage import KernelMemoryV1, available, field, unreclaimable
 from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, MIB, crun_with_systemd, hybrid
 
 
@@ -61,3 +61,32 @@ def test_available_memory_includes_the_free_pages_of_each_processor(tmp_path):
     meminfo.write_text("MemTotal:  4096 kB\n")
     with pytest.raises(ValueError, match="no MemAvailable"):
         available(str(meminfo))
+
+
+@pytest.mark.parametrize(
+    ("lines", "on_machine_mib", "usage"),
+    [({"hugetlb": 40}, 64, 51), ({}, 64, 51), ({}, 0, 11), ({"hugetlb": 0}, 64, 11)],
+    ids=["Linux 6.13", "Linux 6.12 has no line", "the lines only lag", "they lag on Linux 6.13"],
+)
+def test_hugetlb_pages_that_are_charged_to_the_limit_are_usage(tmp_path, lines, on_machine_mib, usage):
+    (meminfo := tmp_path / "meminfo").write_text(f"Hugetlb: {on_machine_mib * 1024} kB\n")
+    files = {"memory.stat": stat(anon=10, file=5, kernel=1, **lines), "memory.current": str(56 * MIB)}
+    found = unreclaimable(2, files["memory.stat"].encode(), lambda name: files[name].encode(), str(meminfo))
+    assert found == usage * MIB
+
+
+@pytest.mark.parametrize(
+    ("slab_mib", "names", "usage"),
+    [(500, 0, 40), (540, 0, 0), (500, 200_000, 0)],
+    ids=["sockets", "names that enlarge the slab", "names that fill its gaps"],
+)
+def test_kernel_memory_on_cgroup_v1_is_cache_only_if_the_machines_caches_grew(tmp_path, slab_mib, names, usage):
+    kernel = KernelMemoryV1()
+    (fs := tmp_path / "sys/fs").mkdir(parents=True)
+
+    def measured(kernel_mib, slab_mib, names):
+        (tmp_path / "meminfo").write_text(f"SReclaimable: {slab_mib * 1024} kB\n")
+        (fs / "dentry-state").write_text(f"{names}\t0\t45\n")
+        return kernel.measure(lambda _: b"%d" % (kernel_mib * MIB), str(tmp_path / "meminfo")) // MIB
+
+    assert [measured(1, 500, 0), measured(41, slab_mib, names), measured(1, 500, 0)] == [0, usage, 0]
