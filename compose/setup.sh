@@ -196,7 +196,7 @@ setup() {
         fail "$(command -v python3) is $(python3 -V 2>&1), but piriscale needs $oldest_python or newer (Debian 12 or later)"
     # One at a time; who comes second finds everything done. A subshell, so that the lock ends here.
     (
-        flock 9
+        flock -n 9 || { say "waiting for another command that sets up $root"; flock 9; }
         ensure_packages "$profile"
         ensure_venv "$extras"
     ) 9<"$root" >&2

@@ -36,6 +36,7 @@ from components.tools.cli.demo.cpu_peaks import (
     show_result,
 )
 from components.tools.cli.demo.memory_peaks import MESSAGES, MemoryPeaks
+from components.tools.cli.demo.waiting import waiting_for
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import console
@@ -108,7 +109,8 @@ def demo(
 def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simulated: bool) -> dict[str, Any]:
     what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.1 CPU"
     screen.print(f"• starting the application and a background job ({what})")
-    application = SIMULATED if simulated else cleanup.enter_context(contained(folder))
+    with waiting_for(screen, "Podman to start the containers"):
+        application = SIMULATED if simulated else cleanup.enter_context(contained(folder))
     screen.print("• starting piriscale: a broker of its own and all components")
     file, port = folder / "piriscale.toml", free_port()
     reserved = f"{application.total - application.capacity}m" if application.total > application.capacity else "0"
@@ -122,20 +124,23 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     system = cleanup.enter_context(child(command, log))
     broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics, WorkloadDemand)
     try:
-        session = _wait_for("the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
+        session = _wait_for(screen, "the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
         story = Story(screen, application, session)
-        _wait_for("piriscale", system, story.reported_limits)
+        _wait_for(screen, "piriscale", system, story.reported_limits)
         screen.print(f"• {application.job} is background work; the two may have {CPU.words(application.capacity)}")
         if simulated:
             story.starve(application.job)
-        _wait_for("the background job", system, story.borrowed_by_the_job)
+        _wait_for(screen, "the background job", system, story.borrowed_by_the_job)
         if simulated:
             story.starve(application.workload)
-        _wait_for("the application", system, lambda: application.request(CALM_CPU_MS, story.reported_limits()))
+        _wait_for(
+            screen, "the application", system, lambda: application.request(CALM_CPU_MS, story.reported_limits())
+        )
         screen.print(f"• an ECU measures {application.workload}; late means above {THRESHOLD_MS:.0f} ms")
-        result = story.run()
+        with waiting_for(screen, "the application to be in time after its CPU peaks"):
+            result = story.run()
         show_result(screen, result, story.samples)
-        with Session(broker, subscriptions_to(*MESSAGES)) as session:
+        with waiting_for(screen, "the memory peaks"), Session(broker, subscriptions_to(*MESSAGES)) as session:
             result["memory_peak"], problems = MemoryPeaks(screen, application.twins, session).run()
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
@@ -147,13 +152,14 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     return result
 
 
-def _wait_for(what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[], T]) -> T:
+def _wait_for(screen: Console, what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[], T]) -> T:
     """Try until it works. Raises CliError when the time is up, or `piriscale up` has ended."""
     give_up = time.monotonic() + READY_WITHIN_S
-    while True:
-        try:
-            return attempt()
-        except (CliError, OSError) as error:
-            if system.poll() is not None or time.monotonic() > give_up:
-                raise CliError(f"{what} is not ready: {error}") from error
-            time.sleep(PAUSE_S)
+    with waiting_for(screen, what):
+        while True:
+            try:
+                return attempt()
+            except (CliError, OSError) as error:
+                if system.poll() is not None or time.monotonic() > give_up:
+                    raise CliError(f"{what} is not ready: {error}") from error
+                time.sleep(PAUSE_S)
