@@ -10,6 +10,7 @@ import pytest
 
 from broker.access import PER_NODE
 from components import __version__
+from tests.compose.test_served_metrics import not_served
 from tests.requirements import require
 from tests.vm import checkout
 from tests.vm.columns import DEBIAN_13, USER
@@ -152,9 +153,14 @@ def test_started_as_services_all_is_well(machine: Machine) -> None:
     until(machine, blocks(DOCUMENT, "check that it runs")[0], "all is well")
 
 
+def test_the_small_target_serves_every_metric_of_the_rules_and_the_dashboard(machine: Machine) -> None:
+    assert not_served([do(machine, get(port, "metrics")) for port in SMALL_PORTS]) == set()
+
+
 def test_the_separate_units_take_over(machine: Machine) -> None:
     do(machine, "systemctl disable --now piriscale-small.target; systemctl enable --now piriscale.target")
     until_healthy(machine)
+    assert not_served([do(machine, get(port, "metrics")) for port in PORTS]) == set()
 
 
 def test_stopped_locked_and_started_every_component_is_ready(machine: Machine) -> None:

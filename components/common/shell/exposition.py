@@ -1,6 +1,7 @@
 """The metrics of all components of a process, for Prometheus."""
 
 import contextlib
+import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
@@ -76,6 +77,13 @@ class CertificateCollector:
         yield gauges("piriscale_certificate_expires_timestamp_seconds", text, ["component"], ends)
 
 
+class _ProcessCollector(ProcessCollector):
+    """The library serves nothing without /proc/stat, which `ProcSubset=pid` in a unit hides."""
+
+    def _boot_time(self) -> float:
+        return max(1, round(time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)))
+
+
 def new_registry(
     shells: Iterable[Shell], *others: Collector, failed: Callable[[], Iterable[Role]] = tuple
 ) -> CollectorRegistry:
@@ -83,5 +91,5 @@ def new_registry(
     registry = CollectorRegistry(auto_describe=False)
     for each in (ShellCollector(shells, failed), *others):
         registry.register(each)
-    ProcessCollector(registry=registry)
+    _ProcessCollector(registry=registry)
     return registry
