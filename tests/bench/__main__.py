@@ -43,6 +43,7 @@ BENCHMARKS = {
     "flood": "beside_flood",
     "history": "history",
     "idle": "idle",
+    "soak": "soak",
     "policies": "scale_policies",
 }
 """By name: the module whose `run` measures it."""

@@ -36,7 +36,14 @@ def machine(tmp_path: Path) -> Path:
     shutil.copytree(UNITS, units, ignore=shutil.ignore_patterns("*.md", "*.sysusers"))
     (units / "podman.socket").write_text("[Socket]\nListenStream=/run/podman/podman.sock\nAccept=yes\n")
     (units / "podman@.service").write_text("[Service]\nExecStart=/bin/true\n")
-    for program in ("opt/piriscale/bin/piriscale", "bin/true", "bin/kill", "usr/bin/mkdir", "usr/bin/systemctl"):
+    for program in (
+        "opt/piriscale/bin/piriscale",
+        "bin/true",
+        "bin/sh",
+        "bin/kill",
+        "usr/bin/mkdir",
+        "usr/bin/systemctl",
+    ):
         (root / program).parent.mkdir(parents=True, exist_ok=True)
         (root / program).write_text("#!/bin/sh\n")
         (root / program).chmod(0o755)
@@ -52,7 +59,12 @@ def analyze(root: Path, verb: str, *arguments: str) -> str:
 
 
 @pytest.mark.parametrize(
-    "units", [[*INSTANCES, "piriscale.target"], ["piriscale-control.service", "piriscale-small.target"]]
+    "units",
+    [
+        [*INSTANCES, "piriscale.target"],
+        ["piriscale-control.service", "piriscale-small.target"],
+        ["piriscale-broker-save.service"],
+    ],
 )
 def test_systemd_has_nothing_to_say_against_the_units(machine: Path, units: list[str]) -> None:
     told = analyze(machine, "verify", "--man=no", "--recursive-errors=no", *units)

@@ -13,6 +13,7 @@ from broker.mosquitto import SOCKET, find_mosquitto
 from broker.options import BrokerOptions
 from broker.probe import Probe
 from components.common.settings.broker import BrokerSettings
+from components.tools.cli.doctor import mosquitto_conf
 from components.tools.cli.doctor.broker import check_promises, judge
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.mosquitto_conf import check_configuration, running_at
@@ -190,3 +191,11 @@ def test_options_that_mosquitto_3_drops_are_named() -> None:
     with told("acl_file /dev/null") as broker:
         (found,) = check_configuration(broker.host, broker.port)
     assert "3.0 drops acl_file" in found.text
+
+
+@pytest.mark.parametrize("saver_runs", [False, True])
+def test_seldom_saves_are_right_only_beside_the_unit_that_saves_pauses(tmp_path, monkeypatch, saver_runs):
+    monkeypatch.setattr(mosquitto_conf, "SAVER", tmp_path if saver_runs else tmp_path / "absent")
+    with told((Path(__file__).parents[3] / "compose/mosquitto/spare-flash.conf").read_text()) as broker:
+        (found,) = check_configuration(broker.host, broker.port)
+    assert found.level is (Level.OK if saver_runs else Level.WRONG)

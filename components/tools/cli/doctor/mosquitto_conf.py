@@ -15,6 +15,9 @@ from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from schemas.codec import MESSAGE_BYTES_MAX
 
 AUTOSAVE_S_MAX: Final = 60
+SPARING_AUTOSAVE_S: Final = 300
+"""That of spare-flash.conf. It is safe while the unit runs whose folder is `SAVER`."""
+SAVER: Final = Path("/run/piriscale-broker-save")
 _LEAST: Final = {
     "max_queued_messages": (1000, 10_000, "further messages for an absent client are dropped"),
     "max_queued_bytes": (0, 16 * 2**20, "further messages for an absent client are dropped"),
@@ -42,18 +45,22 @@ def judge(file: Path | None, options: Options) -> list[Finding]:
     if options.get("persistence") != "true":
         text = "the broker keeps nothing over a restart: what waits and what is retained is lost"
         found.append(wrong(text, f"set persistence true and autosave_interval 10 {how}"))
-    elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= AUTOSAVE_S_MAX:
+    elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= _longest_autosave_s():
         when = f"every {interval_s} s" if interval_s else "at its orderly end"
         found.append(
             wrong(
                 f"the broker saves {when} only: if it is killed, it loses all later messages",
-                f"set autosave_interval 10 {how}",
+                f"set autosave_interval 10 {how}; with spare-flash.conf, start piriscale-broker-save.service",
             )
         )
     for option, (default, least, means) in _LEAST.items():
         if 0 < (value := _number(options, option, default)) < least:
             found.append(wrong(f"{option} is {value}: {means}", f"set {option} to {least} or more {how}"))
     return found or [ok(f"{file} keeps messages over a restart, and enough of them{_ageing(options)}")]
+
+
+def _longest_autosave_s() -> int:
+    return SPARING_AUTOSAVE_S if SAVER.exists() else AUTOSAVE_S_MAX
 
 
 def _ageing(options: Options) -> str:

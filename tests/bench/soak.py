@@ -1,0 +1,130 @@
+"""What a node writes to its flash, and what a churn of one-off containers leaves behind.
+
+The broker is the supplied local.conf with spare-flash.conf. Idle writes are the same few things again and again,
+so a phase must last for several of the broker's saves. The whole run takes about 50 minutes.
+"""
+
+import contextlib
+import tempfile
+import time
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+from typing import NamedTuple
+
+import psutil
+
+from components.tools.cli.demo.private_podman import PrivatePodman
+from components.tools.cli.demo.twins import CREATED_MIB, LABEL, SCRIPT, survives_its_peak
+from tests.bench.report import Report
+from tests.bench.scale import Progress, Scale
+from tests.fixtures.broker import free_port
+from tests.fixtures.plain import PlainClient
+from tests.fixtures.supplied_broker import SuppliedBroker
+from tests.fixtures.up import RunningSystem, toml
+from tests.fixtures.waiting import eventually
+
+SERVICES = 6
+PEAK_EVERY_S = 60 / 7
+MIB_A_DAY = 86_400 / 2**20
+
+
+class Phase(NamedTuple):
+    ours_mib: float
+    """A day, as the broker's."""
+    broker_mib: float
+    cpu_percent: float
+    retained: int
+
+    @property
+    def mib(self):
+        return self.ours_mib + self.broker_mib
+
+
+class Node(contextlib.ExitStack):
+    def __enter__(self):
+        self.folder = folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="soak-", dir="/tmp")))
+        self.podman, self.port = self.enter_context(PrivatePodman(folder / "p")), free_port()
+        self.broker = self.enter_context(SuppliedBroker(folder, self.port))
+        self.broker.start_saver()
+        settings = {
+            "broker": {"url": f"mqtt://127.0.0.1:{self.port}"},
+            "node_agent": {"node": "soak", "podman_url": self.podman.url, "state_dir": str(folder / "agent")},
+            "metrics": {"port": 0},
+            "dashboard": {"port": free_port()},
+        }
+        for name in ("policy_manager", "resource_manager", "action_controller"):
+            settings[name] = {"database": str(folder / f"{name}.sqlite3")}
+        (folder / "piriscale.toml").write_text(toml(settings))
+        up = self.enter_context(RunningSystem(folder / "piriscale.toml", folder / "log"))
+        self.process = psutil.Process(up._child.pid)
+        for number in range(SERVICES):
+            self.start(f"service-{number}")
+        eventually(lambda: self.broker.is_listened_to, "piriscale has started")
+        return self
+
+    def start(self, name, *options):
+        self.podman.run(
+            name, "sh", "-c", SCRIPT, cpus=0.1, memory_mib=CREATED_MIB, options=("--label", LABEL, *options)
+        )
+
+    def retained(self):
+        topics = set()
+        with PlainClient(
+            "127.0.0.1", self.port, "counter", lambda topic, _, kept: kept and topics.add(topic), ("#",)
+        ):
+            time.sleep(2)
+        return len(topics)
+
+    def _counters(self):
+        broker = psutil.Process(self.broker.process.pid)
+        written = (one.io_counters().write_bytes for one in (self.process, broker))
+        return time.monotonic(), *written, sum(self.process.cpu_times()[:2])
+
+    def measure(self, work: Callable[[], object]) -> Phase:
+        before = self._counters()
+        work()
+        seconds, ours, broker, cpu_s = (new - old for new, old in zip(self._counters(), before, strict=True))
+        return Phase(
+            ours / seconds * MIB_A_DAY, broker / seconds * MIB_A_DAY, 100 * cpu_s / seconds, self.retained()
+        )
+
+    def peaks(self, seconds):
+        """Each peak is in a new run, so each needs a raise. Returns the kills."""
+        kills, began = 0, time.monotonic()
+        for number in range(round(seconds / PEAK_EVERY_S)):
+            kills += not survives_its_peak(self.podman, f"service-{number % SERVICES}")
+            renewed = f"service-{(number + SERVICES // 2) % SERVICES}"
+            self.podman.command("rm", "--force", "--time", "0", renewed)
+            self.start(renewed)
+            time.sleep(max(0, began + (number + 1) * PEAK_EVERY_S - time.monotonic()))
+        return kills
+
+    def churn(self, containers):
+        """Each lives for some seconds, beside four others."""
+        names = (f"job-{number}" for number in count())
+        for _ in range(containers // 5):
+            for name in (batch := [next(names) for _ in range(5)]):
+                self.start(name)
+            time.sleep(2)
+            self.podman.command("rm", "--force", "--time", "0", *batch)
+
+
+def run(scale: Scale, _progress: Progress) -> Report:
+    report, seconds, kills = Report("soak"), scale.of(600, short=9), []
+    with Node() as node:
+        time.sleep(scale.of(300, short=3))
+        before = node.measure(lambda: time.sleep(seconds))
+        node.churn(scale.of(415, short=5))
+        time.sleep(seconds)
+        after = node.measure(lambda: time.sleep(seconds))
+        busy = node.measure(lambda: kills.append(node.peaks(seconds)))
+    report.add("idle: written a day", before.mib, "MiB", most=100, absolute=True)
+    report.add("after the churn: written a day", after.mib, "MiB", baseline=before.mib, most=1.2)
+    report.add("after the churn: CPU", after.cpu_percent, "%", baseline=before.cpu_percent, most=1.2)
+    report.add("after the churn: retained messages", after.retained, "", baseline=before.retained, most=1)
+    report.add("seven peaks a minute: written a day", busy.mib, "MiB", most=1024, absolute=True)
+    report.add("seven peaks a minute: kills", sum(kills), "", most=0, absolute=True)
+    shares = ", ".join(f"{one.broker_mib:.0f}" for one in (before, after, busy))
+    report.remarks.append(f"the broker's MiB a day in the three phases: {shares}")
+    return report
