@@ -7,9 +7,11 @@ import pytest
 from components.common.database.storage import Database, StorageError
 from components.policy_manager.sizing import Sizing, sizing
 from components.policy_manager.sizing.profile import MODES_MAX
+from components.policy_manager.sizing.store import read_recommendations
 from schemas.codec import Cleared
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.node import ContainerReport, NodeSnapshot
 from tests.fixtures.driver import Clock
 
 OWN = Limits(cpu_limit=1000, memory_limit=512)
@@ -195,3 +197,42 @@ def test_what_is_gone_for_good_is_forgotten_and_its_topic_deleted(tmp_path):
     assert gone == ["scaling/recommendation/hpc-1/once", "scaling/recommendation/hpc-1/app"]
     app.sizing.close()
     assert Sizing(tmp_path / "sizing").connected(app.clock.now()) == []
+
+
+def listing(*names):
+    reports = tuple(ContainerReport(workload_id=name, running=False) for name in names)
+    return NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger="PERIODIC", containers=reports)
+
+
+def deleted(app):
+    return [one.values["workload_id"] for one in app.published if isinstance(one, Cleared)]
+
+
+def test_only_the_topic_of_a_removed_one_off_goes_within_ten_minutes(tmp_path):
+    app = Observed(tmp_path / "sizing")
+    app.run(2 * HOUR, name="long", every_s=5)
+    for name in ("twice", "once", "stopped"):
+        app.run(60, name=name)
+    app.run(20, name="twice", runtime_id="second")
+    app.sizing.identify(listing("app", "stopped"))
+    app.run(500, every_s=5)
+    assert deleted(app) == ["once"]
+    assert "once" in {one.workload_id for one in read_recommendations(tmp_path / "sizing", only_one_offs=True)}
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_one_off_that_returns_has_its_advice_whatever_came_between(tmp_path, restarts):
+    app = Observed(tmp_path / "sizing")
+    advised = app.run(30, memory=300, name="job").recommended.memory_limit
+    app.sizing.identify(listing("app"))
+    while not deleted(app):
+        app.run(5, every_s=5)
+    assert app.sizing.reset("hpc-1", "job") == [], "the echo of the deletion"
+    app.published.clear()
+    app.run(120, mode="parked", every_s=5)
+    assert {one.workload_id for one in app.published} == {"app"}
+    if restarts:
+        app.sizing.close()
+        app.sizing = Sizing(tmp_path / "sizing")
+    told = app.run(5, memory=10, name="job", runtime_id="second")
+    assert (told.workload_id, told.recommended.memory_limit) == ("job", advised)

@@ -253,7 +253,7 @@ class Journal:
                 [(action.action_id, action.cause.event_id, _text(action)) for action in change.begins],
             )
             for table, keys in (
-                ("record", change.records),
+                ("record", [key for key, record in change.records.items() if not record]),
                 ("history", change.converted),
                 ("lender", change.converted),
             ):
@@ -263,7 +263,12 @@ class Journal:
                 for key, record in change.records.items()
                 if record
             ]
-            run("INSERT INTO record VALUES (?, ?, ?)", kept)
+            # An update in place writes one page. Deleting and inserting would also write the index.
+            run(
+                "INSERT INTO record VALUES (?, ?, ?)"
+                " ON CONFLICT (node, workload) DO UPDATE SET body = excluded.body",
+                kept,
+            )
             run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])
             if change.pauses is not None:
                 connection.execute("DELETE FROM pause")

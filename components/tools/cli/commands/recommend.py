@@ -6,6 +6,7 @@ import sqlite3
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -30,7 +31,7 @@ from components.tools.cli.screen import printable
 from schemas.codec import Cleared
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.sizing import Recommendation
-from schemas.topics import Role
+from schemas.topics import Role, address_of
 
 RESET_WITHIN_S: Final = 10.0
 _NONE_YET: Final = "no recommendation yet: policy_manager needs a few seconds of a running container"
@@ -121,7 +122,7 @@ def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
         session = Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState))
         try:
             with session:
-                return list({one.topic: one.decoded for one in session.retained()}.values())
+                return _with_one_offs(settings, {one.topic: one.decoded for one in session.retained()})
         except CliError:
             if not belongs_to_broker(settings, settings.policy_manager.database) or not os.access(path, os.R_OK):
                 raise
@@ -132,6 +133,17 @@ def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
         raise CliError(
             f"cannot read {path}: {error}; --data takes the folder of policy_manager's files"
         ) from error
+
+
+def _with_one_offs(settings: Settings, retained: dict[str, object]) -> list[object]:
+    """The broker retains nothing of a one-off container that was removed, but PolicyManager's file has it."""
+    stored: list[Recommendation] = []
+    if belongs_to_broker(settings, settings.policy_manager.database):
+        with suppress(sqlite3.Error, StorageError, OSError):
+            path = file_beside(database_of(Role.POLICY_MANAGER, as_kept(settings, None)))
+            stored = read_recommendations(path, only_one_offs=True)
+    nodes = {one.node for one in retained.values() if isinstance(one, NodeCapacity)}
+    return list(({address_of(one): one for one in stored if one.node in nodes} | retained).values())
 
 
 def _choose(
@@ -147,8 +159,9 @@ def _choose(
 
 
 def _reset(settings: Settings, node: str | None, workload: str) -> None:
-    with Session(settings.broker, subscriptions_to(Recommendation)) as session:
-        waiting = set(map(key_of, _choose([one.decoded for one in session.retained()], node, workload)))
+    with Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity)) as session:
+        known = _with_one_offs(settings, {one.topic: one.decoded for one in session.retained()})
+        waiting = set(map(key_of, _choose(known, node, workload)))
         if not waiting:
             raise CliError(f"no recommendation for {workload} on {node or 'any node'}: see `piriscale recommend`")
         if len(nodes := sorted({key[0] for key in waiting})) > 1:
