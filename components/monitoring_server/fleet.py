@@ -24,7 +24,7 @@ _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 100_000
 WORKLOADS_OF_NODE_MAX: Final = 2_000
-"""A client that may publish for one node cannot invent more workloads than this."""
+"""A client that may publish for one node cannot invent more workloads than this. Listed ones get as many more."""
 NODES_MAX: Final = 10_000
 NODES_NAMED: Final = 4
 _NO_MORE: Final = ", and the limit is reached: others are not watched; check the names below metrics/"
@@ -44,6 +44,8 @@ class Node:
         self.metrics_at = NEVER
         self.info: NodeInfo | None = None
         self.workloads: dict[str, Workload] = {}
+        self.listed: set[str] = set()
+        """The containers in its last snapshot."""
         self.aliases = Aliases()
         """The other names of the workloads. Samples add ids too, because a snapshot may be late or truncated."""
         self.policies: dict[str, OwnPolicy] = {}
@@ -106,7 +108,8 @@ class Fleet:
 
     def admit(self, node: Node, name: str, now: float) -> Workload | None:
         """A new workload; None when there are too many."""
-        if self.workloads >= WORKLOADS_MAX or len(node.workloads) >= WORKLOADS_OF_NODE_MAX:
+        is_full = len(node.workloads) >= WORKLOADS_OF_NODE_MAX * (2 if name in node.listed else 1)
+        if self.workloads >= WORKLOADS_MAX or is_full:
             self.refused.inc()
             if node.name not in self._full and len(self._full) < NODES_MAX:
                 self._full.add(node.name)
@@ -157,6 +160,10 @@ class Fleet:
         found = self.nodes.get(node)
         return found.workloads.get(name) if found else None
 
+    def lists(self, node: str, name: str) -> bool:
+        """Whether a node's last snapshot has this container."""
+        return node in self.nodes and name in self.nodes[node].listed
+
     def called(self, node: Node) -> set[str]:
         """The workloads with an application metric, and all that they depend on, directly or not.
 
@@ -183,6 +190,7 @@ class Fleet:
         was never measured as a container, such as one on an ECU, is in no snapshot, and stays.
         """
         there = {container.workload_id: container for container in snapshot.containers}
+        node.listed = set(there)
         for workload in list(node.workloads.values()):
             if (found := there.get(workload.name)) is not None:
                 workload.apply_report(found, now)

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from components.common.component import Instant, Output
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
-from components.monitoring_server.fleet import WORKLOADS_MAX, Fleet
+from components.monitoring_server.fleet import WORKLOADS_MAX, WORKLOADS_OF_NODE_MAX, Fleet
 from components.monitoring_server.lasting import GREEDY_S
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
 from components.monitoring_server.window import Window
@@ -92,6 +92,10 @@ class Health:
         """Count the kills of a sample. Returns whether they are news. `sent_ms` is by the agent's clock."""
         key = (node, use.workload_id)
         if use.oom_id in self._counted.get(key, ()):
+            return False
+        is_full = len(self._kills) >= WORKLOADS_OF_NODE_MAX * len(self._fleet.nodes)
+        if is_full and key not in self._kills and not self._fleet.lists(*key):
+            self._fleet.refused.inc()
             return False
         ids = self._remember(key, (use.oom_id,) if use.oom_id else ())
         earlier = self._kills.get(key)
