@@ -25,6 +25,7 @@ from tests.fixtures.up import RunningSystem, toml
 from tests.fixtures.waiting import eventually
 
 SERVICES = 6
+PEAKING = 12
 PEAK_EVERY_S = 60 / 7
 MIB_A_DAY = 86_400 / 2**20
 
@@ -90,13 +91,10 @@ class Node(contextlib.ExitStack):
         )
 
     def peaks(self, seconds):
-        """Each peak is in a new run, so each needs a raise. Returns the kills."""
+        """The services take turns, so each raise has begun to step back before the next. Returns the kills."""
         kills, began = 0, time.monotonic()
         for number in range(round(seconds / PEAK_EVERY_S)):
-            kills += not survives_its_peak(self.podman, f"service-{number % SERVICES}")
-            renewed = f"service-{(number + SERVICES // 2) % SERVICES}"
-            self.podman.command("rm", "--force", "--time", "0", renewed)
-            self.start(renewed)
+            kills += not survives_its_peak(self.podman, f"service-{number % PEAKING}")
             time.sleep(max(0, began + (number + 1) * PEAK_EVERY_S - time.monotonic()))
         return kills
 
@@ -118,6 +116,8 @@ def run(scale: Scale, _progress: Progress) -> Report:
         node.churn(scale.of(415, short=5))
         time.sleep(seconds)
         after = node.measure(lambda: time.sleep(seconds))
+        for number in range(SERVICES, PEAKING):
+            node.start(f"service-{number}")
         busy = node.measure(lambda: kills.append(node.peaks(seconds)))
     report.add("idle: written a day", before.mib, "MiB", most=100, absolute=True)
     report.add("after the churn: written a day", after.mib, "MiB", baseline=before.mib, most=1.2)

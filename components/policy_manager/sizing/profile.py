@@ -28,6 +28,7 @@ STARTING_WEIGHT_S: Final = 0.1
 A starting program takes all the CPU that it gets. With this weight, that span drops out of the 99th percentile
 after 10 s of further observation.
 """
+ONE_OFF_S: Final = 3600.0
 MODES_MAX: Final = 16
 STARTS_MAX: Final = 16
 
@@ -180,6 +181,11 @@ class Profile:
     def memory_peak(self) -> int:
         """The most MiB that it took in the present mode, or at a start."""
         return max([self.usage.highest("memory"), *self.starts])
+
+    @property
+    def is_one_off(self) -> bool:
+        """Whether it has run only once, and for too short a time to give firm advice."""
+        return len(self.starts) == 1 and self.observed_s < ONE_OFF_S
 
     def started(self) -> None:
         """Begin to note the peak of another start."""

@@ -31,6 +31,8 @@ from schemas.sizing import Recommendation
 _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 20_000
+UNLISTED_MAX: Final = 100
+"""The most profiles of a node whose names no snapshot has shown. A sample may be early, or false."""
 EXIT_BY_SIGBUS: Final = 128 + SIGBUS
 FIRST_WRITE_S: Final = 60.0
 WRITE_S: Final = 1800.0
@@ -42,6 +44,9 @@ REFRESH_S: Final = (10.0, 600.0)
 """A recommendation is published again when its observed time has grown by a tenth, within these bounds."""
 FORGET_S: Final = (3600.0, 7 * 86_400.0)
 """A workload is forgotten when its node ran without it for 100 times its observed time, within these bounds."""
+WITHDRAW_AFTER_S: Final = 300.0
+"""The retained recommendation of a removed one-off container is deleted after this long. Its profile stays."""
+WITHDRAW_EVERY_S: Final = 60.0
 
 _PAUSE_NAME: Final = re.compile(r"[0-9a-f]{12}-infra")
 _SUBSTANCE: Final = attrgetter("recommended", "current", "name", "deployment", "memory_max")
@@ -60,6 +65,14 @@ class Sizing:
         """The records that have had a stable name, by node and that name."""
         self._superseded: dict[Key, str] = {}
         """The id of the earlier image's last container, whose kill may be reported late."""
+        self._listed: dict[str, set[str]] = {}
+        """The containers in each node's last complete snapshot, including the stopped ones."""
+        self._unlisted: dict[str, set[str]] = {}
+        """For each node that has sent a snapshot."""
+        self._withdrawn: set[Key] = set()
+        self._just_withdrawn: set[Key] = set()
+        """The echo of our own deletion must not reset a profile."""
+        self._withdraw_at = -math.inf
         self._outdated: set[Key] = set()
         self._unsaved: set[Key] = set()
         self._clocks: dict[str, tuple[float, float]] = {}
@@ -95,9 +108,18 @@ class Sizing:
         self._clocks[metrics.node] = (clock_s, now.monotonic)
         for use in metrics.containers:
             key = (metrics.node, use.workload_id)
-            if record := self._record(key, use.limits):
+            if self._admits(key) and (record := self._record(key, use.limits)):
                 record.seen_s = clock_s
                 self._learn(key, record, use, now.monotonic, late=use.workload_id in late)
+
+    def _admits(self, key: Key) -> bool:
+        if key in self._records or (unlisted := self._unlisted.get(key[0])) is None:
+            return True
+        if len(unlisted) >= UNLISTED_MAX:
+            self._dropped += 1
+            return False
+        unlisted.add(key[1])
+        return True
 
     def _enter(self, mode: str) -> None:
         self._mode = mode
@@ -128,6 +150,9 @@ class Sizing:
         if run is None or not run.is_continued_by(use, at):
             run = self._runs[key] = Run(use.runtime_id, at, at)
             record.started()
+            if key in self._withdrawn:
+                self._withdrawn.remove(key)
+                self._changed(key)
         if run.learn(record, use, at):
             self._changed(key)
         if run.span.limit != use.limits.cpu_limit:  # a need is estimated from the throttling under one limit
@@ -193,6 +218,10 @@ class Sizing:
         Returns the deletions of its predecessors' recommendations.
         """
         running = {one.workload_id for one in snapshot.containers if one.running}
+        listed = {one.workload_id for one in snapshot.containers}
+        self._unlisted[snapshot.node] = self._unlisted.get(snapshot.node, set()) - listed
+        if not snapshot.truncated:
+            self._listed[snapshot.node] = listed
         out: list[Output] = []
         for report in snapshot.containers:
             key, name = (snapshot.node, report.workload_id), report.history_name
@@ -239,8 +268,9 @@ class Sizing:
     def reset(self, node: str, workload: str) -> list[Output]:
         """Forget what was learnt of a workload, in all modes. A recommendation without limits confirms it."""
         key = (node, workload)
-        if key not in self._records:
+        if key not in self._records or key in self._just_withdrawn:
             return []
+        self._withdrawn.discard(key)
         self._replace(key, self._records[key].emptied())
         self._save()
         self._published[key] = advise(*key, self._records[key])
@@ -271,7 +301,10 @@ class Sizing:
             self._write_at = now.monotonic + self._write_s
             out += self._forget([key for key, record in self._records.items() if self._gone(key[0], record)])
             self._save()
-        for key in sorted(self._outdated):
+        if now.monotonic >= self._withdraw_at:
+            self._withdraw_at = now.monotonic + WITHDRAW_EVERY_S
+            out += self._withdraw()
+        for key in sorted(self._outdated - self._withdrawn):
             record, last = self._records[key], self._published.get(key)
             if (record.starts or last) and _is_news(new := advise(*key, record), last):
                 self._published[key] = new
@@ -279,14 +312,34 @@ class Sizing:
         self._outdated.clear()
         return out
 
+    def _withdraw(self) -> list[Output]:
+        """Their profiles are stored first, because `recommend` then reads them from the file."""
+        self._just_withdrawn = {
+            (node, name)
+            for node, name in self._published
+            if node in self._listed
+            and name not in self._listed[node]
+            and (record := self._records[node, name]).is_one_off
+            and self._clocks.get(node, (0, 0))[0] - record.seen_s > WITHDRAW_AFTER_S
+        }
+        self._withdrawn |= self._just_withdrawn
+        for key in self._just_withdrawn:
+            del self._published[key]
+            self._runs.pop(key, None)
+        self._save(self._just_withdrawn)
+        return [_deletion(key) for key in sorted(self._just_withdrawn)]
+
     def connected(self, _now: Instant) -> list[Output]:
-        """All recommendations: the broker may have lost them."""
+        """All recommendations: the broker may have lost them. It may have lost a withdrawal too."""
+        self._withdrawn.clear()
         self._published = {key: advise(*key, record) for key, record in self._records.items() if record.starts}
         return list(self._published.values())
 
     def forget_node(self, node: str) -> list[Output]:
         """Forget the workloads of a node, and delete their recommendations."""
         self._clocks.pop(node, None)
+        self._listed.pop(node, None)
+        self._unlisted.pop(node, None)
         out = self._forget([key for key in self._records if key[0] == node])
         self._save()
         return out
@@ -302,18 +355,20 @@ class Sizing:
         }
         recommended = [key for key in keys if self._records[key].modes or key in self._published]
         for key in keys:
+            self._unlisted.get(key[0], set()).discard(key[1])
             for table in (self._records, self._runs, self._published, self._superseded):
                 table.pop(key, None)
         self._outdated.difference_update(keys)
+        self._withdrawn.difference_update(keys)
         self._unsaved.update(keys)
-        return [Cleared(Recommendation, {"node": node, "workload_id": name}) for node, name in recommended]
+        return [_deletion(key) for key in recommended]
 
-    def _save(self) -> None:
-        if not self._unsaved:
+    def _save(self, only: set[Key] | None = None) -> None:
+        if not (keys := self._unsaved if only is None else self._unsaved & only):
             return
         try:
             with self._database.transaction() as tables:
-                for key in sorted(self._unsaved):
+                for key in sorted(keys):
                     if key in self._records:
                         body = PROFILE.dump_json(
                             self._records[key], by_alias=True, exclude_none=True, exclude_defaults=True
@@ -325,7 +380,7 @@ class Sizing:
         except StorageError as error:
             _log.warning("the use of workloads is not stored yet: %s", error)
         else:
-            self._unsaved.clear()
+            self._unsaved = self._unsaved - keys
 
     def samples(self) -> Iterator[Metric]:
         """The recommendations for Prometheus."""
@@ -343,13 +398,17 @@ class Sizing:
         observed = ((key, one.observed_s) for key, one in published)
         text = "Time behind a recommendation, seconds"
         yield gauges("piriscale_recommendation_observed_seconds", text, labels, observed)
-        text = f"Samples that no recommendation rests on, since {WORKLOADS_MAX} workloads have one"
+        text = "Samples that no recommendation rests on, since there are too many workloads or unknown names"
         yield totals("piriscale_recommendation_samples_dropped", text, (), [((), self._dropped)])
 
     def close(self) -> None:
         """Store what was learnt, and release the file."""
         self._save()
         self._database.close()
+
+
+def _deletion(key: Key) -> Cleared:
+    return Cleared(Recommendation, {"node": key[0], "workload_id": key[1]})
 
 
 def _guessed(report: ContainerReport) -> Deployment | None:

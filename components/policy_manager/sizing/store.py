@@ -44,10 +44,11 @@ def parse_rows(rows: Iterable[Sequence[object]]) -> Iterator[tuple[Key, Profile 
             yield (str(node), str(workload)), None
 
 
-def read_recommendations(path: Path) -> list[Recommendation]:
+def read_recommendations(path: Path, *, only_one_offs: bool = False) -> list[Recommendation]:
     """The recommendations that a file gives, which is not changed. Raises sqlite3.Error or StorageError."""
     with open_readonly(path) as connection:
         if connection.execute("PRAGMA user_version").fetchone()[0] > len(MIGRATIONS):
             raise StorageError("a newer piriscale wrote it")
         records = parse_rows(connection.execute(ALL_ROWS))
-        return [advise(*key, record) for key, record in records if record and record.starts]
+        started = ((key, record) for key, record in records if record and record.starts)
+        return [advise(*key, record) for key, record in started if not only_one_offs or record.is_one_off]

@@ -4,6 +4,7 @@ import csv
 import json
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -126,6 +127,17 @@ def test_quadlet_makes_podmans_flags_of_its_lines(tmp_path, tmp_path_factory):
     (tmp_path / "nav.container").write_text(f"{lines(Format.QUADLET, ADVISED)}\nImage=localhost/nav\n")
     unit = units_of(quadlet(tmp_path_factory.mktemp("quadlet")), tmp_path)["nav.service"]
     assert "--cpus=1.25 --memory=96m" in unit.partition("ExecStart=")[2]
+
+
+def test_a_one_off_that_the_broker_no_longer_retains_is_read_from_the_file(advised, tmp_path):
+    app = Observed(tmp_path / "policy_manager-sizing.sqlite3")
+    app.run(10, name="job")
+    app.run(10, name="nav")
+    app.sizing.close()
+    url = tomllib.loads(advised.path.read_text())["broker"]["url"]
+    told = json.loads(configuration(tmp_path, url=url).cli("recommend", "--json").stdout)["workloads"]
+    memory = {one["workload_id"]: one["recommended"]["memory_limit"] for one in told}
+    assert memory == dict.fromkeys(NAMES, 96) | {"job": 68}
 
 
 def test_a_data_folder_alone_gives_the_advice_and_stays_as_it_is(tmp_path):
