@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, free_memory, pinning, pods, preallocation
+from components.policy_manager.allocation import background, free_memory, pinning, pods, preallocation, watched_cpu
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
@@ -162,12 +162,12 @@ def _share(
     if name == CPU_LIMIT and (cut := pinning.within_cpusets(node, claims)):
         note_pinned_lacks({plan: claims[plan] for plan in cut}, cut)
         claims, wanted = claims | cut, {**wanted, **{plan: min(wanted[plan], cut[plan].highest) for plan in cut}}
-    unused_margin = _unused_margin(node, name, capacity, claims.values(), [amount for _, amount in waiting])
+    amounts = [amount for _, amount in waiting]
+    unused_margin = _unused_margin(node, name, capacity, claims.values(), amounts)
     capacity, free = capacity - unused_margin, free - unused_margin
+    served = watched_cpu.without_transfers(node, capacity, claims, amounts) if name == CPU_LIMIT else claims
     coming = free_memory.next_raises(node, list(wanted), now) if levels and name == MEMORY_LIMIT else {}
-    shares = _attainable_shares(
-        name, capacity, claims, [amount for _, amount in waiting], max(coming.values(), default=0)
-    )
+    shares = _attainable_shares(name, capacity, served, amounts, max(coming.values(), default=0))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
     rising = _rising(name, claims, needed)
     for plan in rising:

@@ -5,6 +5,7 @@ from operator import is_
 from typing import Final
 
 from components.policy_manager.allocation.displacement import displacing
+from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
@@ -137,6 +138,7 @@ def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_c
         workload.serves,
         state.pauses,
         shares_cpus,
+        second := comes_second(workload),
     )
     known = workload.permitted
     rereads = (
@@ -157,6 +159,7 @@ def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_c
         by_throttling=workload.judged_by_throttling,
         by_growth=workload.watches_memory,
         shares_cpus=shares_cpus,
+        second=second,
     )
     workload.permitted = Permitted(inputs, total, bounds)
     return bounds

@@ -81,11 +81,15 @@ class Node:
         works = status is not None and status.boot_id == self.boot_id and not status.problem
         self.instant = {bounds.workload_id: bounds for bounds in status.workloads} if status and works else {}
 
-    def instant_limits(self, workload: Workload) -> dict[str, int]:
-        """The limits that the agent raises by itself for this container, each with its bound."""
+    def confirmed(self, workload: Workload) -> InstantBounds | None:
+        """The bounds that the agent applies to this container."""
         bounds = self.instant.get(workload.name)
         is_same = bounds is not None and workload.report and workload.report.runtime_id == bounds.runtime_id
-        return bounds.most.numbers if bounds and is_same and not workload.stopped else {}
+        return bounds if is_same and not workload.stopped else None
+
+    def instant_limits(self, workload: Workload) -> dict[str, int]:
+        """The limits that the agent raises by itself for this container, each with its bound."""
+        return bounds.most.numbers if (bounds := self.confirmed(workload)) else {}
 
     def moves_memory(self, workload: Workload) -> bool:
         """Whether the node's agent has confirmed that it alone moves this container's memory limit.

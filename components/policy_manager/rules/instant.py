@@ -1,8 +1,7 @@
 """Instant raises: which workloads may have them and how far, and what they mean for the control law. Pure.
 
-An instant CPU raise is one that PolicyManager would make anyway, so it counts as the first step of a search. For
-memory, PolicyManager only sets a floor and a maximum. The law between them is in the agent's
-`watcher/memory_rule.py`.
+PolicyManager only sets a floor and a maximum. The laws between them are in the agent's `watcher/cpu_rule.py` and
+`watcher/memory_rule.py`. An instant CPU raise counts as a step of a search, so the service's peak need is measured.
 """
 
 import math
@@ -15,7 +14,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNT
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.rules.demand import baseline_in_mode, ceiling
 from schemas.enums import CauseType
-from schemas.instant import InstantBounds, MemoryBounds
+from schemas.instant import CpuBounds, InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
 from schemas.units import LARGEST_QUANTITY
 
@@ -27,37 +26,44 @@ _WHY: Final = {
     MEMORY_LIMIT: "its memory grew, and was raised instantly",
 }
 _LOWERED: Final = {
-    CPU_LIMIT: "another service took the CPU that it did not use",
+    CPU_LIMIT: "a service that was held back took some of its CPU",
     MEMORY_LIMIT: "it gave back memory that it did not use",
 }
 
 
 def bounds(
-    facts: Facts, runtime_id: str, *, by_throttling: bool, by_growth: bool, shares_cpus: bool
+    facts: Facts, runtime_id: str, *, by_throttling: bool, by_growth: bool, shares_cpus: bool, second: bool
 ) -> InstantBounds | None:
     """How far the agent may change a workload's limits by itself; None: not at all.
 
     `by_throttling`: the kernel's counters decide whether it is late. `by_growth`: its memory usage is watched.
     `shares_cpus`: another container is pinned to its CPUs, and only PolicyManager can divide those.
+    `second`: it ranks as a job, because a service in its pod needs CPU.
     """
     policy = facts.policy
     if not policy.instant or policy.observe or facts.paused is not None or facts.episode.gave_up.spins:
         return None
+    moves_cpu = not shares_cpus and _may_move_cpu(facts)
     allowed = {
-        CPU_LIMIT: not shares_cpus and _may_raise_cpu(facts, by_throttling=by_throttling),
+        CPU_LIMIT: moves_cpu and _may_raise_cpu(facts, by_throttling=by_throttling),
         MEMORY_LIMIT: by_growth,
     }
     # The threads that were busy so far are no bound, because the next peak may start more of them.
     unmeasured = replace(facts, usage=Usage())
     most = {name: ceiling(unmeasured, name).limit for name in allowed if allowed[name] and name in facts.limits}
     most = {name: limit for name, limit in most.items() if limit > min(facts.limits[name], facts.baseline(name))}
-    if not most:
+    # A workload that only the chain raises, such as a job, takes part as soon as it may have something to give.
+    moves_cpu = moves_cpu and (
+        CPU_LIMIT in most or (policy.reclaim and facts.account(CPU_LIMIT).cause is not None)
+    )
+    if not (most or moves_cpu):
         return None
     return InstantBounds(
         workload_id=facts.name,
         runtime_id=runtime_id,
         most=Limits.model_validate(most),
-        least_cpu=baseline_in_mode(facts, CPU_LIMIT) if CPU_LIMIT in most and policy.reclaim else None,
+        least_cpu=baseline_in_mode(facts, CPU_LIMIT) if moves_cpu and policy.reclaim else None,
+        cpu=CpuBounds(job=second or not facts.service) if moves_cpu else None,
         factor=policy.factor,
         memory=_memory_bounds(facts) if MEMORY_LIMIT in most else None,
         priority=policy.priority,
@@ -103,13 +109,16 @@ def returning_early(usual: InstantBounds) -> InstantBounds:
     return usual.model_copy(update={"memory": usual.memory.model_copy(update={"restore_after_s": EARLY_RETURN_S})})
 
 
+def _may_move_cpu(facts: Facts) -> bool:
+    barred = facts.boosted or facts.has_loan or facts.patience is not None or CPU_LIMIT in facts.episode.given_up
+    return CPU_LIMIT in facts.limits and not barred
+
+
 def _may_raise_cpu(facts: Facts, *, by_throttling: bool) -> bool:
     """A service that meets its own threshold may be throttled without harm, unless CPU has helped it before."""
     helped = facts.helped and facts.record.useless_until != UNTIL_NEXT_RAISE
     is_proven = not facts.record.cpu_unproven or (facts.late and not facts.waits_for_metric)
-    wanted = by_throttling or CPU_LIMIT in facts.preallocates or (helped and is_proven)
-    barred = facts.boosted or facts.has_loan or facts.patience is not None or CPU_LIMIT in facts.episode.given_up
-    return facts.service and wanted and not barred
+    return facts.service and (by_throttling or CPU_LIMIT in facts.preallocates or (helped and is_proven))
 
 
 def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
