@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from operator import is_
 from typing import Final
 
-from components.policy_manager.allocation.displacement import displacing
 from components.policy_manager.allocation.claims import comes_second
+from components.policy_manager.allocation.displacement import displacing
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
