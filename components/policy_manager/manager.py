@@ -14,7 +14,7 @@ from components.common.durable import Durable
 from components.common.measurement._memory_peaks import MemoryPeaks
 from components.common.messaging.pauses import after
 from components.common.settings import Settings
-from components.policy_manager.handlers import events, permits, reports
+from components.policy_manager.handlers import events, permits, refusals, reports
 from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
 from components.policy_manager.output.exposition import present, rescues
 from components.policy_manager.output.messages import identity_of, outcome_of
@@ -55,7 +55,7 @@ _HANDLERS: Final[dict[type, _Handler]] = {
     ContainerMetrics: reports.on_samples,
     NodeSnapshot: reports.on_snapshot,
     StatusReply: reports.on_agent_reply,
-    PermitStatus: permits.on_status,
+    PermitStatus: refusals.on_status,
     WorkloadDemand: reports.on_demand,
     NodeLoans: reports.on_loans,
     ScalingControl: reports.on_control,

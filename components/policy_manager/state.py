@@ -26,7 +26,7 @@ from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.output.exposition import Counts
 from components.policy_manager.output.messages import Stamp, outcome_of
 from components.policy_manager.ownership.accounts import unchanged_accounts, valid_record
-from components.policy_manager.rules import early_return
+from components.policy_manager.rules import memory_by_chain, refusals
 from components.policy_manager.rules.bottlenecks import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
@@ -218,8 +218,8 @@ class State:
             preallocates=workload.preallocates,
             instant=frozenset(node.instant_limits(workload)),
             node_moves_memory=node.moves_memory(workload),
-            lacks_memory=partial(node.lacks_memory, workload, at),
-            can_free_memory=partial(node.can_free_memory, workload, at),
+            refusal=partial(refusals.in_force, node, workload, at),
+            can_free_memory=partial(refusals.can_free_memory, node, workload, at),
             running_since=at if workload.stopped else workload.running_since,
             fills_memory=workload.fills_memory(at),
             default_weight=node.default_weight,
@@ -242,7 +242,7 @@ class State:
             may_borrow=workload.reported is not None and workload.reported.state.cpu_baseline is not None,
         )
         if node.needs_early_return:
-            facts = replace(facts, returns_memory_above=early_return.usage_to_keep(facts))
+            facts = replace(facts, returns_memory_above=memory_by_chain.usage_to_keep(facts))
         if node.policy_at_risk and must_not_borrow(self.settings, policy) and workload.serves is None:
             facts = replace(facts, held_for=node.policy_at_risk)
         yields = policy.background and why_not_yielding(workload, facts) is None

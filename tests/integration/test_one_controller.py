@@ -2,11 +2,12 @@
 
 import pytest
 
+from components.node_agent.permit.refusals import RecentRefusals
 from components.node_agent.runtime import OomKills
 from schemas.enums import SyncState
 from schemas.instant import InstantChange, Permit
 from schemas.limits import Amount, Limits
-from schemas.performance import PerfEffect, RaiseVerdict
+from schemas.performance import PerfEffect, PerfOutcome, RaiseVerdict
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl, ScalingStatus
 from tests.integration.test_instant import SmallNode
@@ -180,3 +181,37 @@ def test_a_lender_has_its_baseline_within_a_second_although_its_borrower_wants_a
     lender.load = 0.6
     car.until(lambda: car.cpu("lender") >= 800, 1)
     assert min(car.cpu("lender") for _ in car.run(3)) >= 800
+
+
+def beside_a_lender():
+    """The baselines leave 20 MiB free, and only the chain can lower the lender."""
+    car = SmallNode(memory=64 + 400 + 20)
+    car.add("lender", 100, 400, needs=5, lend="true")
+    car.need("lender", memory=20)
+    car.serve("app")
+    car.wait(75)
+    return car
+
+
+def test_the_chain_frees_memory_as_soon_as_the_watcher_refuses_a_raise():
+    car = beside_a_lender()
+    del car.components[[type(one).__name__ for one in car.components].index("MonitoringServer")]
+    assert car.peak("app", 120, mib_s=100), car.history()
+    assert "the node is full: lender holds 400 MiB" in automatic(car)[-1].cause.message
+
+
+def test_the_chain_frees_memory_for_an_agent_that_publishes_no_refusals(monkeypatch):
+    monkeypatch.setattr(RecentRefusals, "all", None)
+    car = beside_a_lender()
+    assert car.peak("app", 80, mib_s=100)
+    car.wait(5)
+    assert car.memory("app") > 84, car.history()
+
+
+def test_an_event_that_nobody_can_answer_names_the_watchers_refusal():
+    car = SmallNode(memory=2 * 64 + 30)
+    car.serve("app", "other")
+    assert car.peak("app", 90, mib_s=100)
+    car.wait(6)
+    assert car.all(PerfOutcome)[-1].message.endswith("because the node is full: other holds 64 MiB")
+    assert (car.plan("app").diagnoses[0].bottleneck, automatic(car)) == ("NODE_FULL", [])

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, free_memory, pinning, pods, preallocation, watched_cpu
+from components.policy_manager.allocation import background, pinning, pods, preallocation, watched_cpu
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
@@ -16,6 +16,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
 from components.policy_manager.rules.instant import memory_floor
+from components.policy_manager.rules.memory_by_chain import next_raises
 from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
@@ -166,7 +167,7 @@ def _share(
     unused_margin = _unused_margin(node, name, capacity, claims.values(), amounts)
     capacity, free = capacity - unused_margin, free - unused_margin
     served = watched_cpu.without_transfers(node, capacity, claims, amounts) if name == CPU_LIMIT else claims
-    coming = free_memory.next_raises(node, list(wanted), now) if levels and name == MEMORY_LIMIT else {}
+    coming = _next_raises(node, wanted, now) if levels and name == MEMORY_LIMIT else {}
     shares = _attainable_shares(name, capacity, served, amounts, max(coming.values(), default=0))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
     rising = _rising(name, claims, needed)
@@ -186,6 +187,11 @@ def _share(
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
     note_lacks(node, name, wanted, needed, capacity, now)
+
+
+def _next_raises(node: Node, plans: Collection[Plan], now: float) -> dict[str, int]:
+    demands = {plan.workload: plan.demands[MEMORY_LIMIT].limit for plan in plans}
+    return next_raises(node, {plan.workload: plan.facts for plan in plans}, demands, now)
 
 
 def _unused_margin(node: Node, name: str, capacity: int, claims: Collection[Claim], waiting: Sequence[int]) -> int:

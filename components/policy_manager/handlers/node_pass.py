@@ -21,9 +21,9 @@ from components.policy_manager.ownership import guessing
 from components.policy_manager.ownership.accounts import must_store
 from components.policy_manager.rules import (
     control_law,
-    early_return,
     episodes,
     leak,
+    memory_by_chain,
     memory_growth,
     preallocation,
     spare,
@@ -56,7 +56,7 @@ _RULES: Final = (
     leak.judge,
     spare.release,
     spare.step_back,
-    early_return.release,
+    memory_by_chain.return_early,
 )
 """The rules that update a record for new samples and for the passing of time. They run in this order."""
 
@@ -67,7 +67,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
     dependencies.propagate(state, node, work)
-    node.needs_early_return = early_return.is_needed(node, work.at)
+    node.needs_early_return = memory_by_chain.needs_early_return(node, work.at)
     involved = _update_involved(state, node, work)
     if involved and informed:
         node.calibrate(work.at)

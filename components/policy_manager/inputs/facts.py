@@ -15,6 +15,7 @@ from components.policy_manager.measurement.cpu_estimate import Interval
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas.allocation import PullpiriPolicy
+from schemas.instant import InstantRefusal
 from schemas.limits import CPU, KERNEL_CPU_SHARES
 from schemas.units import LARGEST_QUANTITY
 
@@ -91,12 +92,13 @@ class Facts:
     """The limits that the agent raises by itself at the moment of need."""
     node_moves_memory: bool = False
     """Whether the agent alone moves the memory limit, between the floor and the maximum that it is given."""
-    lacks_memory: Callable[[], bool] = lambda: False
+    refusal: Callable[[str], InstantRefusal | None] = lambda _name: None
+    """Why the agent cannot raise a limit as far as the workload wants."""
     can_free_memory: Callable[[], bool] = lambda: False
     running_since: float = -math.inf
     """When the container's present run began, or `now` if it does not run."""
     returns_memory_above: int | None = None
-    """The memory usage that it keeps under `rules/early_return.py`; None: that rule does not apply."""
+    """The memory usage that it keeps under `rules/memory_by_chain.py`; None: that rule does not apply."""
     fills_memory: bool = False
     """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES

@@ -73,7 +73,7 @@ class Node:
     instant: dict[str, InstantBounds] = field(default_factory=dict)
     """The workloads whose limits the agent raises by itself now."""
     needs_early_return: bool = False
-    """As of the last pass; see `rules/early_return.py`."""
+    """As of the last pass; see `rules/memory_by_chain.py`."""
 
     def follow_permit(self) -> None:
         """Update `instant`. The retained status of an agent's earlier boot promises nothing."""
@@ -97,23 +97,6 @@ class Node:
         Otherwise the chain does, as with `instant = false`, or with a component of a release before 0.7.0.
         """
         return MEMORY_LIMIT in self.instant_limits(workload) and self.instant[workload.name].memory is not None
-
-    def lacks_memory(self, grower: Workload, now: float) -> bool:
-        """Whether the free memory is too little to double a workload's limit."""
-        return (self.free(MEMORY_LIMIT, now) or 0) - self.margin(MEMORY_LIMIT) < grower.holds(MEMORY_LIMIT, now)
-
-    def can_free_memory(self, grower: Workload, now: float) -> bool:
-        """Whether another workload holds memory that only the chain can take, such as a lender's baseline."""
-        for other in self.workloads.values():
-            account = other.record.accounts.get(MEMORY_LIMIT)
-            bounds = self.instant[other.name].memory if self.moves_memory(other) else None
-            kept = bounds.floor if bounds and bounds.floor else other.holds(MEMORY_LIMIT, now)
-            has_extra = (
-                account is not None and other.policy.reclaim and not other.stopped and kept > account.baseline
-            )
-            if other is not grower and (other.policy.lend or has_extra):
-                return True
-        return False
 
     def calibrate(self, now: float) -> None:
         """Update `unexplained`, unless the capacity and the workloads' states may describe different moments."""

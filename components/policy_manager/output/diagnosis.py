@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
 
+from components.common import _refusals
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
@@ -143,6 +144,9 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
     if name in plan.lacks and (name in plan.unmet or not plan.pinned_with):
         detail = Detail.IN_HEADROOM if name == CPU_LIMIT and plan.fits_in_headroom else None
         return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
+    refusal = facts.refusal(name) if facts.limits[name] < most.limit else None
+    if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]):
+        return _refusals.diagnosis_of(name, _refusals.describe(refusal), tuple(refusal.holders), refusal.parent)
     used = plan.workload.used
     physical = name == CPU_LIMIT and most.bottleneck in (Bottleneck.THREADS, Bottleneck.HARDWARE)
     if physical and used and not facts.signs.near_limit(used.cpu, most.limit):
@@ -159,9 +163,7 @@ def _lowest_parent(report: ContainerReport | None, name: str) -> Detail:
 
 
 def _kind_of(parent: Parent) -> Detail:
-    """A cgroup such as `user@1000.service` is a unit too, but holds all containers of that user."""
-    name = parent.id.rpartition("/")[2]
-    return Detail.UNIT if name.endswith(".service") and not name.startswith("user@") else Detail.POD_OR_SLICE
+    return Detail.UNIT if _refusals.kind_of_parent(parent.id) == "unit" else Detail.POD_OR_SLICE
 
 
 def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:

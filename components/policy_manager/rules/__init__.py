@@ -4,5 +4,6 @@
 `startup`, `spare` and `verdict` correct a need over time. `demand` turns the need into a limit within its bounds.
 
 `instant` bounds and follows the agent's own raises, `preallocation` sets the target of preallocated limits, and
-`starvation` protects background jobs. `leak` only reports, and changes no limit.
+`starvation` protects background jobs. `refusals` steps in when the agent cannot raise a memory limit, and
+`memory_by_chain` has what only older agents and `instant = false` need. `leak` only reports, and changes no limit.
 """

@@ -18,7 +18,7 @@ from components.policy_manager.inputs.record import (
     Episode,
     Record,
 )
-from components.policy_manager.rules import control_law, memory_growth, startup, verdict
+from components.policy_manager.rules import control_law, memory_growth, refusals, startup, verdict
 from components.policy_manager.rules.bottlenecks import (
     Finding,
     findings,
@@ -27,7 +27,6 @@ from components.policy_manager.rules.bottlenecks import (
     somebody_waits,
 )
 from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling, demand
-from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, Reason
 from schemas.limits import KINDS, ROOMS
 from schemas.performance import PerfEvent
@@ -116,27 +115,13 @@ def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Dec
     if not raisable:
         text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))
         return Decision(record, Reason.AT_MAXIMUM, text)
-    if _node_follows_growth(facts, event, found) and not (
-        raisable := [one for one in raisable if one != MEMORY_LIMIT]
-    ):
-        return Decision(
-            record, None, f"{found[MEMORY_LIMIT].text}; its agent raises that limit at the moment of need"
-        )
+    if MEMORY_LIMIT in raisable and (why := refusals.why_no_action(facts, event, found[MEMORY_LIMIT])):
+        raisable.remove(MEMORY_LIMIT)
+        if not raisable:
+            return Decision(record, None, why)
     for name in raisable:
         record = _with_raise(replace(facts, record=record), event, name, found[name].text)
     return Decision(replace(record, pending_event_id=event.event_id))
-
-
-def _node_follows_growth(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> bool:
-    """Whether a memory shortage is mere growth, which the agent follows with the memory within its reach."""
-    if not facts.node_moves_memory or facts.high_memory_is_short or not event.indicators:
-        return False
-    if found[MEMORY_LIMIT].bottleneck is Bottleneck.PAGE_CACHE:
-        return False
-    has_followed = facts.is_left_to_node(MEMORY_LIMIT)
-    if facts.lacks_memory():  # a raise would only take the memory that the neighbours' next peaks need
-        return not facts.can_free_memory() and (has_followed or not memory_ran_out(facts, event))
-    return not (limit_at_kill(event) if has_followed else memory_ran_out(facts, event))
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
