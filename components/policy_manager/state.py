@@ -217,6 +217,7 @@ class State:
             serves=workload.is_service,
             preallocates=workload.preallocates,
             instant=frozenset(node.instant_limits(workload)),
+            node_moves_cpu=node.moves_cpu(workload),
             node_moves_memory=node.moves_memory(workload),
             refusal=partial(refusals.in_force, node, workload, at),
             can_free_memory=partial(refusals.can_free_memory, node, workload, at),

@@ -22,6 +22,7 @@ from tests.simulation.faults import Faults
 from tests.simulation.rest import unrest
 from tests.simulation.scenes import scene_of
 from tests.simulation.scenes.stage import Scene, Stage
+from tests.simulation.steady_load import check_steady_load
 from tests.simulation.system import System
 from tests.simulation.world import Note, Violation, World
 
@@ -104,6 +105,8 @@ def _run(system: System, scene: Scene | None) -> None:
     faults.heal()
     system.policies.calm_down()
     _come_to_rest(system)
+    if check_steady_load(system):
+        _come_to_rest(system)
     system.policies.come_and_go(_come_to_rest)
     _find_foreign_changes(system)
 

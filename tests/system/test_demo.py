@@ -106,6 +106,12 @@ def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simu
         assert (f"node/demo-ecu/instant  {turn['workload']} " in err) is not simulated
     assert ("lidar got the unused part of the raise of camera" in err) is not simulated
     assert ("shows preallocation instead" in err) is simulated
+    together = told.get("together", [])
+    assert [one["workload"] for one in together] == ([] if simulated else ["radar", "voice"])
+    assert all(
+        one["cpu_limit"] > one["needs"] and one["latency_ms_p50"] < told["threshold_ms"] for one in together
+    )
+    assert ("CPU, for voice" in err) is not simulated
     for step in ("perf/degraded", "scaling/action", "capacity granted", "applied and read back", "verified"):
         assert step in err, "the whole chain is shown"
     assert "reconcile requested" not in err, "no instant raise cuts the chain short"

@@ -10,7 +10,8 @@
    limit at a time, down to their baselines. Equals share evenly.
 5. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
-`cpu_meter.py` finds out who is held back, and what each uses. The permit has each container's floor and maximum.
+The lowest priority gives first, and among equals the one with the most to give. `cpu_meter.py` finds out who is
+held back, and what each uses. The permit has each container's floor and maximum.
 """
 
 import math
@@ -108,10 +109,7 @@ def _highest(
     target, lowered = targets[bisect_left(targets, True, key=is_too_high) - 1], dict[str, int]()
     for rule in rules:
         lowest = {key: kept(other, target, (rule,)) for key, other in neighbours.items()}
-        rank = {
-            key: (0 if rule is rules[0] else one.priority, lowest[key] - one.limit)
-            for key, one in neighbours.items()
-        }
+        rank = {key: (one.priority, lowest[key] - one.limit) for key, one in neighbours.items()}
         for key in sorted(rank, key=rank.__getitem__):
             has, got = lowered.get(key, neighbours[key].limit), attainable(lowered)
             if got < target and lowest[key] < has and attainable(lowered | {key: lowest[key]}) > got:

@@ -18,7 +18,8 @@ class Tier(IntEnum):
     USE = 0
     SEARCH = 1
     NEED = 2
-    HEADROOM = 3
+    WATCHED_SEARCH = 3
+    HEADROOM = 4
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,6 +30,8 @@ class Claim:
     priority: int
     service: bool = False
     """True for a service. Otherwise the workload is a job, which is busy but never late."""
+    watched: bool = False
+    """True for a service that the watcher raises. Its search gets only what no other service needs at present."""
     floor: int
     """The limit that the workload keeps whatever others need."""
     baseline: int = 0
@@ -142,7 +145,7 @@ def _tiers(searching: Collection[int], claim: Claim) -> _Levels:
     """`searching` has the priorities of the services that search."""
     busy = min(claim.busy, claim.spare) if claim.priority in searching else 0
     yield (Tier.USE, -claim.priority), claim.use
-    yield (Tier.SEARCH, -claim.priority), max(claim.search, busy)
+    yield (Tier.WATCHED_SEARCH if claim.watched else Tier.SEARCH, -claim.priority), max(claim.search, busy)
     yield (Tier.NEED, -claim.priority), claim.need
     yield (Tier.HEADROOM,), claim.peak
 

@@ -4,13 +4,14 @@ import math
 from dataclasses import replace
 from typing import Final
 
+from components.policy_manager.allocation import unwatched_cpu
 from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation, used_preallocation
-from schemas._sharing import BUSY_MARGIN
+from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -37,11 +38,34 @@ def comes_second(workload: Workload) -> bool:
     return account is not None and account.need > account.baseline
 
 
-def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: int, second: bool = False) -> Claim:
+def is_left_to_watcher(node: Node, service: Workload) -> bool:
+    """Whether the watcher raises a service's CPU limit, and can lower each service that would have to give."""
+
+    def only_chain_takes(other: Workload) -> bool:
+        account, bounds = other.record.accounts.get(CPU_LIMIT), node.confirmed(other)
+        has_extra = account is not None and account.given > account.baseline and not other.stopped
+        gives = other.is_service and other.policy.reclaim and other.priority <= service.priority
+        return has_extra and gives and not (bounds and bounds.cpu)
+
+    needs_chain = service.record.search is not None and any(map(only_chain_takes, node.workloads.values()))
+    return node.moves_cpu(service) and not needs_chain
+
+
+def claim(
+    facts: Facts,
+    name: str,
+    wanted: int,
+    *,
+    peak: Amount | None,
+    owed: int,
+    second: bool = False,
+    watched: bool = False,
+) -> Claim:
     """The claim on one resource, for the demand `wanted`.
 
     `peak` is the workload's highest usage in the last minute, if its agent has just reported that. `owed` is the
     amount that other workloads lack of their baselines. A workload that comes `second` claims CPU as a job.
+    A service is `watched` if `is_left_to_watcher`.
     """
     limit, policy = facts.limits[name], facts.policy
     baseline = min(wanted, baseline_in_mode(facts, name))
@@ -65,7 +89,7 @@ def claim(facts: Facts, name: str, wanted: int, *, peak: Amount | None, owed: in
     )
     if not lends:
         found = replace(found, baseline=baseline, kept=kept, need=wanted if facts.boosted else need)
-    return _on_cpu(facts, found, need, lends=lends, second=second) if name == CPU_LIMIT else found
+    return _on_cpu(facts, found, need, lends=lends, second=second, watched=watched) if name == CPU_LIMIT else found
 
 
 def _need(facts: Facts, name: str) -> int:
@@ -74,47 +98,47 @@ def _need(facts: Facts, name: str) -> int:
     return max(facts.account(name).need, protected_preallocation(facts, name), cache_need)
 
 
-def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool) -> Claim:
+def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool, watched: bool) -> Claim:
     """The claim on CPU, in which the need of a service is divided into tiers."""
     if facts.boosted:
         return replace(whole, use=whole.need)
     if second or not facts.service:
-        return replace(whole, service=False)
+        return replace(whole.at_most(whole.spare) if _has_just_moved(facts) else whole, service=False)
     if lends:
         return replace(whole, service=True, peak=need if need > whole.idle else 0)
     limit, present = facts.limits[CPU_LIMIT], facts.cpu_need
     # A service that only waits for a CPU behind its neighbours keeps its limit, but a higher one would not help.
     last = None if facts.record.pending_event_id else facts.cpu_use(tuning.RELIEVED_S)
     tried = need if last is None or last.shows(facts.signs, limit).short else min(need, limit)
-    # Used preallocation counts as usage. Otherwise one service's search would make all its busy neighbours late.
-    usage = max(round(_claimed_usage(facts)), used_preallocation(facts, CPU_LIMIT))
-    return replace(
+    found = replace(
         whole,
         service=True,
-        use=min(need, usage),
         search=tried if facts.record.search else 0,
-        busy=round(facts.usage.cpu.use * BUSY_MARGIN) if facts.sampled else 0,
         need=min(need, limit, limit if present is None else present),
         peak=need,
     )
+    return _left_to_watcher(facts, found) if watched else unwatched_cpu.by_tiers(facts, found)
 
 
-def _claimed_usage(facts: Facts) -> float:
-    """The usage of a service, with a margin. A throttled service would use more, so it claims at least its limit.
+def _left_to_watcher(facts: Facts, claim: Claim) -> Claim:
+    """The watcher divides the CPU that services use. So this one asks only for what nobody needs at present.
 
-    The usage is the mean of about a second, and a saturation must last half a second before it claims more
-    than the limit. With shorter times, two services that both drain a backlog would keep trading CPU.
+    It gives unused CPU to baselines, manual actions and first raises. Others get none until it has been calm.
     """
-    cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
-    usage_at_peak = facts.peak_need * facts.signs.cpu_percent / 100
-    lasting_use = cpu.use if facts.saturated and facts.now - cpu.saturated_since >= tuning.RELIEVED_S else 0
-    if facts.late and facts.saturated:
-        first_step = facts.baseline(CPU_LIMIT) * facts.policy.factor
-        return max(limit, lasting_use * tuning.SHORT_MARGIN, usage_at_peak or first_step)
-    if not facts.sampled or cpu.saturated_since <= facts.now or (facts.late and facts.cpu_short):
-        return max(limit, lasting_use * tuning.MARGIN)
-    # Cap the claim at the remembered peak. Higher usage came from draining a backlog.
-    return min(cpu.use * tuning.MARGIN, usage_at_peak or math.inf)
+    limit, newest = claim.spare, facts.cpu_use(tuning.SATURATED_S)
+    used = limit if newest is None or facts.cpu_short else max(newest.used, facts.usage.cpu.use) * tuning.MARGIN
+    is_calm = facts.record.search is None and not _has_just_moved(facts)
+    return replace(
+        claim,
+        watched=True,
+        use=min(limit, round(used)),
+        search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
+        need=claim.need if is_calm else limit,
+    )
+
+
+def _has_just_moved(facts: Facts) -> bool:
+    return facts.now - (facts.account(CPU_LIMIT).instant_at or LONG_AGO) < tuning.CALM_S
 
 
 def _lender_keeps(facts: Facts, name: str, peak: Amount | None) -> int:

@@ -4,9 +4,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.policy_manager.allocation import background, pinning, pods, preallocation, watched_cpu
+from components.policy_manager.allocation import background, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
-from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
+from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender, is_left_to_watcher
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.inputs.facts import Facts
@@ -157,7 +157,7 @@ def _share(
     """Share one resource, and turn the shares into moves."""
     has = {plan: _held(plan, name, now) for plan in wanted}
     waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
-    claims = dict(zip(wanted, _claims(name, capacity, wanted, now), strict=True))
+    claims = dict(zip(wanted, _claims(node, name, capacity, wanted, now), strict=True))
     for turn, (plan, level) in enumerate(levels.items()):
         claims[plan] = replace(claims[plan], preallocation=level, turn=turn)
     if name == CPU_LIMIT and (cut := pinning.within_cpusets(node, claims)):
@@ -166,9 +166,8 @@ def _share(
     amounts = [amount for _, amount in waiting]
     unused_margin = _unused_margin(node, name, capacity, claims.values(), amounts)
     capacity, free = capacity - unused_margin, free - unused_margin
-    served = watched_cpu.without_transfers(node, capacity, claims, amounts) if name == CPU_LIMIT else claims
     coming = _next_raises(node, wanted, now) if levels and name == MEMORY_LIMIT else {}
-    shares = _attainable_shares(name, capacity, served, amounts, max(coming.values(), default=0))
+    shares = _attainable_shares(name, capacity, claims, amounts, max(coming.values(), default=0))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
     rising = _rising(name, claims, needed)
     for plan in rising:
@@ -277,7 +276,7 @@ def _attainable_shares(
     return _attainable_shares(name, capacity, {**claims, **stay}, waiting, keep_free) if stay else shares
 
 
-def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:
+def _claims(node: Node, name: str, capacity: int, wanted: Mapping[Plan, int], now: float) -> Iterator[Claim]:
     baseline = {plan: baseline_in_mode(plan.facts, name) for plan in wanted}
     owed = sum(
         max(0, min(baseline[it], wanted[it]) - it.facts.limits[name])
@@ -289,7 +288,11 @@ def _claims(name: str, capacity: int, wanted: Mapping[Plan, int], now: float) ->
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
-        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=comes_second(plan.workload))
+        second, watched = (
+            comes_second(plan.workload),
+            name == CPU_LIMIT and is_left_to_watcher(node, plan.workload),
+        )
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=second, watched=watched)
         found = replace(found, kept=max(found.kept, plan.workload.waits_for(name)))
         yield (
             replace(found, use=0, search=0, need=0, peak=0)

@@ -90,6 +90,8 @@ class Facts:
     """The limits for which preallocation is switched on."""
     instant: frozenset[str] = frozenset()
     """The limits that the agent raises by itself at the moment of need."""
+    node_moves_cpu: bool = False
+    """Whether the agent raises the CPU limit, and takes what that needs from the neighbours."""
     node_moves_memory: bool = False
     """Whether the agent alone moves the memory limit, between the floor and the maximum that it is given."""
     refusal: Callable[[str], InstantRefusal | None] = lambda _name: None

@@ -91,6 +91,10 @@ class Node:
         """The limits that the agent raises by itself for this container, each with its bound."""
         return bounds.most.numbers if (bounds := self.confirmed(workload)) else {}
 
+    def moves_cpu(self, workload: Workload) -> bool:
+        """Whether the agent has confirmed that it applies the whole CPU law when this service is held back."""
+        return CPU_LIMIT in self.instant_limits(workload) and self.instant[workload.name].cpu is not None
+
     def moves_memory(self, workload: Workload) -> bool:
         """Whether the node's agent has confirmed that it alone moves this container's memory limit.
 

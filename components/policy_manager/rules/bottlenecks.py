@@ -46,7 +46,7 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     _, text = _describe_usage(facts, event, CPU_LIMIT)
     text += _describe_sign("is throttled in {:.0f} % of its periods", strain.cpu_throttled_percent)
     # The watcher raises a limit as soon as it throttles. Until then, a higher one gets nobody a processor.
-    only_waits = CPU_LIMIT in facts.instant and cpu.waits and not cpu.throttled and somebody_waits(event)
+    only_waits = facts.node_moves_cpu and cpu.waits and not cpu.throttled and somebody_waits(event)
     short = about_cpu and CPU_LIMIT in facts.limits and cpu.short and not only_waits
     found = {CPU_LIMIT: Finding(short, text, Bottleneck.CPU_LIMIT)}
 

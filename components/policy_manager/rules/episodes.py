@@ -107,10 +107,8 @@ def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Dec
         return Decision(record, Reason.NO_EFFECT, f"{episode.gave_up.why}; now {evidence}")
     if not short:
         return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {evidence}")
-    if facts.boosted and not (short := short - {CPU_LIMIT}):
-        return Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
-    if facts.has_loan and not (short := short - {CPU_LIMIT}):
-        return Decision(record, Reason.AT_MAXIMUM, BORROWS)
+    if (stays := _why_cpu_stays(facts, event, found[CPU_LIMIT])) and not (short := short - {CPU_LIMIT}):
+        return Decision(record, *stays)
     raisable = [name for name in sorted(short) if facts.limits[name] < ceiling(facts, name).limit]
     if not raisable:
         text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in sorted(short))
@@ -122,6 +120,18 @@ def _answer(facts: Facts, event: PerfEvent, found: Mapping[str, Finding]) -> Dec
     for name in raisable:
         record = _with_raise(replace(facts, record=record), event, name, found[name].text)
     return Decision(replace(record, pending_event_id=event.event_id))
+
+
+def _why_cpu_stays(facts: Facts, event: PerfEvent, found: Finding) -> tuple[Reason, str] | None:
+    """Why a CPU limit that is short gets no raise now, because something else sets it; None: it may get one."""
+    if facts.boosted:
+        return Reason.COOLDOWN, "it has just started, and has more for a while"
+    if facts.has_loan:
+        return Reason.AT_MAXIMUM, BORROWS
+    sampled = event.limits.cpu_limit if event.limits else None
+    if facts.node_moves_cpu and sampled and not KINDS[CPU_LIMIT].same(sampled, facts.limits.get(CPU_LIMIT, 0)):
+        return Reason.COOLDOWN, f"{found.text}; its agent is moving that limit"
+    return None
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:

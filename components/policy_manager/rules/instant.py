@@ -1,7 +1,7 @@
 """Instant raises: which workloads may have them and how far, and what they mean for the control law. Pure.
 
 PolicyManager only sets a floor and a maximum. The laws between them are in the agent's `watcher/cpu_rule.py` and
-`watcher/memory_rule.py`. An instant CPU raise counts as a step of a search, so the service's peak need is measured.
+`watcher/memory_rule.py`. An instant CPU raise counts as a step of a search, so the peak need is measured.
 """
 
 import math
@@ -45,7 +45,7 @@ def bounds(
         return None
     moves_cpu = not shares_cpus and _may_move_cpu(facts)
     allowed = {
-        CPU_LIMIT: moves_cpu and _may_raise_cpu(facts, by_throttling=by_throttling),
+        CPU_LIMIT: moves_cpu and not second and _may_raise_cpu(facts, by_throttling=by_throttling),
         MEMORY_LIMIT: by_growth,
     }
     # The threads that were busy so far are no bound, because the next peak may start more of them.

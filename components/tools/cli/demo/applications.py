@@ -5,19 +5,21 @@ import os
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from components.node_agent.simulated import AT_FIRST, TOTAL_MIN
 from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError, missing
-from components.tools.cli.demo.twins import CREATED_MIB, FREE_MIB, SIMULATED_TWINS, Twins, start_twins
+from components.tools.cli.demo.twins import CREATED_MIB, FREE_MIB, LABEL, SIMULATED_TWINS, Twins, start_twins
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
 
 END_WITHIN_S: Final = 15.0
 CREATED_MILLICORES: Final = 100
+DUET: Final = ("radar", "voice")
 PYTHON: Final = "/usr/bin/python3"
 SHARED: Final = ("/usr", "/lib", "/lib64")
 """The host's Python and libraries, read-only in the container, so that no image must be fetched."""
@@ -41,7 +43,7 @@ class Application:
     total: int
     """The node's CPU without that of the twins, millicores."""
     capacity: int
-    """The part of it that the two may have. So the job fills any machine with one thread."""
+    """The part of it that the containers may have. So the job fills any machine with one thread."""
     runtime: str
     """For people: "podman 4.3.1"."""
     agent: str
@@ -49,6 +51,8 @@ class Application:
     request: Callable[[int, Limits], Response]
     """One request. It gets its CPU time in ms, and the limits that piriscale reports. Raises OSError."""
     twins: Twins
+    duet: Mapping[str, Callable[[int], Response]] = field(default_factory=dict)
+    """Two more such services by name, which piriscale raises instantly. A simulated node has none."""
 
 
 def _request_simulated(cpu_ms: int, reported: Limits) -> Response:
@@ -70,33 +74,35 @@ SIMULATED: Final = Application(
 
 @contextlib.contextmanager
 def contained(folder: Path) -> Iterator[Application]:
-    """A service that does real work, a busy loop and the twins, in a Podman of its own. Raises CliError."""
+    """Services that do real work, a busy loop and the twins, in a Podman of its own. Raises CliError."""
     lack = missing() or (None if Path(PYTHON).exists() else f"{PYTHON} (apt-get install python3)")
     if lack is not None:
         raise CliError(f"the demo needs {lack}; without it: compose/demo --simulated")
-    port, name, job, total = free_port(), "navigation", "indexer", 1000 * (os.cpu_count() or 1)
+    name, job, total = "navigation", "indexer", 1000 * (os.cpu_count() or 1)
+    ports = {one: free_port() for one in (name, *DUET)}
     mounts = [f"--volume={one}:{one}:ro" for one in SHARED if Path(one).exists()]
     mounts.append(f"--volume={Path(__file__).with_name('service.py')}:/service.py:ro")
     try:
         with PrivatePodman(folder / "p") as podman:
-            command = ("env", PYTHON, "/service.py", str(port))
-            podman.run(
-                name,
-                *command,
-                cpus=CREATED_MILLICORES / 1000,
-                memory_mib=CREATED_MIB,
-                options=("--network=host", *mounts),
-            )
+            for service, port in ports.items():
+                podman.run(
+                    service,
+                    *("env", PYTHON, "/service.py", str(port)),
+                    cpus=CREATED_MILLICORES / 1000,
+                    memory_mib=CREATED_MIB,
+                    options=("--network=host", *mounts, *(("--label", LABEL) if service in DUET else ())),
+                )
             podman.run(
                 job, "sh", "-c", "while :; do :; done", cpus=CREATED_MILLICORES / 1000, memory_mib=CREATED_MIB
             )
             twins = start_twins(podman)
             runtime = f"podman {podman.command('version', '--format', '{{.Client.Version}}')}"
             try:
-                memory_mib = CREATED_MIB * len((name, job, *twins.names)) + FREE_MIB
+                memory_mib = CREATED_MIB * len((*ports, job, *twins.names)) + FREE_MIB
                 agent = f'podman_url = "{podman.url}"\ncapacity = {{ memory = "{memory_mib}Mi" }}'
+                duet = {one: partial(_request, ports[one]) for one in DUET}
                 yield Application(
-                    name, job, total, 1000, runtime, agent, lambda cpu_ms, _: _request(port, cpu_ms), twins
+                    name, job, total, 1000, runtime, agent, lambda ms, _: _request(ports[name], ms), twins, duet
                 )
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error

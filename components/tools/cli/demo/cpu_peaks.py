@@ -87,7 +87,7 @@ class Story:
         return self._state.actual
 
     def starve(self, workload: str) -> None:
-        """Give a simulated container the limit of a real one, which is less than it uses. Raises CliError."""
+        """Give a container the CPU limit with which the real ones were created. Raises CliError."""
         target, give_up = Limits(cpu_limit=CREATED_MILLICORES), time.monotonic() + READY_WITHIN_S
         action = ScalingAction(action_id=f"demo-{workload}", node=NODE, workload_id=workload, target=target)
         while action.action_id not in self._completed:
@@ -187,7 +187,7 @@ class Story:
             workload = getattr(message, "workload_id", None)
             if workload == self._application.job:
                 self._follow_job(message)
-            elif workload not in self._application.twins.names:
+            elif workload not in (*self._application.twins.names, *self._application.duet):
                 self._follow_application(message)
 
     def _follow_application(self, message: object) -> None:

@@ -1,6 +1,6 @@
-"""`demo`: piriscale reacts to a CPU peak, and two services survive memory peaks on a small node.
+"""`demo`: piriscale reacts to a CPU peak, to two memory peaks on a small node, and to two CPU peaks together.
 
-This module starts the containers and `piriscale up`. The two parts are in `cpu_peaks.py` and `memory_peaks.py`.
+This module starts the containers and `piriscale up`. The parts are in `cpu_peaks`, `memory_peaks` and `duet`.
 """
 
 import contextlib
@@ -19,6 +19,7 @@ from rich.console import Console
 
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.demo import duet
 from components.tools.cli.demo.applications import (
     SIMULATED,
     child,
@@ -42,6 +43,7 @@ from components.tools.cli.options import Json
 from components.tools.cli.screen import console
 from components.tools.overview.steps import CHAIN
 from schemas.allocation import WorkloadDemand
+from schemas.instant import InstantChange
 from schemas.limits import CPU
 from schemas.metrics import ContainerMetrics
 
@@ -85,10 +87,10 @@ def demo(
     simulated: Annotated[bool, typer.Option("--simulated", help="Simulate the container: no Podman.")] = False,
     as_json: Json = False,
 ) -> int:
-    """Watch one service get more CPU, and two others survive their memory peaks.
+    """Watch services get more CPU, alone and together, and survive their memory peaks.
 
     Exit code 0 only if the kernel's CPU limit rose to the desired one and was still enough in the second peak,
-    and each scaled service survived its memory peak.
+    each scaled service survived its memory peak, and most answers were in time in the peaks that overlap.
     """
     screen = console(sys.stderr if as_json else sys.stdout, soft_wrap=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -127,7 +129,7 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         session = _wait_for(screen, "the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
         story = Story(screen, application, session)
         _wait_for(screen, "piriscale", system, story.reported_limits)
-        screen.print(f"• {application.job} is background work; the two may have {CPU.words(application.capacity)}")
+        screen.print(f"• {application.job} is background work; the node has {CPU.words(application.capacity)}")
         if simulated:
             story.starve(application.job)
         _wait_for(screen, "the background job", system, story.borrowed_by_the_job)
@@ -142,6 +144,12 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         show_result(screen, result, story.samples)
         with waiting_for(screen, "the memory peaks"), Session(broker, subscriptions_to(*MESSAGES)) as session:
             result["memory_peak"], problems = MemoryPeaks(screen, application.twins, session).run()
+        if application.duet:
+            screen.print(f"• {application.workload} goes back to its baseline, by a manual action")
+            with waiting_for(screen, "two CPU peaks"), Session(broker, subscriptions_to(InstantChange)) as session:
+                story.starve(application.workload)
+                result["together"], late = duet.play(screen, application.duet, session)
+            problems += late
     except CliError as error:
         raise CliError(f"{error}\n{last_lines(log)}") from error
     result["problems"] += problems

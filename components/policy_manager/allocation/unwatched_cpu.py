@@ -1,0 +1,47 @@
+"""How the chain divides CPU between the services that no watcher raises. Pure.
+
+That is so with `instant = false` or `patience`, with an agent before release 0.8.0, and for the first raise of a
+service that has a threshold. Such a service takes the headroom of others first, and then their usage by priority.
+"""
+
+import math
+from dataclasses import replace
+from typing import Final
+
+from components.policy_manager.allocation.allocate import Claim
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import CPU_LIMIT
+from components.policy_manager.measurement import tuning
+from components.policy_manager.rules.demand import used_preallocation
+
+BUSY_MARGIN: Final = 2.0
+"""Against the search of an equal, a service keeps this multiple of its usage, up to an equal share.
+
+On a busy node a service waits for a processor, so its usage can be far below its load.
+"""
+
+
+def by_tiers(facts: Facts, claim: Claim) -> Claim:
+    """The claim of a service, with the usage by which it competes."""
+    # Used preallocation counts as usage. Otherwise one service's search would make all its busy neighbours late.
+    usage = max(round(_claimed_usage(facts)), used_preallocation(facts, CPU_LIMIT))
+    busy = round(facts.usage.cpu.use * BUSY_MARGIN) if facts.sampled else 0
+    return replace(claim, use=min(claim.peak, usage), busy=busy)
+
+
+def _claimed_usage(facts: Facts) -> float:
+    """The usage of a service, with a margin. A throttled service would use more, so it claims at least its limit.
+
+    The usage is the mean of about a second, and a saturation must last half a second before it claims more
+    than the limit. With shorter times, two services that both drain a backlog would keep trading CPU.
+    """
+    cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
+    usage_at_peak = facts.peak_need * facts.signs.cpu_percent / 100
+    lasting_use = cpu.use if facts.saturated and facts.now - cpu.saturated_since >= tuning.RELIEVED_S else 0
+    if facts.late and facts.saturated:
+        first_step = facts.baseline(CPU_LIMIT) * facts.policy.factor
+        return max(limit, lasting_use * tuning.SHORT_MARGIN, usage_at_peak or first_step)
+    if not facts.sampled or cpu.saturated_since <= facts.now or (facts.late and facts.cpu_short):
+        return max(limit, lasting_use * tuning.MARGIN)
+    # Cap the claim at the remembered peak. Higher usage came from draining a backlog.
+    return min(cpu.use * tuning.MARGIN, usage_at_peak or math.inf)

@@ -1,0 +1,68 @@
+"""Invariants 35 and 36, after the last fault: services have steady CPU loads that fit their node together."""
+
+from random import Random
+
+from schemas.enums import SyncState
+from schemas.limits import Amount
+from tests.simulation.world import Violation
+
+NOT_LOWERED = "35 (no service is lowered below what it uses)"
+RESTS = "36 (the limits come to rest)"
+SHARE = 0.4
+"""In this share of the seeds that can have it, because it takes many steps."""
+STEP_S = 0.1
+BEGIN_WITHIN_S = 3.0
+RESTS_AFTER_S, ENDS_S = 20.0, 28.0
+"""The steps back to the measured need come first. They are seconds apart in the simulation."""
+
+
+def check_steady_load(system):
+    """Returns whether there was a load. Raises Violation."""
+    world, rng = system.world, Random(f"steady load {system.world.seed}")
+    kernel = rng.choice(list(system.kernels.values()))
+    if rng.random() >= SHARE or len(loads := _loads(system, kernel, rng)) < 2:
+        return False
+    began, begins = world.now, {name: world.now + rng.uniform(0, BEGIN_WITHIN_S) for name in loads}
+    truths = {name: kernel.containers_by_name[name] for name in loads}
+    limits = {name: truth.limits.cpu_limit for name, truth in truths.items()}
+    world.note("steady loads on {}: {}", kernel.node, loads)
+    while world.now < began + ENDS_S:
+        used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
+        for name, cpu in used.items():
+            _use(kernel, truths[name], cpu)
+            truths[name].throttled_us += round(STEP_S * 1e6 * (1 - cpu / loads[name]))
+        world.run(world.now + STEP_S)
+        system.peaks.watchers[kernel.node].look()
+        before, limits = limits, {name: truth.limits.cpu_limit for name, truth in truths.items()}
+        text = f"{kernel.node}: the limits went from {before} to {limits} under the loads {loads}"
+        # A decrease that was decided just before a load began is no fault.
+        if any(limits[name] < cpu and world.now > begins[name] + 1 for name, cpu in used.items()):
+            raise Violation(NOT_LOWERED, text)
+        if world.now > began + RESTS_AFTER_S and (limits != before or any(limits[it] < loads[it] for it in loads)):
+            raise Violation(RESTS, text)
+    for truth in truths.values():
+        _use(kernel, truth, 10)
+    return True
+
+
+def _use(kernel, truth, cpu):
+    kernel.meter(truth)
+    truth.usage = Amount(cpu=cpu, memory=truth.usage.memory)
+
+
+def _loads(system, kernel, rng):
+    """By name, for the services that the watcher raises. They fill 60 to 85 % of what is above their floors."""
+    permits, running = system.monitor.permits, [one for one in kernel.truths if one.running]
+    records = [system.monitor.ledger.workloads.get((kernel.node, one.name)) for one in running]
+    is_healthy = all(one and one.sync_state not in (SyncState.FAILED, SyncState.DRIFT_DETECTED) for one in records)
+    if not (is_healthy and permits.possible[kernel.node] and all(one.limits.cpu_limit for one in running)):
+        return {}
+    permit = permits.possible[kernel.node][-1]
+    bounds = {one.runtime_id: one for one in permit.workloads if one.least_cpu and one.most.cpu_limit}
+    services = {one.name: bounds[one.id] for one in running if one.id in bounds}
+    others = sum(one.limits.cpu_limit for one in running if one.name not in services)
+    extra = permit.ceiling.cpu - others - sum(one.least_cpu for one in services.values())
+    parts = {name: rng.uniform(0.3, 1) for name in services}
+    fill = rng.uniform(0.6, 0.85)
+    shares = {name: one.least_cpu + extra * parts[name] / sum(parts.values()) for name, one in services.items()}
+    return {name: round(fill * min(shares[name], services[name].most.cpu_limit)) for name in shares if extra > 0}
