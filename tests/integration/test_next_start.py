@@ -3,6 +3,7 @@
 import pytest
 
 from components.node_agent.agent import NodeAgent
+from components.node_agent.heaps import program_of
 from components.node_agent.permit.store import FILE_NAME, PermitStore
 from components.node_agent.runtime import RunBegins
 from schemas.enums import ConnectionState
@@ -326,3 +327,17 @@ def test_an_unused_raise_that_podman_has_stored_ends_with_a_restart_that_no_snap
         assert node.memory("heap") == 200
         seen.append(node.restart("heap", podman_stores=200))
     assert seen == [100] * 4
+
+
+@pytest.mark.parametrize("podman_stores", [None, 64], ids=["Podman 4", "Podman 5"])
+def test_a_heap_that_is_a_share_of_the_limit_is_sized_before_the_carried_memory_comes(tmp_path, podman_stores):
+    car = Node(tmp_path).start()
+    car.wait(3)
+    car.create("jvm", program=program_of(["java", "-XX:MaxRAMPercentage=80"], ()))
+    assert car.fill("jvm", 40)
+    car.wait(8)
+    assert car.restart("jvm", podman_stores) == 32
+    car.wait(3)
+    assert car.memory("jvm") == 32
+    assert car.fill("jvm", 18)
+    assert car.memory("jvm") == 64

@@ -198,7 +198,8 @@ class Permits:
             permit.workloads if permit.starts else (), seen, now.monotonic, now.epoch_ms
         )
         unnamed = frozenset(one.runtime_id for one in permit.workloads[len(self._permit.workloads) :])
-        starts = Starts(limits, self._early.container_ids, unnamed, is_stored)
+        later = self._runs.later_limits(permit.workloads if permit.starts else (), now.monotonic)
+        starts = Starts(limits, self._early.container_ids, unnamed, is_stored, later)
         install = partial(self._install, permit, seen, epoch_ms, starts)
         return [
             *self._poller.poll(install, partial(self._done, self._permit), self._failed),

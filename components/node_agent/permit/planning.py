@@ -43,6 +43,8 @@ class Starts(NamedTuple):
     """Those that ResourceManager's permit does not name. Their floors may be older than their baselines."""
     is_stored: bool
     """Whether the permit is from the file. Its ceiling leaves room for the containers that do not run."""
+    later: Mapping[str, int] = {}
+    """The memory limits that are carried over once a run has sized its heap."""
 
 
 class Planner:
@@ -100,6 +102,8 @@ class Planner:
     def _start(self, key: str, member: Member, starts: Starts) -> None:
         if key in starts.unnamed:
             member["base"] = None
+        if key in starts.later:
+            member["later_limit"] = starts.later[key]
         if limit := starts.limits.get(key):
             member["start_limit"], base = limit, self._bases[key][0]
             if base and limit < base:

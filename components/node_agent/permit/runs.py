@@ -2,6 +2,9 @@
 
 A run starts with the smallest floor × factor^k that holds what the last run really used. A raise whose room stayed
 unused is not carried over. Otherwise a program that sizes its heap by its limit would grow with each start.
+
+A program that is told to take a share of its limit as its heap would grow even so, because it fills that heap.
+Such a run starts at its floor, and gets the rest once it has sized itself.
 """
 
 import math
@@ -15,6 +18,7 @@ from components.node_agent.runtime import NO_LIMITS, Container
 from schemas.instant import PERMITTED_MAX, InstantBounds
 from schemas.limits import Limits
 from schemas.metrics import OomCause
+from schemas.performance import START_MAX_S
 
 STARTS_S: Final = 2.0
 """For this long a run may get the limit that is carried over. The report of the last run's kill can be late."""
@@ -33,6 +37,7 @@ class _Run:
     raised_to: int = 0
     inherited: int = 0
     """What the run before it needed."""
+    sizes_itself: bool = False
 
 
 class Runs:
@@ -87,6 +92,16 @@ class Runs:
             del self._runs[name]
         return found
 
+    def later_limits(self, permitted: tuple[InstantBounds, ...], now: float) -> dict[str, int]:
+        """By container id, the limits that runs should get when they have sized their heaps."""
+        runs = ((one, self._runs.get(one.workload_id)) for one in permitted)
+        return {
+            bounds.runtime_id: _limit_for(run.inherited, run, bounds)
+            for bounds, run in runs
+            if run and run.container_id == bounds.runtime_id and _starts_at_floor(run, bounds)
+            if now - run.began_at < START_MAX_S and run.inherited > run.limit
+        }
+
     def _follow(self, container: Container, limit: int, now: float, age_s: float) -> _Run:
         origin = (container.image_id, container.created_with)
         run = self._runs.pop(container.name, None)
@@ -102,18 +117,33 @@ class Runs:
             run.inherited, run.needed = run.needed, 0 if age_s < STARTS_S else min(run.needed, limit)
         elif limit < run.limit:
             run.needed = min(run.needed, limit)
+        run.sizes_itself = any(heap.size is None for heap in container.program.heaps)
         run.limit, self._runs[container.name] = limit, run
         return run
+
+
+def _starts_at_floor(run: _Run, bounds: InstantBounds) -> bool:
+    """A raise that must never be taken back stays for the next run, whatever that makes of it."""
+    return run.sizes_itself and bool(bounds.memory and bounds.memory.restore_after_s)
+
+
+def _created(run: _Run) -> int:
+    return (run.origin[1] or NO_LIMITS).memory_limit or run.first_limit
+
+
+def _limit_for(needed: int, run: _Run, bounds: InstantBounds) -> int:
+    limit = (bounds.memory and bounds.memory.floor) or _created(run)
+    while limit < min(needed, bounds.most.memory_limit or 0):
+        limit = max(limit + 1, math.ceil(limit * bounds.factor))
+    return limit
 
 
 def _start_limit(run: _Run, bounds: InstantBounds) -> int | None:
     """None: the run keeps the limit that Podman gave it."""
     if bounds.memory is None:
         return None
-    created = (run.origin[1] or NO_LIMITS).memory_limit or run.first_limit
-    limit = bounds.memory.floor or created
-    while limit < min(run.inherited, bounds.most.memory_limit or 0):
-        limit = max(limit + 1, math.ceil(limit * bounds.factor))
+    needed = 0 if _starts_at_floor(run, bounds) else run.inherited
+    limit, created = _limit_for(needed, run, bounds), _created(run)
     is_unused_raise = max(limit, created) < run.first_limit <= run.raised_to and bounds.memory.restore_after_s
-    is_due = run.inherited > run.first_limit or is_unused_raise
+    is_due = min(run.inherited, limit) > run.first_limit or is_unused_raise
     return limit if is_due and run.limit <= max(limit, run.first_limit) else None

@@ -28,8 +28,8 @@ class _Watched:
     def __init__(self, key: str, member: Member, cgroup: Cgroup) -> None:
         self.key, self.member, self.cgroup = key, member, cgroup
         self.memory = MemoryRule(member["started_at"])
-        self.start_limit: int | None = None
-        """The plan's `start_limit` that was applied last."""
+        self.start_limits: set[int] = set()
+        """The plan's `start_limit` and `later_limit`, as far as they were applied."""
         self.cpu = CpuMeter(member["place"]["period_us"] / 1e6, member["started_at"])
         self.due_at = {MEMORY: 0.0, CPU: 0.0}
         self.looked_at = -math.inf
@@ -179,9 +179,11 @@ class Watcher:
 
     def _carry_over(self, one: _Watched, now: float) -> Iterator[Report]:
         wanted, limit = one.member.get("start_limit"), one.memory.limit
-        if wanted is None or wanted == one.start_limit:
+        if limit < one.member.get("later_limit", 0) and 2 * one.memory.used >= limit:
+            wanted = one.member["later_limit"]
+        if wanted is None or wanted in one.start_limits:
             return
-        one.start_limit = wanted
+        one.start_limits.add(wanted)
         if wanted > limit:
             for report in self._raise_memory(one, Need(wanted, limit, {}), now):
                 yield report | {"carried_over": True}
