@@ -15,7 +15,7 @@ from schemas.metrics import Measure, OomCause, Strain
 LOWER_IS_WORSE: Final = frozenset({"throughput"})
 """For all other metrics, higher is worse, unless an indicator says `below`."""
 HELD_BACK: Final = "piriscale.held_back_percent"
-"""The kernel's word that a service is late: its throttled periods, or else its time behind others.
+"""The kernel's word that a service is late: its throttled periods, or else its time spent waiting.
 
 Applications may use every name outside `USE_METRICS`, this one too. So `from_kernel` tells it, not its name.
 """

@@ -1,12 +1,14 @@
 """Judges from the kernel's counters whether a service is late, while it has no metric of its own. Pure.
 
-A container is held back if its CPU limit throttles it, or if it waits for a CPU that other processes occupy.
+A container is held back if its CPU limit throttles it, if it waits for a CPU that other processes occupy, or if it
+waits for its own files because they do not fit into its memory.
 """
 
 import math
 from collections.abc import Callable, Iterable
 from typing import Final
 
+from components.common.measurement.signs import rereads_its_files
 from components.monitoring_server.confirmation import AFTER_S
 from components.monitoring_server.rules import Rules
 from components.monitoring_server.window import Window
@@ -22,6 +24,8 @@ OUTWEIGHED: Final = 10
 """A container whose weight is lower by this factor gives up its CPU almost at once, so it is no competitor."""
 SLOW_START_S: Final = 1.0
 """A start is slow if it uses the whole CPU limit for this long. Nearly every start does so for a moment."""
+PAGES_PER_MIB: Final = 256
+"""With larger pages, rereading counts for less than it is."""
 
 Rivals = Callable[[ContainerUse], float]
 """Returns the CPU usage, in millicores, of all processes that can keep a container waiting."""
@@ -58,6 +62,7 @@ class HeldBack:
         A sample below the limit subtracts its duration. A fast sample that was throttled does not, because its
         usage can read low by chance.
         """
+        self._rereading = 0.0
         self._judging = self._rules.kernel_judges
         """Whether samples are judged. For a workload that is no service, that begins once its start is slow."""
         self.window.reset()
@@ -76,12 +81,26 @@ class HeldBack:
             self._saturated_s = max(0.0, self._saturated_s - span_s)
         proved = saturated and self._saturated_s >= enough_s
         self._judging |= proved
+        if use.cpu_throttled_ms is not None or use.memory_refaults is not None:  # else it has no counts yet
+            self._rereading = self._rereading_percent(use, span_s)
         if proved:
             self.window.add(throttled, now)
         elif not repeats:
-            self.window.add(self._held_back_percent(use) if self._judging else 0.0, now)
+            self.window.add((self._held_back_percent(use) or self._rereading) if self._judging else 0.0, now)
         if proved and rules.confirms:
             self.window.fill()
+
+    def _rereading_percent(self, use: ContainerUse, span_s: float) -> float:
+        """The percentage of time in which a service waits for its files; 0 if that is low.
+
+        Cgroup v1 does not measure that time. The share of its page cache that it rereads each second stands in.
+        """
+        if not (self._rules.kernel_judges and rereads_its_files(use)):
+            return 0.0
+        if (percent := use.memory_pressure_percent) is None:
+            cache_pages = max(1, (use.limits.memory_limit or 0) - use.usage.memory) * PAGES_PER_MIB
+            percent = min(100.0, 100 * (use.memory_refaults or 0) / cache_pages / max(span_s, AFTER_S))
+        return round(percent, 2) if percent >= self._rules.signs.pressure_percent else 0.0
 
     def _held_back_percent(self, use: ContainerUse) -> float:
         """The percentage of throttled periods, or else of time spent waiting for a CPU; 0 if both are low."""

@@ -194,3 +194,23 @@ def test_the_kernels_word_is_never_told_under_a_name_that_the_application_has_ta
     monitor = MonitorDriver(ThresholdSettings(workload="nav", above={HELD_BACK: 20}))
     monitor.report(report(**SERVICE))
     assert HELD_BACK not in {one.metric for event in run(monitor, 30, 300, 100) for one in event.indicators}
+
+
+@pytest.mark.parametrize(
+    ("signs", "late"),
+    [
+        pytest.param({"memory_pressure_percent": 60}, True, id="from a slow disk"),
+        pytest.param({"memory_pressure_percent": 2}, False, id="from a fast disk"),
+        pytest.param({}, True, id="cgroup v1"),
+        pytest.param({"memory_refaults": 100}, False, id="a few pages on cgroup v1"),
+        pytest.param({"memory_pressure_percent": 60, "memory_working_set": 31}, False, id="a download, once"),
+    ],
+)
+def test_a_service_that_waits_while_it_rereads_its_files_is_late(signs, late):
+    monitor, events = labelled(**SERVICE), []
+    signs = {"memory_refaults": 2560, "memory_fill_percent": 99, "memory_working_set": 49} | signs
+    use = ContainerUse(workload_id="nav", usage=Amount(cpu=20, memory=30), limits=Limits(memory_limit=50), **signs)
+    for _ in range(6):
+        monitor.advance(1)
+        events += monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
+    assert [one.indicators[0].metric for one in events if isinstance(one, PerfDegraded)] == [HELD_BACK] * late

@@ -29,6 +29,16 @@ def cache_is_short(strain: Strain) -> bool:
     return (strain.memory_refaults or 0) >= REFAULTS_MIN and not has_room
 
 
+def rereads_its_files(use: ContainerUse) -> bool:
+    """Whether the page cache is too small for files that are read again and again.
+
+    Refaults alone do not prove that, because the first read of a download causes them too.
+    """
+    used, limit = use.usage.memory, use.limits.memory_limit or 0
+    reused = (use.memory_working_set or used) - used
+    return limit > 0 and cache_is_short(use) and reused >= REREAD_SHARE * (limit - used)
+
+
 def unseen_in(strain: Strain) -> tuple[str, ...] | None:
     """The shortages that the kernel has no counter for; None: this sample leaves counts out, so it cannot tell."""
     if strain.memory_limit_hits is None or strain.cpu_throttled_ms is None:

@@ -4,7 +4,13 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Final
 
-from components.common.measurement.signs import DEFAULT_SIGNS, REREAD_SHARE, REREADS, cache_is_short, unseen_in
+from components.common.measurement.signs import (
+    DEFAULT_SIGNS,
+    REREADS,
+    cache_is_short,
+    rereads_its_files,
+    unseen_in,
+)
 from components.policy_manager.measurement import threads
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile
@@ -119,7 +125,7 @@ class Run:
             window.killed_at_limit = max(window.killed_at_limit, limit if use.oom_kills else 0)
             window.memory_exhausted = max(window.memory_exhausted, limit)
             record.run_peak = max(record.run_peak, limit)
-        elif limit > window.cache_short and cache_is_short(use) and _rereads_its_cache(use, limit):
+        elif limit > window.cache_short and rereads_its_files(use):
             if self._refaulted_at is None or at - self._refaulted_at > GAP_S:
                 self._refaulted_at = at
             elif at - self._refaulted_at >= SPAN_S:  # one burst of refaults is no shortage
@@ -147,9 +153,3 @@ class Run:
             if growth or elapsed_s > record.leak_s:  # only a longer run disproves a leak
                 record.leak_mib, record.leak_s = growth, round(elapsed_s) if growth else 0
         return before != (record.leak_mib, record.cache_grows)
-
-
-def _rereads_its_cache(use: ContainerUse, limit: int) -> bool:
-    """Refaults alone do not prove that, because the first read of a download causes them too."""
-    used = use.usage.memory
-    return (use.memory_working_set or used) - used >= REREAD_SHARE * (limit - used)
