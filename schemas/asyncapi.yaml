@@ -4239,6 +4239,12 @@ components:
           minimum: 0
           type: integer
           description: the part of usage.memory that is shared memory, such as files in /dev/shm, MiB
+        reached:
+          items:
+            $ref: '#/components/schemas/Reached'
+          maxItems: 16
+          type: array
+          description: other limits that its run has reached in the last ten minutes
         oom_cause:
           description: 'whose limit caused oom_kills; absent: not known'
           allOf:
@@ -6237,6 +6243,28 @@ components:
       - NEEDLESS
       - CANNOT_TELL
       type: string
+    Reached:
+      description: A limit that piriscale does not scale, and that has refused the container something or nearly did.
+      properties:
+        limit:
+          description: 'which limit: shm, pids, open_files'
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+        size:
+          description: its value; MiB for shm
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        used:
+          description: the most of it that was seen in use
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+      required:
+      - limit
+      - size
+      - used
+      type: object
     Reason:
       description: Why something was refused, failed or not done. The `message` next to it has the numbers.
       enum:

@@ -17,7 +17,7 @@ UNREAD_MAX: Final = 8
 FULL_DEFAULT_SHM_MIB: Final = range(60, 67)
 """Podman's default /dev/shm holds 62.5 MiB, and Docker's 64. A container may have a little shared memory besides.
 
-The agent has no capabilities, so it cannot look at the file system itself. It only sees what the cgroup counts.
+An agent that does not see the file system itself, such as one in a container, only has what the cgroup counts.
 """
 _OF_PULLPIRI: Final = frozenset(("process_name", "pid", "core_masking", "core_count", "latency", "cpu_loads"))
 KILL_REPORTS_MAX: Final = 64
@@ -65,6 +65,22 @@ class Strain(Frozen):
     oom_kills: Count | None = Field(None, description="processes that were killed for lack of memory")
 
 
+class OtherLimit(StrEnum):
+    """Limits that piriscale does not scale. On the wire they are plain names, so a reader ignores a new one."""
+
+    SHM = "shm"
+    PIDS = "pids"
+    OPEN_FILES = "open_files"
+
+
+class Reached(Frozen):
+    """A limit that piriscale does not scale, and that has refused the container something or nearly did."""
+
+    limit: Name = Field(description=f"which limit: {', '.join(OtherLimit)}")
+    size: Count = Field(description="its value; MiB for shm")
+    used: Count = Field(description="the most of it that was seen in use")
+
+
 class ContainerUse(Strain):
     """The use and limits of one container, and its signs of shortage since the last sample."""
 
@@ -81,6 +97,9 @@ class ContainerUse(Strain):
     )
     memory_shared: Count | None = Field(
         None, description="the part of usage.memory that is shared memory, such as files in /dev/shm, MiB"
+    )
+    reached: Annotated[tuple[Reached, ...], Field(max_length=16)] | None = Field(
+        None, description="other limits that its run has reached in the last ten minutes"
     )
     oom_cause: OomCause | None = Field(None, description="whose limit caused oom_kills; absent: not known")
     oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")

@@ -15,7 +15,7 @@ from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
 from schemas.message import is_name
-from schemas.metrics import OomCause
+from schemas.metrics import OomCause, Reached
 from schemas.node import CpuPlace, Deployment, Heap, Parent, UnitReport
 from schemas.units import BYTES_PER_MIB
 
@@ -179,6 +179,8 @@ class Enforced:
     """Page cache that is not on disk yet, if a lower limit could kill for it. It is not a need."""
     swapped_bytes: int = 0
     """Memory that is only in swap. It is no part of `memory_bytes`, and needs room when it comes back."""
+    reached: tuple[Reached, ...] = ()
+    """The limits that are not scaled, and that the run has lately reached."""
 
     @property
     def memory_peak(self) -> int:

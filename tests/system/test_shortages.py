@@ -1,13 +1,21 @@
 """Shortages in other shapes than a growing heap. Real programs with one label, and default settings."""
 
 import json
+import os
+import re
+import shutil
+import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
 from tests.cli.system import Configuration
 from tests.fixtures import programs
+from tests.fixtures.vehicle_programs import installed
 from tests.fixtures.waiting import eventually
+from tests.fixtures.workshop import NOBODY
+from tests.requirements import require
 from tests.system.bench import NODE, running
 from tests.system.test_next_start import await_permit
 
@@ -50,6 +58,22 @@ def logs(box):
     return box.podman.command("logs", box.name)
 
 
+def runs(box):
+    return box.podman.inspect(box.name)["State"]["Running"]
+
+
+def sample(system, name):
+    """The newest one."""
+    samples = (
+        one for body in reversed(system.client.heard(f"metrics/{NODE}/containers")) for one in body["containers"]
+    )
+    return next((one for one in samples if one["workload_id"] == name), {"usage": {"memory": 0}})
+
+
+def state(system, name):
+    return system.client.heard(f"resources/state/{NODE}/{name}")[-1]
+
+
 SLOW_READERS = """
 import socket, time
 time.sleep(3)
@@ -70,14 +94,159 @@ time.sleep(1000)
 
 def test_unix_sockets_to_slow_readers_get_memory(system, podman):
     box = programs.python(podman, "sockets", SLOW_READERS, memory_mib=64, labels=SERVICE)
-    eventually(
-        lambda: "all are full" in logs(box) or not podman.inspect("sockets")["State"]["Running"], "it ends", 60
-    )
-    assert podman.inspect("sockets")["State"]["Running"]
+    eventually(lambda: "all are full" in logs(box) or not runs(box), "it ends")
+    assert runs(box)
     assert box.memory >= 128 * MIB
-    system.client.await_message(
-        f"metrics/{NODE}/containers",
-        lambda body: any(
-            one["workload_id"] == "sockets" and one["usage"]["memory"] > 80 for one in body["containers"]
-        ),
-    )
+    eventually(lambda: sample(system, "sockets")["usage"]["memory"] > 80, "its usage shows the sockets")
+
+
+JVM = """
+public class Main {
+    static Object outsideTheHeap = java.nio.ByteBuffer.allocateDirect(32 << 20);
+    public static void main(String[] words) throws Exception {
+        System.out.println("heap " + (Runtime.getRuntime().maxMemory() >> 20));
+        Thread.sleep(1_000_000);
+    }
+}
+"""
+
+
+def test_the_heap_of_a_jvm_that_takes_a_share_of_its_limit_does_not_grow_with_each_start(system, podman):
+    def heaps():
+        return [int(mib) for mib in re.findall(r"heap (\d+)", logs(box))]
+
+    java = (installed("java", "default-jdk-headless"), "-XX:MaxRAMPercentage=80", "-XX:+AlwaysPreTouch")
+    options = [f"--volume={one}:{one}:ro" for one in Path("/etc").glob("java-*")]
+    how = {"files": {"Main.java": JVM}, "options": options, "memory_mib": 128, "labels": SERVICE}
+    box = programs.program(podman, "jvm", *java, "-XX:InitialRAMPercentage=80", "/srv/Main.java", **how)
+    for run in range(1, 5):
+        eventually(lambda run=run: len(heaps()) == run or not runs(box), "it has started")
+        assert runs(box)
+        eventually(lambda: sample(system, "jvm")["usage"]["memory"] > 128, lambda: sample(system, "jvm"))
+        eventually(lambda: state(system, "jvm")["desired"]["memory_limit"] == 256, "its raise is desired")
+        if run < 4:
+            podman.command("restart", "--time=0", "jvm")
+    assert len(set(heaps())) == 1 and heaps()[0] < 110, heaps()
+    changes = [one for one in system.client.heard(f"node/{NODE}/instant") if one["workload_id"] == "jvm"]
+    assert any(one.get("carried_over") for one in changes), "a run still gets what the last one needed"
+    assert not any(one.get("leak") for one in system.client.heard(f"scaling/demand/{NODE}/jvm"))
+
+
+TICKS = """
+const crypto = require("crypto"), zlib = require("zlib"), util = require("util");
+const held = [];
+const own = () => Number(/RssAnon:\\s*(\\d+)/.exec(require("fs").readFileSync("/proc/self/status"))[1]) >> 10;
+function tick() {
+    const began = Date.now();
+    const text = util.inspect(new Intl.DateTimeFormat("de", {dateStyle: "full"}).format(began));
+    crypto.createHash("sha512").update(zlib.brotliCompressSync(zlib.gzipSync(text))).digest("hex");
+    crypto.generateKeyPairSync("ed25519");
+    new Function("text", `return ${began} + text.replace(/[a-f]+${began}/u, "").normalize("NFD").length`)(text);
+    new URL("http://ex\\u00e4mple.org/" + began).href.localeCompare(text, "de");
+    console.log("tick", Date.now() - began);
+    setTimeout(tick, 20);
+}
+tick();
+setTimeout(function hold() {
+    if (own() < 40) { held.push(Buffer.alloc(1 << 20, 1)); setTimeout(hold, 50); }
+}, 2000);
+"""
+
+
+def uncached_copy(file, folder):
+    """The page cache of a file counts for the first container that reads it."""
+    copy = shutil.copy(file, folder)
+    with Path(copy).open("rb") as opened:
+        os.fsync(opened.fileno())
+        os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def test_a_service_whose_code_no_longer_fits_is_late_and_gets_memory(system, podman):
+    node = installed("node", "nodejs")
+    (folder := podman.directory / "node").mkdir()
+    libraries = re.findall(r"/\S*lib(?:node|icu)\S*", subprocess.check_output(["ldd", node], text=True))
+    for file in (node, *libraries):
+        uncached_copy(file, folder)
+    options = [f"--volume={folder}:/node:ro", "--env=LD_LIBRARY_PATH=/node"]
+    how = {"files": {"ticks.js": TICKS}, "options": options, "memory_mib": 50, "labels": SERVICE}
+    box = programs.program(podman, "ticks", "/node/node", "--max-semi-space-size=1", "/srv/ticks.js", **how)
+    answer = why(system, "ticks", '"cause": "PAGE_CACHE"')
+    print(*answer["text"], sep="\n")
+    eventually(lambda: box.memory == 100 * MIB, "it is raised")
+    system.client.await_message("perf/recovered", lambda event: event["workload_id"] == "ticks", timeout_s=60)
+    eventually(lambda: sample(system, "ticks").get("memory_refaults") == 0, "it rereads nothing")
+
+
+JOIN = """
+create table rows as select number, md5(number::text) as text from generate_series(1, 1500000) number;
+analyze rows;
+set work_mem = '200MB';
+set min_parallel_table_scan_size = 0;
+set parallel_setup_cost = 0;
+select count(one.text), count(other.text) from rows one join rows other using (number);
+"""
+
+
+def test_a_dev_shm_that_refuses_postgresql_a_query_is_named(system, podman):
+    tools = max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
+    require(tools is not None, "PostgreSQL (apt-get install postgresql)")
+    script = f"""
+        {tools}/initdb --no-sync --no-locale -A trust -U test /data 2>&1
+        {tools}/pg_ctl -D /data -o "-k /data -h '' -c fsync=off" -w start 2>&1
+        {tools}/psql -h /data -U test postgres -c "{JOIN}" 2>&1; echo done
+        exec /bin/busybox sleep 1000"""
+    (data := podman.directory / "data").mkdir()
+    os.chown(data, NOBODY, NOBODY)
+    options = [f"--user={NOBODY}", "--network=none", f"--volume={data}:/data", "--volume=/bin/sh:/bin/sh:ro"]
+    how = {"options": options, "memory_mib": 1024, "labels": SERVICE}
+    box = programs.program(podman, "database", "/bin/busybox", "sh", "-c", script, **how)
+    eventually(lambda: "\ndone" in logs(box), "the query has ended", 120)
+    assert "No space left on device" in logs(box)
+    for command in (("status",), ("why", "database")):
+        assert "of the 62 MiB of its /dev/shm" in printed(system, "--shm-size", *command, within_s=15)
+
+
+OPENS = """
+import resource, time
+resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100))
+files = []
+try:
+    while True:
+        files.append(open("/dev/null"))
+except OSError:
+    time.sleep(1000)
+"""
+THREADS = """
+import threading, time
+try:
+    while True:
+        threading.Thread(target=time.sleep, args=(1000,)).start()
+except RuntimeError:
+    time.sleep(1000)
+"""
+WRITES = """
+import time
+try:
+    open("/dev/shm/frames", "wb").write(bytes(20 << 20))
+except OSError:
+    time.sleep(1000)
+"""
+
+
+@pytest.mark.parametrize(
+    ("script", "options", "advised"),
+    [
+        (THREADS, ["--pids-limit=20"], "--pids-limit"),
+        (WRITES, ["--shm-size=8m"], "--shm-size"),
+        (OPENS, [], "--ulimit nofile"),
+    ],
+    ids=["processes", "a /dev/shm of another size", "open files"],
+)
+def test_any_other_limit_that_refuses_something_is_named_with_its_option(system, podman, script, options, advised):
+    if script is OPENS and not Path("/proc/self/fd").stat().st_size:
+        pytest.skip("Linux counts open files since 6.2")
+    programs.python(podman, "refused", script, memory_mib=128, labels=SERVICE, options=options)
+    programs.python(podman, "content", "import time; time.sleep(1000)", labels=SERVICE, options=options)
+    assert "all is well" not in printed(system, advised, "status", within_s=20)
+    printed(system, advised, "why", "refused", within_s=5)
+    assert "reached" not in sample(system, "content")

@@ -179,6 +179,7 @@ class Reporter:
             memory_working_set=working_set if working_set > usage.memory else None,
             memory_shared=reading.shared_bytes // BYTES_PER_MIB or None,
             age_ms=age_ms(container.started_at, epoch_ms),
+            reached=reading.reached or None,
             cpu_time_ms=reading.cpu_time_us // 1000,
             cpu_shares_default=None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares,
             **vars(strain),

@@ -19,6 +19,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel, put_back
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues
+from components.node_agent.cgroup.other_limits import OtherLimits
 from components.node_agent.cgroup.processes import thread_names
 from components.node_agent.cgroup.reading import no_file
 from components.node_agent.cgroup.sockets import listening_ports
@@ -101,6 +102,7 @@ class PodmanRuntime(ContainerRuntime):
         self._units = UnitUpdates(self._kernel, timeout_s, scales_unit)
         self._scopes = ScopeLimits(self._kernel, timeout_s)
         self._machine = Machine(self._kernel.cgroups, root)
+        self._other_limits = OtherLimits(root / "proc")
         self._deaths = OomDeaths(self._machine.oom_kills, witness=self._machine.witness, earlier=counted_kills)
         self._catalog = Catalog(self._rest, model_labels, model_files)
         self._preserver = Preserver(self._rest, self._catalog, root, timeout_s)
@@ -127,6 +129,7 @@ class PodmanRuntime(ContainerRuntime):
             self._watcher.stop()
         self._kernel.watches.close()
         self._deaths.close()
+        self._other_limits.close()
         self._machine.close()
         self._rest.close()
 
@@ -297,6 +300,7 @@ class PodmanRuntime(ContainerRuntime):
         containers = self._catalog.listed(fresh=fresh)
         self._kernel.keep_only(containers)
         self._kernel.locate(containers)
+        self._other_limits.keep_only({one.id for one in containers if one.alive})
         self._pods.review(containers, fresh=fresh)
         if fresh:
             self._kernel.watch_starts()
@@ -336,7 +340,8 @@ class PodmanRuntime(ContainerRuntime):
         """The same, without reading what is known to be unchanged."""
         reading = self._pods.read_back(container, self._kernel.read(container, exact=False))
         self._deaths.read(container, reading)
-        return reading
+        reached = self._other_limits.reached(container, self._kernel.cgroups, reading.limits.pids_limit)
+        return replace(reading, reached=reached) if reached else reading
 
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:
         """The earliest signs that the container is short of CPU or memory."""

@@ -2,13 +2,13 @@
 
 import json
 
-from components.common.measurement.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS, rereads_its_files
 from components.tools.episodes.deployed import BY_HAND, Remedy, give_label, switch_on
 from components.tools.overview.words import listed, within
 from schemas.labels import OwnPolicy
-from schemas.limits import MEMORY, ROOMS, Limits
+from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerUse
-from schemas.node import ContainerReport, Deployment
+from schemas.node import Deployment
 
 
 def evidence_of(use: ContainerUse) -> str:
@@ -33,6 +33,8 @@ def hindrance_of(use: ContainerUse) -> str:
     cpu = DEFAULT_SIGNS.cpu_in(use)
     if cpu.throttled:
         return "its CPU limit throttles it"
+    if rereads_its_files(use):
+        return "its files do not fit into its memory, so it rereads them from disk"
     if DEFAULT_SIGNS.memory(use):
         return "it is short of memory"
     return "it waits for a processor" if cpu.waits else ""
@@ -44,16 +46,6 @@ def missing_limits(actual: Limits | None) -> str:
         return ""
     missing = "no CPU limit" if actual.memory_limit else "no limit of CPU or memory"
     return f"it has {missing} to raise, so for CPU piriscale can only give it more weight"
-
-
-def shared_memory(use: ContainerUse | ContainerReport | None) -> str:
-    """The note for a container whose /dev/shm may be full; empty: nothing points to that."""
-    if not isinstance(use, ContainerUse) or not use.fills_default_shm:
-        return ""
-    return (
-        f"its {MEMORY.words(use.memory_shared)} of shared memory fill a /dev/shm of the default size: "
-        "if its processes die of SIGBUS or ENOSPC, create it with a larger --shm-size"
-    )
 
 
 def remedies_for_unwatched(

@@ -18,7 +18,6 @@ from components.tools.episodes.kernel import (
     hindrance_of,
     missing_limits,
     remedies_for_unwatched,
-    shared_memory,
 )
 from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
 from components.tools.episodes.tracker import Tracker
@@ -28,6 +27,7 @@ from components.tools.overview.diagnoses import some_of
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import describe_next_start
+from components.tools.overview.other_limits import reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import describe_threshold, listed
@@ -98,7 +98,8 @@ def _raised_limits(demand: WorkloadDemand) -> Limits:
 def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     """What no raise can cure in a running container, whether or not it is late."""
     state, use = overview.workloads.get(key), overview.measures.uses.get(key)
-    notes = [missing_limits(state.actual) if state and overview.is_service(key) else "", shared_memory(use)]
+    notes = [missing_limits(state.actual) if state and overview.is_service(key) else ""]
+    notes += (one.text for one in reached_limits(use))
     if key in overview.demands and (policy := overview.demands[key].held_for):
         notes.append(describe_risk(policy))
     notes.append(describe_next_start(overview, key))
@@ -165,7 +166,7 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
 def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:
     who, watched_by = f"{key[1]} on {key[0]}", overview.health[key].watched_by if key in overview.health else None
     if watched_by == WatchedBy.KERNEL:
-        metric = ("metric", "late when its limit throttles it, it waits for a processor, or its memory runs out")
+        metric = ("metric", "late when its limit throttles it, or it waits for a processor, memory or its files")
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
     deployment = overview.measures.deployment_of(key) or BY_HAND
     if (demand := overview.demands.get(key)) and demand.held_for:

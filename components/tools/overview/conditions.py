@@ -13,7 +13,8 @@ from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottle
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import LARGER_SHM, notes_on
+from components.tools.overview.notes import notes_on
+from components.tools.overview.other_limits import LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
 from components.tools.overview.relief import Relief

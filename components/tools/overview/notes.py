@@ -6,15 +6,14 @@ from typing import Final, NamedTuple
 from components.common import _refusals
 from components.common.labels import LABEL_OF
 from components.tools.overview.newest import Key
+from components.tools.overview.other_limits import reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
 from schemas.labels import OwnPolicy
 from schemas.limits import MEMORY, ROOMS
-from schemas.metrics import ContainerUse
 from schemas.wording import for_people
 
 THROTTLED: Final = "throttled and unwatched"
-LARGER_SHM: Final = "create it with a larger --shm-size"
 _NO_EFFECT_ALONE: Final = (
     *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
     *("cpu_min", "cpu_max", "memory_min", "memory_max"),
@@ -45,12 +44,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     yield from _unjudged(overview, key)
     if text := describe_next_start(overview, key):
         yield Note(text, "its next start depends on piriscale")
-    if isinstance(use, ContainerUse) and use.fills_default_shm:
-        text = (
-            f"it holds {MEMORY.words(use.memory_shared)} of shared memory, which fills a /dev/shm of the default "
-            f"size. If its processes die of SIGBUS or get ENOSPC, {LARGER_SHM}"
-        )
-        yield Note(text, "its /dev/shm may be full")
+    yield from (Note(*one) for one in reached_limits(use))
     if overview.is_service(key) and state.actual is not None and ROOMS.keys().isdisjoint(state.actual.numbers):
         text = (
             "it is a service, but has no CPU or memory limit of its own, so there is no limit to raise. "

@@ -1,0 +1,164 @@
+"""Finds the limits that piriscale does not scale, and that a container has reached.
+
+The kernel counts refused processes. It counts no refusals of /dev/shm or of open files, so their fill is read.
+"""
+
+import os
+import re
+import threading
+import time
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
+from components.node_agent.cgroup.processes import PROCESSES_MAX, processes
+from components.node_agent.runtime import Container, ContainerRuntimeError
+from schemas.metrics import OtherLimit, Reached
+from schemas.units import BYTES_PER_MIB
+
+LOOK_S: Final = 5.0
+SHOWN_S: Final = 600.0
+"""A limit is reported for this long after it was last reached."""
+FULL_SHARE: Final = 0.97
+PEAK_SHARE: Final = 2 / 3
+"""A /dev/shm counts as reached if it was this full when a file was created, and is half as full soon afterwards.
+
+PostgreSQL asks for ever larger files, and frees them all within milliseconds when one is refused.
+"""
+EVENTS_PAUSE_MS: Final = 2
+"""New files are collected for this long, so that a program which creates many costs little."""
+FEW_FILES: Final = 16
+_SHM_MOUNT: Final = re.compile(r"^\d+ \d+ (\S+) / (\S+) .* - tmpfs shm ", re.MULTILINE)
+_FILES_LIMIT: Final = re.compile(r"^Max open files +(\d+)", re.MULTILINE)
+
+
+@dataclass
+class _Run:
+    pid: int
+    shm: str | None
+    """Where this process finds the run's /dev/shm; None: nowhere."""
+    refused_forks: int | None
+    watch: int | None = None
+    shm_peak: int = 0
+    """The most bytes in it at the creation of a file, since the last look."""
+    due_at: float = 0.0
+    reached: dict[str, tuple[Reached, float]] = field(default_factory=dict)
+
+
+class OtherLimits:
+    """Looks at each run every few seconds. Thread-safe. Its methods block, and raise nothing."""
+
+    def __init__(self, proc: Path) -> None:
+        self._proc = proc
+        self._runs: dict[str, _Run] = {}
+        self._inotify: Any = None
+        self._closed = False
+        self._lock = threading.Lock()
+
+    def reached(self, container: Container, cgroups: Cgroups, pids_limit: int | None) -> tuple[Reached, ...]:
+        """The limits that the container's present run has lately reached."""
+        now = time.monotonic()
+        with self._lock:
+            run = self._runs.get(container.id)
+            if run is None or run.pid != container.pid:
+                is_young = time.time() - container.started_at / 1000 < SHOWN_S
+                self._forget(container.id)
+                run = self._runs[container.id] = _Run(container.pid, self._shm(container), 0 if is_young else None)
+                run.watch = self._watch(run.shm) if run.shm else None
+            if now >= run.due_at:
+                run.due_at = now + LOOK_S
+                with suppress(OSError, ValueError, ContainerRuntimeError):  # it has ended
+                    for one in self._look(run, cgroups.of(container), pids_limit):
+                        run.reached[one.limit] = (one, now)
+            return tuple(one for one, at in run.reached.values() if now - at < SHOWN_S)
+
+    def keep_only(self, container_ids: Collection[str]) -> None:
+        """Forget the containers that no longer run."""
+        with self._lock:
+            for key in self._runs.keys() - container_ids:
+                self._forget(key)
+
+    def close(self) -> None:
+        """Let its thread end."""
+        self._closed = True
+        self.keep_only(())
+
+    def _forget(self, key: str) -> None:
+        run = self._runs.pop(key, None)
+        if run and run.watch is not None and all(one.watch != run.watch for one in self._runs.values()):
+            with suppress(OSError):  # the members of a pod share a watch, and an unmount has ended it
+                self._inotify.rm_watch(run.watch)
+
+    def _shm(self, container: Container) -> str | None:
+        """Rootful Podman mounts it on the host too. Only the agent of a rootless one may enter the container."""
+        with suppress(OSError):
+            own, host = (
+                _SHM_MOUNT.findall((self._proc / str(pid) / "mountinfo").read_text("utf-8", "replace"))
+                for pid in (container.pid, "self")
+            )
+            for device, path in own:
+                if path == "/dev/shm":  # noqa: S108 - the container's
+                    return str(dict(host).get(device) or f"{self._proc}/{container.pid}/root{path}")
+        return None
+
+    def _look(self, run: _Run, placement: Placement, pids_limit: int | None) -> Iterator[Reached]:
+        for found in (_full_shm(run), _refused_forks(run, placement, pids_limit), self._files(run, placement)):
+            with suppress(OSError):  # this agent may not read that
+                yield from found
+
+    def _files(self, run: _Run, placement: Placement) -> Iterator[Reached]:
+        """Since Linux 6.2, the size of /proc/PID/fd is the number of open files, and anybody may read it."""
+        for pid in processes(run.pid, placement)[:PROCESSES_MAX]:
+            with suppress(OSError):
+                if (used := (self._proc / str(pid) / "fd").stat().st_size) < FEW_FILES:
+                    continue
+                limit = _FILES_LIMIT.search(read_text(f"{self._proc}/{pid}/limits"))
+                if limit and used >= FULL_SHARE * int(limit[1]):
+                    yield Reached(limit=OtherLimit.OPEN_FILES, size=int(limit[1]), used=used)
+
+    def _watch(self, shm: str) -> int | None:
+        with suppress(ImportError, OSError):
+            from inotify_simple import INotify, flags  # noqa: PLC0415 - the agent works without it
+
+            if self._inotify is None:
+                self._inotify = INotify()
+                threading.Thread(target=self._follow_new_files, name="shm-files", daemon=True).start()
+            return int(self._inotify.add_watch(shm, flags.CREATE))
+        return None
+
+    def _follow_new_files(self) -> None:
+        with self._inotify:
+            while not self._closed:
+                watches = {event.wd for event in self._inotify.read(timeout=5000)}
+                for run in (one for one in list(self._runs.values()) if one.shm and one.watch in watches):
+                    with suppress(OSError):
+                        run.shm_peak = max(run.shm_peak, _fill(run.shm or "")[0])
+                time.sleep(EVENTS_PAUSE_MS / 1000)
+
+
+def _fill(directory: str) -> tuple[int, int]:
+    """The used bytes and the size of a file system."""
+    found = os.statvfs(directory)
+    return (found.f_blocks - found.f_bfree) * found.f_frsize, found.f_blocks * found.f_frsize
+
+
+def _full_shm(run: _Run) -> Iterator[Reached]:
+    if run.shm is None:
+        return
+    (used, size), peak, run.shm_peak = _fill(run.shm), run.shm_peak, 0
+    if size and (used >= FULL_SHARE * size or peak >= max(PEAK_SHARE * size, 2 * used)):
+        yield Reached(limit=OtherLimit.SHM, size=size // BYTES_PER_MIB, used=max(used, peak) // BYTES_PER_MIB)
+    elif used >= PEAK_SHARE * size:  # the file that is refused may come after this look
+        run.shm_peak = peak
+
+
+def _refused_forks(run: _Run, placement: Placement, limit: int | None) -> Iterator[Reached]:
+    if limit is None or "pids" not in placement.levels:
+        return
+    refused = sum(int(read_text(f"{level}/pids.events").split()[1]) for level in placement.levels["pids"].own)
+    before, run.refused_forks = run.refused_forks, refused
+    if before is not None and refused > before:
+        yield Reached(limit=OtherLimit.PIDS, size=limit, used=limit)

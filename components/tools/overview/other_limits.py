@@ -1,0 +1,53 @@
+"""The limits that piriscale does not scale, and that a container has reached, each with its option."""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from schemas.limits import MEMORY
+from schemas.metrics import ContainerUse, OtherLimit, Reached
+from schemas.node import ContainerReport
+
+LARGER_SHM: Final = "create it with a larger --shm-size"
+
+
+class ReachedLimit(NamedTuple):
+    """One such limit in words."""
+
+    text: str
+    why: str
+    """The text without numbers."""
+
+
+def reached_limits(use: ContainerUse | ContainerReport | None) -> Iterator[ReachedLimit]:
+    """The limits that a sample shows as reached. An agent that cannot see /dev/shm only knows what is shared."""
+    if not isinstance(use, ContainerUse):
+        return
+    yield from filter(None, map(_describe, use.reached or ()))
+    if use.fills_default_shm and all(one.limit != OtherLimit.SHM for one in use.reached or ()):
+        held = MEMORY.words(use.memory_shared)
+        yield _shm(f"it holds {held} of shared memory, which fills a /dev/shm of the default size")
+
+
+def _shm(evidence: str) -> ReachedLimit:
+    text = f"{evidence}. If its processes die of SIGBUS or get ENOSPC (No space left on device), {LARGER_SHM}"
+    return ReachedLimit(text, "its /dev/shm may be full")
+
+
+def _describe(reached: Reached) -> ReachedLimit | None:
+    """None: a later release has added that limit."""
+    match reached.limit:
+        case OtherLimit.SHM:
+            return _shm(f"it has lately filled at least {reached.used} of the {reached.size} MiB of its /dev/shm")
+        case OtherLimit.PIDS:
+            text = (
+                f"its limit of {reached.size} processes and threads has lately refused it a new one. "
+                "If it needs more, create it with a higher --pids-limit"
+            )
+            return ReachedLimit(text, "it was refused a process")
+        case OtherLimit.OPEN_FILES:
+            text = (
+                f"one of its processes has lately had {reached.used} of {reached.size} files open. "
+                "If it gets EMFILE (Too many open files), create it with a higher --ulimit nofile"
+            )
+            return ReachedLimit(text, "it may be out of file descriptors")
+    return None
