@@ -3,12 +3,14 @@
 import pytest
 
 from schemas.performance import PerfDegraded, PerfEffect
+from tests.integration.marks import both_ways
 
 SERVICE = {"threshold_ms": None, "labels": {"class": "service"}}
 
 
 @pytest.mark.parametrize("together", [1, 10])
-def test_the_one_label_makes_a_service_ready_for_its_next_peak_beside_a_job(queues, together):
+@both_ways
+def test_the_one_label_makes_a_service_ready_for_its_next_peak_beside_a_job(queues, together, instant):
     vehicle = queues()
     vehicle.add_job(priority="50")
     camera = vehicle.serve("camera", together=together, **SERVICE)
@@ -22,7 +24,11 @@ def test_the_one_label_makes_a_service_ready_for_its_next_peak_beside_a_job(queu
     camera.load, throttled = 0.6, camera.throttled
     vehicle.wait(5)
     assert camera.throttled - throttled <= 2
-    assert {one.is_app_metric for one in vehicle.all(PerfEffect) if one.workload_id == "camera"} == {False}
+    verdicts = {one.is_app_metric for one in vehicle.all(PerfEffect, "camera")}
+    # The watcher takes the job's extra before the service counts as late, so there is nothing to judge.
+    assert (verdicts, bool(vehicle.all(PerfDegraded, "camera"))) == (
+        (set(), False) if instant else ({False}, True)
+    )
 
 
 def test_a_service_that_waits_for_a_processor_gets_weight_and_keeps_it(queues):

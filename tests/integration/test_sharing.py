@@ -68,11 +68,15 @@ def test_equals_share_fairly_whoever_came_first(node):
     assert len(vehicle.all(ScalingAction)) == before
 
 
-def test_among_equals_one_that_misses_its_threshold_comes_before_one_that_is_only_busy(node):
+@both_ways
+def test_among_equals_one_that_misses_its_threshold_comes_before_one_that_is_only_busy(node, instant):
     vehicle = held_by_a_job(node(), priority="100")
     vehicle.need("camera", 1300)
     vehicle.wait(60)
-    assert vehicle.changes("camera") == [400, 800, 1600]
+    assert vehicle.cpu("camera") == 1600
+    assert vehicle.changes("camera") == ([400] if instant else [400, 800, 1600]), (
+        "the watcher makes the later steps"
+    )
 
 
 def test_extra_that_is_not_reclaimed_stays(node):

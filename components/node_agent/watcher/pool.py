@@ -91,8 +91,13 @@ class Pool:
                 self._refuse(state, budget.having({key: max(limit, budget.held[key])}), key, need, keeps, now)
             return changes
 
-    def give_cpu(self, key: str, decide: Callable[[Budget, Amounts], Transfer], now: float) -> list[Change]:
-        """Carry out a transfer. `decide` gets the budget, and the floors of the neighbours that may be lowered."""
+    def give_cpu(
+        self, key: str, decide: Callable[[Budget, Amounts], Transfer], now: float, *, has_queue: bool
+    ) -> list[Change]:
+        """Carry out a transfer. `decide` gets the budget, and the floors of the neighbours that may be lowered.
+
+        A mere burst that gets nothing is no refusal, because neighbours give more to a container that `has_queue`.
+        """
         with self.locked() as state:
             member = self.plan["members"].get(key)
             if member is None or CPU not in member["most"] or (before := self.limit(key, CPU)) is None:
@@ -105,7 +110,7 @@ class Pool:
                     budget, changes = budget.having({other: limit}), changes + done
             if (after := min(budget.permitted(key, wanted), budget.attainable(key))) >= max(smallest, before + 1):
                 changes += self._write(state, Change(key, CPU, before, after), now)
-            else:
+            elif has_queue:
                 room = budget.capacity.room(key, member["most"][CPU])
                 self.refusals.add(refusal_of(budget, key, room, before, wanted), before, now)
             return changes

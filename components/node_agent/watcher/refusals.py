@@ -43,6 +43,8 @@ class Refusals:
             # An OOM kill is explained by the refusal that names the limit under which it happened.
             if key[1] == MEMORY and (limit > last["attainable"] or refusal["attainable"] == limit):
                 is_same &= last["attainable"] == limit and bool(last["needed"]) >= bool(refusal["needed"])
+            elif key[1] == CPU:
+                is_same &= limit <= last["attainable"]
             if is_same and now - at < REPEAT_S[key[1]]:
                 return
         self._last[key], self._news[key] = (now, refusal), refusal

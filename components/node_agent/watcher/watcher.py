@@ -245,7 +245,7 @@ class Watcher:
                 lambda lowered: budget.having(lowered).attainable(one.key),
             )
 
-        for change in self._pool.give_cpu(one.key, decide, now):
+        for change in self._pool.give_cpu(one.key, decide, now, has_queue=short.has_queue):
             if change.container_id == one.key:
                 one.cpu.raised(short, now, may_follow=cpu_rule.is_below_whole_cpu(change.after))
                 one.due_at[CPU] = now + one.cpu.period_s
