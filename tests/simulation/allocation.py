@@ -56,6 +56,13 @@ def allocations(ledger, settings, node, uses=None):
     return found | {key: (0, found[key][1]) for key in records if priorities[key] < highest and has_no_limit(key)}
 
 
+def together(ledger, amounts, place):
+    """The sum of the CPU or the memory in `amounts`, by workload. A pod takes at most its memory limit."""
+    pods = {key: ledger.workloads[key].parents for key in amounts}
+    inside = {pod: sum(amounts[key][place] for key in amounts if pods[key] == pod) for pod in pods.values()}
+    return sum(min(mib, pod[0].limits.memory_limit) if pod and place else mib for pod, mib in inside.items())
+
+
 def rows_of(ledger: Any, key: Key) -> list[ActionRow]:
     """Rows of a workload that have not ended."""
     return [ledger._active_rows[action_id] for action_id in sorted(ledger.active.get(key, ()))]
@@ -71,9 +78,9 @@ def overfull(ledger: Any, settings: Settings, key: Key) -> Iterator[str]:
     record, rows, total = ledger.workloads[key], rows_of(ledger, key), ledger.nodes[key[0]].total
     has, gets = allocation(replace(record, withheld=True), rows), allocation(record, rows)
     reserved = settings.resource_manager.reserved.of(total)
-    here = allocations(ledger, settings, key[0]).values()
+    here = allocations(ledger, settings, key[0])
     for place, what in enumerate(("cpu", "memory")):
-        taken = sum(amounts[place] for amounts in here) + getattr(reserved, what)
+        taken = together(ledger, here, place) + getattr(reserved, what)
         if gets[place] > has[place] and taken > getattr(total, what):
             yield f"{key}: {what} {taken} of {getattr(total, what)}"
 

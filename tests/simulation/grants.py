@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 from components.resource_manager.records import Stage
 from schemas.enums import DesiredOperation, Reason
 from schemas.resources import DesiredReply, DesiredRequest, ValidateReply, ValidateRequest
-from tests.simulation.allocation import allocation, allocations
+from tests.simulation.allocation import allocation, allocations, together
 from tests.simulation.processes import IDLE_TICK_S, Life
 from tests.simulation.step import Step
 from tests.simulation.uses import Uses
@@ -77,10 +77,11 @@ class Grants:
         now = allocations(ledger, self._system.settings, node, uses)
         reserved = self._system.settings.resource_manager.reserved.of(total)
         for place, what in enumerate(("cpu", "memory")):
-            taken = sum(amounts[place] for amounts in now.values()) + getattr(reserved, what)
+            taken = together(ledger, now, place) + getattr(reserved, what)
             for key in now if taken > getattr(total, what) else ():
                 held = [row for row in step.rows.values() if row.key == key]
-                if now[key][place] > allocation(step.records[key], held, uses[key])[place]:
+                before = now | {key: allocation(step.records[key], held, uses[key])}
+                if together(ledger, now, place) > together(ledger, before, place):
                     raise Violation("1 (grants fit)", f"{key}: {what} {taken} of {getattr(total, what)} allocated")
 
     def reservations_end(self, step: Step) -> None:

@@ -4,6 +4,7 @@ from greenlet import getcurrent
 
 from schemas.enums import SyncState
 from schemas.limits import ROOMS, Limits
+from tests.simulation import pods
 from tests.simulation.world import Violation
 
 FITS = "25 (the limits in force fit)"
@@ -52,6 +53,9 @@ class Instant:
         self._must_fit(kernel, truth, name, value, floors=True)
         self.changed_at[kernel.node] = self._world.now
         if name == "memory_limit":
+            if truth.pod and value > truth.limits.memory_limit:
+                asked = {one.workload_id for one in self._system.requester.asked.values()}
+                pods.must_leave_room(kernel, truth, value, self._is_planned, asked)
             self._last_memory[truth.id] = (value, self.base(truth))
         self._set(kernel, truth, name, value)
 
@@ -96,19 +100,26 @@ class Instant:
             own = (one.borrowers.get(truth.name, most) for one in self._permits.possible[kernel.node])
             return min([most, *own]) if name == "cpu_limit" else most
 
-        known_since = self._world.now - PLANNED_AFTER_S
         others = {
-            one.name: held(one, min(self._permits.owed(kernel, one, name)) if floors else 0)
+            one: held(one, min(self._permits.owed(kernel, one, name)) if floors else 0)
             for one in kernel.containers_by_name.values()
-            if one.running and one is not raised
-            if self._permits.reported_at.get((one.id, one.started_at), self._world.now) <= known_since
+            if one.running and one is not raised and self._is_planned(one)
         }
         reserved = self._system.settings.resource_manager.reserved.of(kernel.total)
         grantable = ROOMS[name].room(kernel.total.less(reserved))
-        if held(raised) < held(raised, value) > grantable - sum(others.values()):
+        before, after = (
+            pods.on_node(shares.items()) if name == "memory_limit" else sum(shares.values())
+            for shares in (others | {raised: held(raised)}, others | {raised: held(raised, value)})
+        )
+        if before < after > grantable:
+            beside = {one.name: amount for one, amount in others.items()}
             raise Violation(
-                FLOOR if floors else FITS, f"{raised.id}: {name} {value} beside {others}, of {grantable}"
+                FLOOR if floors else FITS, f"{raised.id}: {name} {value} beside {beside}, of {grantable}"
             )
+
+    def _is_planned(self, truth):
+        reported_at = self._permits.reported_at.get((truth.id, truth.started_at), self._world.now)
+        return reported_at <= self._world.now - PLANNED_AFTER_S
 
     # What the runtime writes.
 

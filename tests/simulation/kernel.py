@@ -28,6 +28,7 @@ from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.node import UpdateRequest
 from schemas.units import BYTES_PER_MIB
 from tests.simulation.cgroups import INNER, Cgroups, Layout
+from tests.simulation.pods import Pod
 from tests.simulation.processes import Process
 from tests.simulation.truth import Mood, Truth, Write
 from tests.simulation.world import World
@@ -56,6 +57,8 @@ class Kernel(ContainerRuntime):
         self.moody = 0.8
         """Share of writes that meet its mood."""
         self.containers_by_name: dict[str, Truth] = {}
+        self.pods: dict[str, Pod] = {}
+        """The pod in which a container of each name is created."""
         self.truths: list[Truth] = []
         """Every container that there ever was."""
         self.away_at = 0.0
@@ -94,6 +97,7 @@ class Kernel(ContainerRuntime):
         truth = Truth(
             name, f"{self.node}-{name}-{self._ids}", image, limits, Cgroups(self.layout, limits), usage=usage
         )
+        truth.pod = self.pods.get(name)
         self.containers_by_name[name] = truth
         self.truths.append(truth)
         self._changed(truth)
@@ -157,7 +161,7 @@ class Kernel(ContainerRuntime):
         """Somebody else writes."""
         truth = self.containers_by_name.get(name)
         if truth is not None and truth.running:
-            truth.cgroups.update(truth.limits.merged(changes))
+            truth.cgroups.update(truth.cgroups.enforced.merged(changes))
             self._no_longer_repeated(truth, changes.by_name.keys())
             truth.ours = {k: v for k, v in truth.ours.items() if k not in changes.by_name}
             truth.instant = {k: v for k, v in truth.instant.items() if k not in changes.by_name}
@@ -256,7 +260,8 @@ class Kernel(ContainerRuntime):
             raise NotRunningError(f"{container.name} does not run, or is another process by now")
         self.meter(truth)
         used = truth.usage.memory * BYTES_PER_MIB
-        return Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
+        seen = Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
+        return replace(seen, parents=truth.pod.parent.limits, groups=(truth.pod.parent,)) if truth.pod else seen
 
     def meter(self, truth: Truth) -> None:
         """Bring its CPU time up to date."""
@@ -278,7 +283,7 @@ class Kernel(ContainerRuntime):
         write.of_watcher = frozenset(name for name, one in truth.instant.items() if one[0] == changes.number(name))
         truth.may_have(changes)
         if self.stores:
-            write.repeated = truth.limits.only(ROOMS.keys() - changes.by_name.keys())
+            write.repeated = truth.cgroups.enforced.only(ROOMS.keys() - changes.by_name.keys())
         self.writing.append(write)
         self._monitor.write_begins(write)
         mood = self.mood if self.world.chance(self.moody) else Mood.WELL

@@ -3,6 +3,7 @@
 from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.limits import Amount
 from tests.fixtures.instant import THROTTLED_US
+from tests.simulation import pods
 
 STEP_S = 0.35
 """The time between two steps of a peak. It is long enough for the watcher to find the neighbours idle."""
@@ -72,6 +73,11 @@ class Load:
                 self._survival.killed_by_growth(self._kernel, truth)
             self._kernel.kill(truth)
             return
+        inside = pods.members(self._kernel, truth.pod) if truth.pod else ()
+        if inside and sum(one.usage.memory for one in inside) > truth.pod.mib:
+            self._kernel.kill(largest := max(inside, key=lambda one: one.usage.memory))
+            if largest is truth:
+                return
         is_near = used + (LOOKS + 1) * GROWTH_STEP_S * truth.growth_mib_s > (truth.limits.memory_limit or 0)
         owed_looks = owed_looks + 1 if is_near and self._survival.is_owed_room(self._kernel, truth) else 0
         self._watcher.look()

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 from components.resource_manager.records import Key
 from schemas.codec import Cleared
 from schemas.resources import NodeCapacity, ResourceState
-from tests.simulation.allocation import allocations
+from tests.simulation.allocation import allocations, together
 from tests.simulation.processes import Life
 from tests.simulation.step import Step
 from tests.simulation.world import Violation
@@ -67,8 +67,8 @@ def _key(cleared: Cleared) -> Key:
 
 
 def _room_is_true(step: Step, told: NodeCapacity, settings) -> None:
-    taken = allocations(step.ledger, settings, told.node).values()
-    cpu, memory = sum(cpu for cpu, _ in taken), sum(memory for _, memory in taken)
+    taken = allocations(step.ledger, settings, told.node)
+    cpu, memory = together(step.ledger, taken, 0), together(step.ledger, taken, 1)
     if (told.allocated.cpu, told.allocated.memory) != (cpu, memory):
         raise Violation("2 (room is told as it is)", f"{told.node}: {told.allocated}, not {cpu} and {memory}")
 

@@ -1,6 +1,7 @@
 """Invariants 29 and 31: no write kills a container, and growth is not killed while the node has room."""
 
 from components.node_agent.watcher.plan import MEMORY
+from tests.simulation import pods
 from tests.simulation.instant import KEPT
 from tests.simulation.world import Violation
 
@@ -64,8 +65,12 @@ class Survival:
         """Whether a look of the watcher at this moment must leave a growing container room for its next step."""
         if truth.growth_mib_s > FOLLOWS_MIB_S or not self._is_watched(kernel, truth):
             return False
-        others = sum(self._keeps(kernel, one) for one in kernel.truths if one is not truth)
+        others = pods.on_node((one, self._keeps(kernel, one)) for one in kernel.truths if one is not truth)
         room = min(one.ceiling.memory for one in self._permits.possible[kernel.node]) - others
+        if truth.pod:  # the node counts the whole pod for its infra container, so only the pod can be full
+            has_infra = any(one.image == "pause" for one in pods.members(kernel, truth.pod))
+            left = pods.left_for(kernel, truth, lambda one: self._keeps(kernel, one))
+            room = left if has_infra else min(room, left)
         return truth.usage.memory + MARGIN_MIB <= min(
             room, self._permits.confirmed(kernel, truth).most.memory_limit
         )
@@ -87,7 +92,7 @@ class Survival:
             limit = max(limit, truth.highest_limit)
         elif not truth.running:
             return 0
-        elif (bounds := self._permits.confirmed(kernel, truth)) and truth.growth_mib_s <= FOLLOWS_MIB_S:
+        elif (bounds := self._permits.confirmed(kernel, truth)) and self._grows_slowly(truth):
             floor = bounds.memory.floor if bounds.memory else None
             if floor and all(
                 one.runtime_id != truth.id for one in self._permits.possible[kernel.node][-1].workloads
@@ -95,6 +100,12 @@ class Survival:
                 floor = max(floor, self._system.monitor.instant.base(truth) or 0)  # a stored floor may be outdated
             limit = min(limit, max(floor or limit, truth.usage.memory + MARGIN_MIB))
         return max(limit, *self._permits.owed(kernel, truth, MEMORY))
+
+    def _grows_slowly(self, truth):
+        """A jump of the usage looks like very fast growth for a moment."""
+        has_jumped = not truth.growth_mib_s and truth.usage.memory > truth.used_before
+        is_recent = self._world.now - truth.used_since < NOTICED_S
+        return truth.growth_mib_s <= FOLLOWS_MIB_S and not (has_jumped and is_recent)
 
     def _is_in_call(self, kernel, truth, lately_s=0.0):
         """Whether Podman or systemd may still write its limits, for all that the agent knows."""

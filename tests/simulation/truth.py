@@ -1,6 +1,6 @@
 """Containers as they really are, and what sees them change."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -8,6 +8,7 @@ from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace
 from tests.simulation.cgroups import Cgroups
+from tests.simulation.pods import Pod
 
 
 class Mood(StrEnum):
@@ -33,6 +34,7 @@ class Truth:
     image: str
     born_with: Limits
     cgroups: Cgroups
+    pod: Pod | None = None
     running: bool = True
     started_at: int = 0
     usage: Amount = field(default_factory=Amount)
@@ -69,7 +71,10 @@ class Truth:
     @property
     def limits(self) -> Limits:
         """What the kernel enforces."""
-        return self.cgroups.enforced
+        own = self.cgroups.enforced
+        if self.pod is None:
+            return own
+        return own.merged(Limits(memory_limit=min(self.pod.mib, own.memory_limit or self.pod.mib)))
 
     @property
     def exceeds_its_limit(self) -> bool:
@@ -83,7 +88,8 @@ class Truth:
         state = ContainerState.RUNNING if self.running else ContainerState.STOPPED
         pid = 4711 if self.running else 0
         born = self.born_with
-        return Container(self.name, self.id, state, self.image, self.started_at, pid, created_with=born)
+        seen = Container(self.name, self.id, state, self.image, self.started_at, pid, created_with=born)
+        return replace(seen, pod=self.pod.name, infra=self.image == "pause") if self.pod else seen
 
 
 @dataclass(eq=False)

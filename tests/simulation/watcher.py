@@ -28,7 +28,7 @@ class Cgroup:
         return truth
 
     def limit(self, name):
-        return self._truth().limits.number(name)
+        return self._truth().cgroups.enforced.number(name)
 
     def set_limit(self, name, value):
         self._write(self._truth(), name, value)

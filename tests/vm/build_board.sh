@@ -1,5 +1,5 @@
 #!/bin/bash
-# Copies a machine of build_image.sh, and installs Redis and our package in the copy:
+# Copies a machine of build_image.sh, and installs Redis, runc and our package in the copy:
 #
 #   build_board.sh IMAGE PACKAGE COPY     IMAGE and COPY are folders
 #
@@ -26,7 +26,7 @@ printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
 chmod 755 "$root/usr/sbin/policy-rc.d"
 
 in_root apt-get -q update
-in_root apt-get -q -y --no-install-recommends install /tmp/piriscale.deb redis-server
+in_root apt-get -q -y --no-install-recommends install /tmp/piriscale.deb redis-server runc
 in_root systemctl mask redis-server
 in_root systemctl unmask mosquitto
 in_root systemctl enable mosquitto # as Debian does

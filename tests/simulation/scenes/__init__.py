@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from tests.simulation.scenes import actions, containers, losses, peaks, writes
+from tests.simulation.scenes import actions, containers, losses, peaks, pods, writes
 from tests.simulation.scenes.stage import Scene
 
-SCENES: Final = (*actions.SCENES, *writes.SCENES, *containers.SCENES, *losses.SCENES, *peaks.SCENES)
+SCENES: Final = (*actions.SCENES, *writes.SCENES, *containers.SCENES, *losses.SCENES, *peaks.SCENES, *pods.SCENES)
 
 
 def scene_of(seed: int) -> Scene | None:
