@@ -4,6 +4,7 @@ from random import Random
 
 from schemas.enums import SyncState
 from schemas.limits import Amount
+from tests.fixtures.instant import THROTTLED_US
 from tests.simulation.world import Violation
 
 NOT_LOWERED = "35 (no service is lowered below what it uses)"
@@ -30,7 +31,7 @@ def check_steady_load(system):
         used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
         for name, cpu in used.items():
             _use(kernel, truths[name], cpu)
-            truths[name].throttled_us += round(STEP_S * 1e6 * (1 - cpu / loads[name]))
+            truths[name].throttled_us += THROTTLED_US * (cpu < loads[name])
         world.run(world.now + STEP_S)
         system.peaks.watchers[kernel.node].look()
         before, limits = limits, {name: truth.limits.cpu_limit for name, truth in truths.items()}

@@ -164,7 +164,7 @@ class SharedPool:
     def _waits_s(self, state: State, key: str, limits: Amounts) -> float:
         if key in self.revertible or key not in self.most:
             return 0.0
-        return max(0.0, recording.due_at(state["notes"], key, limits) - self._clock())
+        return max(0.0, recording.due_at(state, key, limits) - self._clock())
 
     # Calls that write limits.
 

@@ -1,13 +1,13 @@
 """When an instant change has lasted long enough to be reported to Podman. Pure.
 
 During that call, the container can give nothing to a neighbour, and a peak of its own can be cut off. The call
-also takes CPU that the services may need. So it waits until the node's limits are at rest.
+also takes CPU that the services may need. So it waits until the node's limits are at rest, and it is not busy.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Final
 
-from components.node_agent.watcher.plan import MEMORY, Note
+from components.node_agent.watcher.plan import MEMORY, State
 
 QUIET_S: Final = 5.0
 """The change, and every limit of the node, must have stood for this long."""
@@ -16,15 +16,24 @@ SHARED_QUIET_S: Final = 10.0
 APART_S: Final = 1.0
 """A change waits this much longer for each older one. On one processor, six calls at once take far longer."""
 LATEST_S: Final = 30.0
-"""On a node that never rests, a change is reported when it has stood for this long."""
+"""On a node that never rests or is always busy, a change is reported when it has stood for this long."""
 
 
-def due_at(notes: Mapping[str, Mapping[str, Note]], key: str, names: Collection[str]) -> float:
-    """When the limits `names` of the container `key` are reported. `notes` are those of the whole node."""
+def due_at(state: State, key: str, names: Collection[str]) -> float:
+    """When the limits `names` of the container `key` are reported."""
+    notes = state["notes"]
     own_at = max(notes[key][name]["at"] for name in names)
     every = [(one, name, note) for one, noted in notes.items() for name, note in noted.items()]
     node_at = max(note["at"] for _, _, note in every)
     others = [(one, name, note) for one, name, note in every if one != key and node_at - note["at"] < LATEST_S]
     is_shared = MEMORY in names and any(name == MEMORY for _, name, _ in others)
-    older = {one for one, _, note in others if not note["recorded"] and (note["at"], one) < (own_at, key)}
-    return min(node_at + (SHARED_QUIET_S if is_shared else QUIET_S) + len(older) * APART_S, own_at + LATEST_S)
+    in_turn = (
+        (note["at"], one) for one, _, note in others if not note["recorded"] or own_at - note["at"] < QUIET_S
+    )
+    older = {one for at, one in in_turn if (at, one) < (own_at, key)}
+    return min(
+        max(node_at, state.get("busy_at", node_at))
+        + (SHARED_QUIET_S if is_shared else QUIET_S)
+        + len(older) * APART_S,
+        own_at + LATEST_S,
+    )

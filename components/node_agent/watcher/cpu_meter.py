@@ -143,6 +143,10 @@ class CpuMeter:
         used = (used_us - used_before_us) / 1000 / (now - at)
         self._run_queue, self._hidden = (now, waited_us, used_us), waited if used + waited >= NEVER_IDLE else 0.0
 
+    def recent_usage(self, now: float) -> float:
+        """Its mean within `WINDOW_S`, whether or not it was held back."""
+        return self._mean(WINDOW_S) if self._readings and now - self._readings[-1].at < WINDOW_S else 0.0
+
     def usage(self, now: float) -> Usage | None:
         """None: the container was short of CPU a moment ago, or that is not known."""
         readings = self._readings

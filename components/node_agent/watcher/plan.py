@@ -108,6 +108,8 @@ class State(TypedDict):
     """The highest number that a plan has had."""
     changed_at: float | None
     """When the watcher last changed a limit."""
+    busy_at: NotRequired[float]
+    """When the services last used so much CPU that a call to Podman would make them wait."""
     claims: dict[str, Claim]
     growth: dict[str, Growth]
     notes: dict[str, dict[str, Note]]

@@ -162,6 +162,12 @@ class Pool:
             note = self.note(state, key, MEMORY)
             return note is not None and note["at"] < self.plan["members"][key]["started_at"]
 
+    def note_busy(self, now: float) -> None:
+        """Let the agent know that the services leave little CPU."""
+        with self.locked() as state:
+            state["busy_at"] = now
+            self.store.save(state)
+
     def note_growth(self, key: str, growth: Growth) -> None:
         """Let the agent know that a container's memory grows."""
         with self.locked() as state:

@@ -17,6 +17,8 @@ ENDED_RETRY_S: Final = 0.05
 """A container whose files are gone is tried again after this long, because a restart brings them back."""
 REVIEW_S: Final = 0.5
 """How often the raises of all containers are reviewed, including those of the sleeping ones."""
+BUSY_SHARE: Final = 0.5
+"""The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
 
 Report = dict[str, Any]
 """One change, as the fields of the message `InstantChange`."""
@@ -199,6 +201,9 @@ class Watcher:
                 yield self._memory_report(change, now)
 
     def _review(self, now: float) -> Iterator[Report]:
+        used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
+        if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
+            self._pool.note_busy(now)
         raised = [one for one in self._watched.values() if one.has_raise]
         for one in raised:
             if self._keeps_memory(now, one.key):

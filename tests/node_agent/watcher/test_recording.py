@@ -29,4 +29,15 @@ def test_the_raises_of_several_containers_wait_longer_and_are_recorded_in_turn()
     node.run(10)
     node.claim("maps", memory_limit=128)
     node.release("maps", memory_limit=128)
-    assert waits_s(node) == {"camera": 0, "radar": 1}
+    assert waits_s(node) == {"camera": 1, "radar": 2}
+
+
+@pytest.mark.parametrize(("loads", "waits"), [((700, 0), 0), ((700, 550), 5)])
+def test_nothing_is_recorded_while_the_services_need_most_of_the_cpu(loads, waits):
+    node = Node()
+    for name, load in zip("ab", loads, strict=True):
+        node.add(name).load = load
+    node.run(10)
+    assert waits_s(node).expected["a"] == pytest.approx(waits, abs=1.5)
+    node.run(21)
+    assert waits_s(node).expected["a"] == 0
