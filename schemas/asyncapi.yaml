@@ -5322,6 +5322,10 @@ components:
           maxLength: 300
           type: string
           description: who sent it
+        overflow:
+          type: string
+          description: 'only if the message would exceed 128 KiB: a map in the message''s own format, compressed with
+            zlib, in base64; its lists and maps continue those of the message, and its other values replace them'
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -5348,6 +5352,11 @@ components:
           default: false
           type: boolean
           description: 'the list is incomplete: a container that is not listed may still exist'
+        left_out:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: how many containers did not fit; watched ones come first
         containers:
           default: []
           items:
@@ -5999,6 +6008,10 @@ components:
           maxLength: 300
           type: string
           description: who sent it
+        overflow:
+          type: string
+          description: 'only if the message would exceed 128 KiB: a map in the message''s own format, compressed with
+            zlib, in base64; its lists and maps continue those of the message, and its other values replace them'
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -6098,6 +6111,10 @@ components:
           maxLength: 300
           type: string
           description: who sent it
+        overflow:
+          type: string
+          description: 'only if the message would exceed 128 KiB: a map in the message''s own format, compressed with
+            zlib, in base64; its lists and maps continue those of the message, and its other values replace them'
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -6143,6 +6160,10 @@ components:
           maxLength: 300
           type: string
           description: who sent it
+        overflow:
+          type: string
+          description: 'only if the message would exceed 128 KiB: a map in the message''s own format, compressed with
+            zlib, in base64; its lists and maps continue those of the message, and its other values replace them'
         node:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -7043,6 +7064,10 @@ components:
           maxLength: 300
           type: string
           description: who sent it
+        overflow:
+          type: string
+          description: 'only if the message would exceed 128 KiB: a map in the message''s own format, compressed with
+            zlib, in base64; its lists and maps continue those of the message, and its other values replace them'
         in_reply_to:
           description: id of the request
           maxLength: 256

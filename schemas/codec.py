@@ -16,9 +16,10 @@ from typing import Any, Final, NoReturn
 import msgpack
 from pydantic import ValidationError
 
+from schemas import _overflow
 from schemas.enums import Reason
 from schemas.limits import Limits
-from schemas.message import ID_LENGTH_MAX, Message, Wire, is_name
+from schemas.message import ID_LENGTH_MAX, LongMessage, Message, Wire, is_name
 from schemas.metrics import AppMetrics, AppValue
 from schemas.operations import RejectReason
 from schemas.samples import UnusableError, read_samples, read_value
@@ -106,7 +107,10 @@ def encode(message: Message, wire: Wire = Wire.MSGPACK, stamp: Mapping[str, obje
     body = message.model_dump(exclude_none=True)
     if stamp:
         body.update(stamp)
-    payload = pack(body, Wire.JSON if message.wire is Wire.JSON else wire)
+    wire = Wire.JSON if message.wire is Wire.JSON else wire
+    payload = pack(body, wire)
+    if len(payload) > MESSAGE_BYTES_MAX and isinstance(message, LongMessage):
+        payload = _overflow.shortened(body, type(message), lambda part: pack(part, wire), MESSAGE_BYTES_MAX)
     if len(payload) > MESSAGE_BYTES_MAX:
         raise MessageTooLargeError(
             f"{topic.template}: {len(payload)} bytes; a message has at most {MESSAGE_BYTES_MAX}"
@@ -164,7 +168,7 @@ def decode(address: str, payload: bytes) -> Decoded:
     try:
         if topic.message in _OF_APPLICATIONS:
             return _OF_APPLICATIONS[topic.message](payload, values)
-        body, wire = unpack(payload)
+        body, wire = _unpack_whole(payload, topic.message)
     except UnusableError as error:
         return _malformed(address, payload, error.reason, str(error))
     except ValueError as error:
@@ -182,6 +186,13 @@ def decode(address: str, payload: bytes) -> Decoded:
 
 decode_once: Final = lru_cache(maxsize=48)(decode)
 """Components in one process receive the same messages close together. This cache parses each only once."""
+
+
+def _unpack_whole(payload: bytes, kind: type[Message]) -> tuple[dict[str, Any], Wire]:
+    body, wire = unpack(payload)
+    if body.get(_overflow.FIELD) is not None and issubclass(kind, LongMessage):
+        body = _overflow.expanded(body, kind, lambda part: unpack(part)[0])
+    return body, wire
 
 
 def _refused(

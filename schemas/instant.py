@@ -5,7 +5,7 @@ from typing import Annotated, Final, Literal
 from pydantic import Field
 
 from schemas.limits import Amount, Limits, MiB, Millicores
-from schemas.message import Count, Frozen, Message, Name, Text
+from schemas.message import Count, Frozen, LongMessage, Message, Name, Text
 
 PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
@@ -80,8 +80,10 @@ _Owed = Annotated[
 ]
 
 
-class PermitRequest(Message):
+class PermitRequest(LongMessage):
     """The workloads that may be raised instantly. It is repeated, and each repetition renews the permit."""
+
+    divisible = ("workloads",)
 
     node: Name
     workloads: _Workloads = ()
@@ -89,8 +91,10 @@ class PermitRequest(Message):
     starts: _Starts = None
 
 
-class Permit(Message):
+class Permit(LongMessage):
     """The part of a request that ResourceManager grants, and the capacity within which the agent must stay."""
+
+    divisible = ("workloads",)
 
     node: Name
     boot_id: Count = Field(description="the boot of the agent for which it is valid")
@@ -128,8 +132,10 @@ class InstantRefusal(Frozen):
     ts: Count | None = Field(None, description="when it was refused, UTC epoch ms; absent: it has not asked")
 
 
-class PermitStatus(Message):
+class PermitStatus(LongMessage):
     """The part of its permit that an agent applies now. It answers a permit, and follows each change."""
+
+    divisible = ("workloads", "unwatched")
 
     node: Name
     boot_id: Count

@@ -114,6 +114,21 @@ class Message(Frozen):
     )
 
 
+class LongMessage(Message):
+    """A message with an entry for each container of a node. The codec fills and empties `overflow`."""
+
+    divisible: ClassVar[tuple[str, ...]] = ()
+    """The lists and maps whose last entries may move into `overflow`."""
+    if_divided: ClassVar[Mapping[str, object]] = {}
+    """What a reader that does not know `overflow` is then told."""
+
+    overflow: str | None = Field(
+        None,
+        description="only if the message would exceed 128 KiB: a map in the message's own format, compressed with "
+        "zlib, in base64; its lists and maps continue those of the message, and its other values replace them",
+    )
+
+
 class Order(Message):
     """A message by which people have something done. Ignoring one of its fields could do more than they wanted.
 

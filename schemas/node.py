@@ -1,6 +1,7 @@
 """The messages that a NodeAgent receives and publishes."""
 
 from collections.abc import Mapping
+from types import MappingProxyType
 from typing import Annotated, ClassVar, Final
 
 from pydantic import ConfigDict, Field
@@ -8,7 +9,7 @@ from pydantic import ConfigDict, Field
 from schemas.enums import Reason, SnapshotTrigger, UpdateState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits, MiB, RepeatedLimits
-from schemas.message import Count, Frozen, Id, Message, Name, Order, Reply, Request, Text
+from schemas.message import Count, Frozen, Id, LongMessage, Message, Name, Order, Reply, Request, Text
 from schemas.resources import Attempt, Fence
 
 CGROUP_PATH_MAX: Final = 1024
@@ -220,8 +221,11 @@ class ContainerReport(Frozen):
         return self.workload_id if shared else self.stable_name or self.workload_id
 
 
-class StatusReply(Reply):
+class StatusReply(Reply, LongMessage):
     """The limits in force. `boot_id` and `seq` say when they were read from the kernel."""
+
+    divisible = ("containers",)
+    if_divided = MappingProxyType({"message": "only the first containers fit into one message; ask for each one"})
 
     node: Name
     success: bool
@@ -243,8 +247,11 @@ class HostMemory(Frozen):
     )
 
 
-class NodeSnapshot(Message):
+class NodeSnapshot(LongMessage):
     """All containers of a node. If it is `truncated`, a container that is not listed may still exist."""
+
+    divisible = ("containers",)
+    if_divided = MappingProxyType({"truncated": True})
 
     node: Name
     boot_id: Count
@@ -252,6 +259,7 @@ class NodeSnapshot(Message):
     seq: Count
     trigger: SnapshotTrigger
     truncated: bool = False
+    left_out: Count | None = Field(None, description="how many containers did not fit; watched ones come first")
     containers: tuple[ContainerReport, ...] = ()
     host_memory: HostMemory | None = Field(None, description="absent: not measured")
 

@@ -9,7 +9,8 @@ from prometheus_client import Metric
 
 from broker.bus import Subscription
 from components.common.component import CallFailed, Component, Instant, Output
-from components.common.labels.merging import policy_for
+from components.common.labels.merging import policy_for, thresholds_for
+from components.common.metrics import gauges
 from components.common.settings import Settings
 from components.common.settings.policy import PolicySettings
 from components.node_agent.identity import labelled_policy
@@ -121,6 +122,7 @@ class NodeAgent(Component):
             self._bursts.most,
             self._kills.add,
         )
+        self._reporter.is_watched = self._is_watched
         here = {"node": mine.node, "boot_id": boot_id, "machine": machine}
         self._snapshots = Snapshots(
             here,
@@ -233,8 +235,12 @@ class NodeAgent(Component):
         return [output for part in parts if part is not None for output in part.tick(now)]
 
     def samples(self) -> Iterable[Metric]:
-        """The metrics of instant raises."""
-        return self._metrics.families(self._permits.status if self._permits else None)
+        """The metrics of instant raises, and the containers beyond the limit of a snapshot."""
+        yield from self._metrics.families(self._permits.status if self._permits else None)
+        text, last = "Containers that do not fit into the snapshot of their node", self._snapshots.last
+        yield gauges(
+            "piriscale_containers_left_out", text, ["node"], [([self.instance], (last and last.left_out) or 0)]
+        )
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Answer a request whose handling keeps failing."""
@@ -268,6 +274,13 @@ class NodeAgent(Component):
         if key not in self._policies:
             self._policies[key] = policy_for(self._settings, container.name, labelled_policy(container))
         return self._policies[key]
+
+    def _is_watched(self, container: Container) -> bool:
+        """The control plane may have thresholds that this node's configuration lacks. The permit shows those."""
+        is_permitted = self._permits is not None and self._permits.moves_memory(container.id)
+        return (
+            is_permitted or thresholds_for(self._settings, container.name, labelled_policy(container)) is not None
+        )
 
     def _observed(self, container: Container) -> bool:
         return self._settings.policy_manager.observe or self._policy(container).observe

@@ -312,6 +312,17 @@ groups:
             {{ with printf `topk(1, piriscale_messages_thinned_total{instance=%q,component=%q,topic!=""})` $labels.instance $labels.component | query }}{{ . | first | label "topic" }}{{ else }}many topics{{ end }}.
           runbook: components/docs/observing.md#alerts
 
+      - alert: PiriscaleContainersLeftOut
+        expr: piriscale_containers_left_out > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} has too many containers"
+          description: >-
+            {{ $value }} containers of {{ $labels.node }} are neither scaled nor counted.
+          runbook: components/docs/observing.md#alerts
+
       - alert: PiriscaleWatcherFailed
         expr: 1 - avg_over_time(piriscale_watcher_healthy[2m]) > 0.5
         for: 1m

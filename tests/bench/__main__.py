@@ -44,6 +44,7 @@ BENCHMARKS = {
     "history": "history",
     "idle": "idle",
     "soak": "soak",
+    "crowd": "crowd",
     "policies": "scale_policies",
 }
 """By name: the module whose `run` measures it."""

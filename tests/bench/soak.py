@@ -43,6 +43,14 @@ class Phase(NamedTuple):
 
 
 class Node(contextlib.ExitStack):
+    def __init__(self, **resource_manager):
+        super().__init__()
+        self._resource_manager = resource_manager
+
+    @property
+    def log(self):
+        return (self.folder / "log").read_text()
+
     def __enter__(self):
         self.folder = folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="soak-", dir="/tmp")))
         self.podman, self.port = self.enter_context(PrivatePodman(folder / "p")), free_port()
@@ -56,6 +64,7 @@ class Node(contextlib.ExitStack):
         }
         for name in ("policy_manager", "resource_manager", "action_controller"):
             settings[name] = {"database": str(folder / f"{name}.sqlite3")}
+        settings["resource_manager"] |= self._resource_manager
         (folder / "piriscale.toml").write_text(toml(settings))
         up = self.enter_context(RunningSystem(folder / "piriscale.toml", folder / "log"))
         self.process = psutil.Process(up._child.pid)

@@ -40,6 +40,8 @@ def _model(model: type[BaseModel]) -> st.SearchStrategy[Any]:
 def _field(name: str, info: FieldInfo) -> st.SearchStrategy[Any]:
     if name == "cpuset_cpus":
         return st.none() | CPU_LISTS
+    if name == "overflow":  # it exists only on the wire
+        return st.none()
     if name == "v":
         return st.just(1)
     return _value(info.annotation, _bounds(info.metadata))

@@ -11,6 +11,7 @@ from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observing.endings import Endings
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
+from schemas._overflow import EXPANDED_BYTES_MAX, compressed
 from schemas.codec import MESSAGE_BYTES_MAX, pack
 from schemas.limits import KERNEL_CPU_SHARES, Amount
 from schemas.message import Wire
@@ -21,6 +22,8 @@ from schemas.units import BYTES_PER_MIB
 
 ENVELOPE_BYTES: Final = 4096
 """Room for all fields of a message besides its containers."""
+COMPRESSED_BYTES_MAX: Final = MESSAGE_BYTES_MAX * 5 // 8
+"""The remainder is left for plain reports, because releases up to 0.7.0 read only those."""
 PEAK_ABOVE: Final = 1.1
 """A memory peak is reported if it is this far above the usage, apart from rounding."""
 
@@ -44,6 +47,7 @@ class Reporter:
         `keep_kill` keeps a report of OOM kills for repetition, and gives it an id.
         """
         self.carries_over: Callable[[Container, Observation], bool] = lambda _container, _seen: False
+        self.is_watched: Callable[[Container], bool] = lambda _container: False
         self._keep_kill = keep_kill
         self._most_cpu = most_cpu
         self._fence_of = fence_of
@@ -77,13 +81,31 @@ class Reporter:
     def reports(
         self, seen: Observation, began_at: float, epoch_ms: int, wire: Wire | None = None
     ) -> tuple[tuple[ContainerReport, ...], bool]:
-        """A report for each container, living ones first, then by name. Also returns whether all fit."""
+        """A report for each container, living ones first, then by name. Also returns whether all fit.
+
+        If they need more than a plain message, the watched ones come first among the living.
+        """
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
         reports = [
             self._report(self.endings.explained(sample, seen.at), seen, began_at, epoch_ms) for sample in samples
         ]
-        fitting = self._fitting(reports, wire)
-        return tuple(fitting), len(fitting) == len(reports)
+        if len(self._fitting(reports, wire)) == len(reports):
+            return tuple(reports), True
+        first = {one.id for one in seen.containers if self.is_watched(one)}
+        reports.sort(key=lambda one: (not one.running, one.runtime_id not in first))
+        count = max(len(self._fitting(reports, wire)), self._fitting_compressed(reports, wire))
+        return tuple(reports[:count]), count == len(reports)
+
+    def _fitting_compressed(self, reports: Sequence[ContainerReport], wire: Wire | None) -> int:
+        bodies = [one.model_dump(exclude_none=True) for one in reports]
+        while True:
+            plain = pack({"": bodies}, wire or self._wire)
+            excess = max(
+                len(compressed(plain)) / COMPRESSED_BYTES_MAX, len(plain) / (EXPANDED_BYTES_MAX - ENVELOPE_BYTES)
+            )
+            if excess <= 1:
+                return len(bodies)
+            bodies = bodies[: int(len(bodies) / excess)]
 
     def _report(
         self, sample: ContainerSample, seen: Observation, began_at: float, epoch_ms: int

@@ -22,6 +22,12 @@ DEBOUNCE_S: Final = 0.05
 """Events of a restart come in a row; one snapshot serves them all."""
 SPACING_S: Final = 0.8
 """While the watcher moves limits, they cause at most one snapshot in this time. Each costs a commit."""
+SMALL_NODE: Final = 100
+REST_S: Final = 0.005
+"""Snapshots are this much further apart for each container beyond `SMALL_NODE`.
+
+Every component works through each of them. While many containers start, a permit's renewal would wait behind them.
+"""
 RETRY_S: Final = 2.0
 """The delay after a failed observation."""
 OPEN_MAX: Final = 16
@@ -59,6 +65,7 @@ class Snapshots:
         self._periodic_at = math.inf
         self._began_at = self._moved_at = -math.inf
         """When the last snapshot began, and when the watcher last moved a limit."""
+        self._rests_until = -math.inf
         self._poller = Poller("snapshot")
 
     def start(self, now: Instant) -> list[Output]:
@@ -89,7 +96,8 @@ class Snapshots:
     @property
     def due_at(self) -> float:
         """When the next snapshot is due, monotonic seconds."""
-        return self._periodic_at if self._wanted is None else min(self._periodic_at, self._poller.due_at)
+        wanted_at = math.inf if self._wanted is None else max(self._poller.due_at, self._rests_until)
+        return min(self._periodic_at, wanted_at)
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin what is due."""
@@ -111,7 +119,12 @@ class Snapshots:
         return self.limits_changed(now) if outdated else []
 
     def _begin(self, now: Instant) -> list[Output]:
-        if not self._started or self._wanted is None or not self._poller.due(now):
+        if (
+            not self._started
+            or self._wanted is None
+            or not self._poller.due(now)
+            or now.monotonic < self._rests_until
+        ):
             return []
         trigger, read = self._wanted, partial(self._observer.for_snapshot, fresh=self._wanted_fresh)
         self._wanted, self._wanted_fresh, self._began_at = None, False, now.monotonic
@@ -126,14 +139,16 @@ class Snapshots:
         seen = self._reporter.endings.added_to(seen)
         self._periodic_at = min(self._periodic_at, self._reporter.endings.expires_at)
         reports, whole = self._reporter.reports(seen, began_at, now.epoch_ms)
-        if not whole:
+        if not whole and not (self.last and self.last.left_out):
             _log.warning("snapshot cut to %d of %d containers", len(reports), len(seen.samples))
+        self._rests_until = began_at + max(0, len(reports) - SMALL_NODE) * REST_S
         self.last = NodeSnapshot(
             **self._here,
             seq=seen.seq,
             # An incomplete snapshot does not fulfil the request, so it does not name the request's trigger.
             trigger=trigger if seen.complete else SnapshotTrigger.PERIODIC,
             truncated=not (whole and seen.complete),
+            left_out=len(seen.samples) - len(reports) or None,
             containers=reports,
             host_memory=self._observer.host.steady,
         )

@@ -15,6 +15,7 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.words import dotted, in_order, joined, natural
 from schemas._capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import ConnectionState
+from schemas.instant import PERMITTED_MAX
 from schemas.limits import MEMORY, ROOMS, Amount
 from schemas.topics import Role
 from schemas.wording import overcommit_remedy
@@ -60,6 +61,7 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_agents(overview),
         *_adapters(overview),
         *_permits(overview),
+        *_crowded(overview),
         *_unhealthy(overview),
         *_workloads(overview, now_ms),
         *_nodes(overview),
@@ -190,6 +192,25 @@ def _permits(overview: Overview) -> Iterable[Need]:
                 "policy_manager and resource_manager renew it when they run and reach its agent"
             )
             yield Need(text, Level.WARN, f"permit {node}", node, why="the permit has expired")
+
+
+def _crowded(overview: Overview) -> Iterable[Need]:
+    """Nodes with more containers than a snapshot holds, or with more watched ones than a permit holds."""
+    for node in sorted(overview.nodes, key=natural):
+        found, permit = [], overview.permit_of(node)
+        if left_out := overview.measures.left_out_on(node):
+            found.append(f"{left_out} of them are left out, and are neither scaled nor counted")
+        if permit is not None and len(permit.workloads) + len(permit.unwatched) >= PERMITTED_MAX:
+            watched = sum(
+                bool(one.watched or one.watched_by) for one in overview.health.values() if one.node == node
+            )
+            if watched > PERMITTED_MAX:
+                found.append(
+                    f"the {watched - PERMITTED_MAX} watched ones of the lowest priority have no instant raises"
+                )
+        if found:
+            text = f"{node} has too many containers: {'; '.join(found)}"
+            yield Need(text, Level.WARN, f"crowded {node}", node, why="too many containers")
 
 
 def _unhealthy(overview: Overview) -> Iterable[Need]:

@@ -31,6 +31,7 @@ class _Node:
     heaps: dict[str, Heap] = field(default_factory=dict)
     unrecorded: dict[str, Limits] = field(default_factory=dict)
     """The instant changes that Podman has not been told of yet."""
+    left_out: int = 0
 
 
 class Measures:
@@ -120,6 +121,10 @@ class Measures:
             return ""
         return "stopped" if key[1] in runs else "gone"
 
+    def left_out_on(self, node: str) -> int:
+        """How many containers did not fit into a node's snapshot."""
+        return self._nodes[node].left_out if node in self._nodes else 0
+
     def exit_code_of(self, key: Key) -> int | None:
         """How a container last ended. One that runs has a code only if it lately crashed."""
         return self._nodes[key[0]].exit_codes.get(key[1]) if key[0] in self._nodes else None
@@ -159,7 +164,20 @@ def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | N
     deployments = {one.workload_id: found for one in snapshot.containers if (found := _deployment(one))}
     off = frozenset(one.workload_id for one in snapshot.containers if one.policy and one.policy.untouchable)
     unrecorded = {one.workload_id: one.instant for one in snapshot.containers if one.instant}
-    return _Node(aliases, runs, codes, names, frozen, units, deployments, off, killed, heaps, unrecorded)
+    return _Node(
+        aliases,
+        runs,
+        codes,
+        names,
+        frozen,
+        units,
+        deployments,
+        off,
+        killed,
+        heaps,
+        unrecorded,
+        snapshot.left_out or 0,
+    )
 
 
 def _deployment(report: ContainerReport) -> Deployment | None:

@@ -17,9 +17,11 @@ from components.tools.cli.doctor.checks import Finding, Level
 from components.tools.cli.doctor.system import OF_AGENT, System, check_system, judge
 from schemas.codec import encode
 from schemas.enums import SyncState
-from schemas.instant import PermitStatus
+from schemas.instant import PERMITTED_MAX, InstantBounds, PermitStatus
+from schemas.limits import Limits
 from schemas.message import Message
 from schemas.metrics import NodeMetrics
+from schemas.node import NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.performance import Watched, WorkloadHealth
 from schemas.resources import ResourceState
@@ -155,6 +157,25 @@ def test_without_instant_raises_doctor_fails_once_and_with_a_remedy(fault) -> No
     agent = heard().overview.components["node_agent", NODE].model_copy(update={"problem": fault.get("problem")})
     (found,) = judge(heard(agent, PermitStatus(node=NODE, boot_id=agent.boot_id, generation=1, **fault)))
     assert (found.level, "no instant raises" in found.text, "log" in found.remedy) == (Level.WRONG, True, True)
+
+
+def test_containers_that_a_snapshot_leaves_out_are_counted() -> None:
+    cut = NodeSnapshot(node=NODE, boot_id=1, seq=99, trigger="PERIODIC", truncated=True, left_out=37)
+    (found,) = judge(heard(cut))
+    assert (found.level, "37 of them are left out" in found.text, "prune" in found.remedy) == (
+        Level.WRONG,
+        True,
+        True,
+    )
+
+
+def test_watched_containers_beyond_a_full_permit_are_counted() -> None:
+    names = [f"w{number}" for number in range(PERMITTED_MAX + 3)]
+    bounds = (InstantBounds(workload_id=name, runtime_id=name, most=Limits(memory_limit=64)) for name in names[3:])
+    boot_id = heard().overview.components["node_agent", NODE].boot_id
+    permit = PermitStatus(node=NODE, boot_id=boot_id, generation=1, workloads=tuple(bounds))
+    system = heard(permit, *(WorkloadHealth(node=NODE, workload_id=name, watched_by="use") for name in names))
+    assert "the 3 watched ones of the lowest priority have no instant raises" in only_wrong(judge(system)).text
 
 
 def test_a_ready_agent_of_which_nothing_comes() -> None:

@@ -670,6 +670,23 @@ tests:
                 more memory, or give its unit After=piriscale-agent.service.
               runbook: components/docs/observing.md#alerts
 
+  - name: a node with too many containers
+    interval: 15s
+    input_series:
+      - series: 'piriscale_containers_left_out{node="a"}'
+        values: 0x8 37x30
+    alert_rule_test:
+      - alertname: PiriscaleContainersLeftOut
+        eval_time: 2m
+      - alertname: PiriscaleContainersLeftOut
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: a}
+            exp_annotations:
+              summary: a has too many containers
+              description: 37 containers of a are neither scaled nor counted.
+              runbook: components/docs/observing.md#alerts
+
   - name: a watcher that stays down, and one that is started again at once
     interval: 15s
     input_series:

@@ -1,10 +1,12 @@
 """Snapshots and other reports: complete or saying that they are not, not stale, not in the way of an answer."""
 
+import os
+
 import pytest
 
 from components.common.component import CallFailed
 from components.node_agent.runtime import ContainersChanged, RuntimeFound, RuntimeLost
-from schemas.codec import MESSAGE_BYTES_MAX, encode
+from schemas.codec import MESSAGE_BYTES_MAX, decode, encode
 from schemas.enums import Reason, SnapshotTrigger
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics
@@ -207,16 +209,33 @@ def test_a_write_in_progress_is_told_as_busy(driver: AgentDriver) -> None:
 
 
 def test_a_snapshot_above_the_limit_of_a_message_is_cut_and_says_so(driver: AgentDriver) -> None:
-    labels = {f"io.pullpiri.annotations.{number}": "x" * 200 for number in range(16)}
     for number in range(100):
+        labels = {f"io.pullpiri.annotations.{key}": os.urandom(100).hex() for key in range(16)}
         driver.runtime.add(f"c{number}", FIRST, labels=labels)
+    driver.runtime.add("z-watched", FIRST, labels={"piriscale.class": "service"})
     driver.runtime.stop("app")
     driver.start()
     snapshot = driver.snapshot
     assert snapshot.truncated
-    assert 0 < len(snapshot.containers) < 100
+    assert 0 < len(snapshot.containers) == 102 - snapshot.left_out < 100
+    assert snapshot.containers[0].workload_id == "z-watched"
+    (gauge,) = (one for one in driver.agent.samples() if one.name == "piriscale_containers_left_out")
+    assert gauge.samples[0].value == snapshot.left_out
     assert all(report.running for report in snapshot.containers), "what runs matters most"
     assert len(encode(snapshot).payload) <= MESSAGE_BYTES_MAX
+
+
+def test_a_large_node_is_whole_in_a_snapshot_and_gets_fewer_of_them(driver: AgentDriver) -> None:
+    for number in range(600):
+        driver.runtime.add(f"c{number}", FIRST)
+    driver.start()
+    frame = encode(driver.snapshot)
+    received = decode(frame.topic, frame.payload)
+    assert (len(received.containers), received.truncated, received.left_out) == (601, False, None)
+    for _ in range(30):
+        driver.handle(ContainersChanged(urgent=True))
+        driver.advance(0.1, run=True)
+    assert triggers(driver) == [SnapshotTrigger.START, SnapshotTrigger.CONTAINER]
 
 
 def test_as_many_as_fit_are_in_a_snapshot(driver: AgentDriver) -> None:

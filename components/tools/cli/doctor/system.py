@@ -37,6 +37,7 @@ _OF_INPUT: Final = ("label ", "samples ", "source ")
 """The keys of a workload's needs that are about its set-up: a label, a threshold without samples, a source."""
 _FAILS_WITH_REMEDY: Final = {
     "watcher": "see the agent's log, remove the cause, and run: systemctl restart piriscale-agent",
+    "crowded": "remove stopped containers with `podman container prune`, or move some to another node",
     "permit": "see whether policy_manager and resource_manager get enough CPU, and read their logs",
 }
 """By the first word of a need's key. `status` only warns of these, but a peak would be killed."""
