@@ -135,7 +135,7 @@ class InstantRefusal(Frozen):
 class PermitStatus(LongMessage):
     """The part of its permit that an agent applies now. It answers a permit, and follows each change."""
 
-    divisible = ("workloads", "unwatched")
+    divisible = ("workloads", "unwatched", "refusals", "blocked")
 
     node: Name
     boot_id: Count
