@@ -4636,7 +4636,7 @@ components:
       description: A language runtime that fixes its largest heap at its start. Without an option, the memory limit decides.
       properties:
         runtime:
-          description: jvm, node or dotnet; later releases may add others
+          description: jvm, node, dotnet or go; later releases may add others
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
         option:
@@ -5424,6 +5424,35 @@ components:
       - PARENT
       - NODE
       type: string
+    OomKill:
+      description: One report of OOM kills.
+      properties:
+        at:
+          description: when it happened, UTC epoch ms
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        number:
+          default: 1
+          description: how many processes were killed
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        limit:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the memory limit, MiB; the parent's, if that was the cause
+        cause:
+          description: 'whose limit caused it; absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/OomCause'
+        likely:
+          type: boolean
+          description: 'true: it is likely, but not proven'
+      required:
+      - at
+      type: object
     OwnPolicy:
       description: The scaling settings in a container's labels. The configuration overrides them.
       properties:
@@ -7960,6 +7989,12 @@ components:
         oom_likely:
           type: boolean
           description: 'true: the kills are likely, but none of them is proven'
+        kills:
+          items:
+            $ref: '#/components/schemas/OomKill'
+          maxItems: 16
+          type: array
+          description: the newest of these kills, each with its own limit, the oldest first
         oom_ids:
           items:
             maxLength: 256

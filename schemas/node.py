@@ -134,7 +134,7 @@ class UnitReport(Frozen):
 class Heap(Frozen):
     """A language runtime that fixes its largest heap at its start. Without an option, the memory limit decides."""
 
-    runtime: Name = Field(description="jvm, node or dotnet; later releases may add others")
+    runtime: Name = Field(description="jvm, node, dotnet or go; later releases may add others")
     option: Stated | None = Field(
         None,
         description="the option that sets the heap, such as -Xmx256m; absent: none in its command or environment",

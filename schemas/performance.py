@@ -22,6 +22,7 @@ Applications may use every name outside `USE_METRICS`, this one too. So `from_ke
 USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_percent"})
 START_MAX_S: Final = 120.0
 """A container that has not answered its source by then is taken to run."""
+KILLS_LISTED: Final = 16
 NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
 
@@ -220,6 +221,16 @@ class WatchedBy(StrEnum):
     """A service with a metric depends on it, or is in its pod."""
 
 
+class OomKill(Frozen):
+    """One report of OOM kills."""
+
+    at: Count = Field(description="when it happened, UTC epoch ms")
+    number: Count = Field(1, description="how many processes were killed")
+    limit: Count | None = Field(None, description="the memory limit, MiB; the parent's, if that was the cause")
+    cause: OomCause | None = Field(None, description="whose limit caused it; absent: not known")
+    likely: bool | None = Field(None, description="true: it is likely, but not proven")
+
+
 class WorkloadHealth(Message):
     """How a workload is watched, and its OOM kills. One that is unwatched and well has none."""
 
@@ -233,6 +244,9 @@ class WorkloadHealth(Message):
         None, description="the memory limit at the last kill, MiB; the parent's, if that was the cause"
     )
     oom_likely: bool | None = Field(None, description="true: the kills are likely, but none of them is proven")
+    kills: Annotated[tuple[OomKill, ...], Field(max_length=KILLS_LISTED)] | None = Field(
+        None, description="the newest of these kills, each with its own limit, the oldest first"
+    )
     oom_ids: tuple[Id, ...] | None = Field(None, description="the oom_id of the newest reports that were counted")
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
     watched_by: Name | None = Field(
@@ -240,6 +254,13 @@ class WorkloadHealth(Message):
     )
     starving: bool | None = Field(None, description="true: it is throttled for long, and nothing watches its CPU")
     takes_all: bool | None = Field(None, description="true: a service has taken all the CPU it can for minutes")
+
+    @property
+    def each_kill(self) -> tuple[OomKill, ...]:
+        """Its newest kills. A sender before 0.8.0 has only the time and the limit of the last one."""
+        if self.kills or not (self.oom_kills and self.killed_at):
+            return self.kills or ()
+        return (OomKill(at=self.killed_at, limit=self.oom_limit, cause=self.oom_cause, likely=self.oom_likely),)
 
 
 class PerfEffect(Message):

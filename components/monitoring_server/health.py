@@ -5,6 +5,7 @@ import math
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
+from components.common._kill_limits import earlier_limits
 from components.common.component import Instant, Output
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, WORKLOADS_OF_NODE_MAX, Fleet
@@ -14,7 +15,7 @@ from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
 from schemas.metrics import KILL_REPORTS_MAX, ContainerUse, OomCause
-from schemas.performance import Watched, WatchedBy, WorkloadHealth
+from schemas.performance import KILLS_LISTED, OomKill, Watched, WatchedBy, WorkloadHealth
 
 _log = logging.getLogger(__name__)
 
@@ -51,6 +52,7 @@ class _Kills:
     """Whether all of them are only likely."""
     ids: tuple[str, ...] = ()
     """The newest reports that were counted. They are retained, so that a restart does not count them again."""
+    each: tuple[OomKill, ...] = ()
 
 
 class _Facts(NamedTuple):
@@ -112,7 +114,13 @@ class Health:
             last = _Kills(number, now.monotonic, killed_at, limit, use.oom_cause)
             if earlier is not None and age_ms and earlier.epoch_ms > killed_at:
                 last = earlier
-            self._kills[key] = replace(last, number=number, at=now.monotonic, likely=likely, ids=ids)
+            kill = OomKill(
+                at=killed_at, number=use.oom_kills or 0, limit=limit, cause=use.oom_cause, likely=use.oom_likely
+            )
+            each = tuple(sorted((*(earlier.each if earlier else ()), kill), key=lambda one: one.at))[
+                -KILLS_LISTED:
+            ]
+            self._kills[key] = replace(last, number=number, at=now.monotonic, likely=likely, ids=ids, each=each)
         return True
 
     def _remember(self, key: Key, ids: tuple[str, ...]) -> tuple[str, ...]:
@@ -132,7 +140,9 @@ class Health:
                 at = now.monotonic - age_s
                 likely = bool(health.oom_likely)
                 kills = _Kills(health.oom_kills, at, health.killed_at, health.oom_limit, health.oom_cause, likely)
-                self._kills.setdefault(key, replace(kills, ids=self._remember(key, health.oom_ids or ())))
+                self._kills.setdefault(
+                    key, replace(kills, ids=self._remember(key, health.oom_ids or ()), each=health.each_kill)
+                )
         return []
 
     def forget(self, key: Key) -> None:
@@ -249,6 +259,7 @@ def _message(
         oom_cause=kills.cause if kills else None,
         oom_limit=kills.limit if kills else None,
         oom_likely=(kills.likely or None) if kills else None,
+        kills=(kills.each or None) if kills else None,
         oom_ids=(kills.ids or None) if kills else None,
         attention="; ".join(needs)[:2048] or None,
         watched_by=facts.watched_by,
@@ -273,6 +284,7 @@ def _of_kills(kills: _Kills, workload: Workload | None) -> str:
     count = "1 process was" if kills.number == 1 else f"{kills.number} processes were"
     count += " probably" if kills.likely else ""
     killed, size = f"{count} killed for lack of memory (OOM)", f" of {kills.limit} MiB" if kills.limit else ""
+    killed += earlier_limits([one.limit for one in kills.each])
     if kills.cause is OomCause.NODE:
         return f"{killed} because the node ran out: limit the memory of all that runs on it"
     if kills.cause is OomCause.PARENT:

@@ -1,5 +1,7 @@
 """Finds the containers that run a JVM, Node or .NET. These fix their largest heap when they start.
 
+A Go program is found only by its GOMEMLIMIT, which is a soft bound of its heap.
+
 The command of a container often names the runtime. If a script starts it, the names of its threads show it.
 """
 
@@ -29,7 +31,7 @@ class _Runtime(NamedTuple):
     """An option that gives the heap a size. That wins over a `relative` one."""
     size: Callable[[re.Match[str]], int]
     """The bytes of such an option."""
-    relative: re.Pattern[str]
+    relative: re.Pattern[str] | None
     """An option that gives the heap a share of the memory limit."""
 
 
@@ -58,6 +60,14 @@ _RUNTIMES: Final = {
         lambda found: int(found[1], 16),
         re.compile(r"(?:DOTNET|COMPlus)_GCHeapHardLimitPercent=\w+"),
     ),
+    "go": _Runtime(
+        (),
+        (),
+        (),
+        re.compile(r"GOMEMLIMIT=([1-9][0-9]{0,14})(?:([KMGT])iB|B?)"),
+        lambda found: int(found[1]) * _UNITS[(found[2] or "").lower()],
+        None,
+    ),
 }
 
 
@@ -80,7 +90,7 @@ def _configured(name: str, options: Sequence[str]) -> Heap | None:
     if found := next(filter(None, map(runtime.fixed.fullmatch, reversed(options))), None):
         size = min(-(-runtime.size(found) // BYTES_PER_MIB), LARGEST_QUANTITY)
         return Heap(runtime=name, option=found[0], size=size or None)
-    found = next(filter(None, map(runtime.relative.fullmatch, reversed(options))), None)
+    found = runtime.relative and next(filter(None, map(runtime.relative.fullmatch, reversed(options))), None)
     return Heap(runtime=name, option=found[0][:STATED_MAX]) if found else None
 
 
@@ -88,7 +98,7 @@ def heap_of(program: Program, threads: frozenset[str] = frozenset()) -> Heap | N
     """The heap of a container with this program and these threads; None: they show no such runtime."""
     shown = (name for name, one in _RUNTIMES.items() if not threads.isdisjoint((*one.programs, *one.threads)))
     if not (runtime := program.runtime or next(shown, "")):
-        return None
+        return next((heap for heap in program.heaps if heap.runtime == "go"), None)
     return next((heap for heap in program.heaps if heap.runtime == runtime), Heap(runtime=runtime))
 
 

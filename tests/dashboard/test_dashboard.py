@@ -20,7 +20,7 @@ from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport, NodeInfo, NodeSnapshot
-from schemas.performance import Indicator, PerfDegraded, PerfOutcome
+from schemas.performance import Indicator, OomKill, PerfDegraded, PerfOutcome, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import DECIDER, Cause, ScalingAction, ScalingStatus, SignedAction, signed
 from schemas.topics import topic_of
@@ -355,3 +355,11 @@ def test_the_form_says_at_once_that_512m_is_not_podman_s() -> None:
 
     assert action.target.memory_limit == 488
     assert "512M is 488 MiB" in answer["warnings"][0]
+
+
+def test_the_chart_has_a_mark_for_each_kill_with_its_own_limit() -> None:
+    desk, kills = DashboardDriver(), (OomKill(at=1000, limit=256), OomKill(at=9000, limit=64))
+    desk.hear(state(), WorkloadHealth(node=NODE, workload_id=WORKLOAD, oom_kills=2, killed_at=9000, kills=kills))
+
+    marks = desk.ask(Query("series", (NODE, WORKLOAD, 0)))["kills"]
+    assert [(one["at"], one["text"]) for one in marks] == [(1000, "killed at 256 MiB"), (9000, "killed at 64 MiB")]

@@ -2,14 +2,17 @@
 
 import math
 import re
+from contextlib import closing
 
 import pytest
 
+from components.common.measurement._memory_peaks import MemoryPeak
 from components.policy_manager.measurement.memory_floor import POINTS_MAX, MemoryFloor
+from components.tools.cli.commands.why import Memory, answer
 from schemas.allocation import WorkloadDemand
 from schemas.limits import Amount
 from schemas.metrics import ContainerUse
-from tests.episodes.test_rescues import metric
+from tests.episodes.test_rescues import metric, seen
 from tests.integration.status import needs
 from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import NODE
@@ -116,3 +119,35 @@ def test_the_floor_of_a_long_leak_stays_small_and_exact():
         floor.add(ContainerUse(workload_id="app", usage=Amount(memory=50 + minute // 6)), 60.0 * minute)
     assert len(floor._points) <= POINTS_MAX
     assert floor.rises[0].mib_per_s * HOUR_S == pytest.approx(10, rel=0.02)
+
+
+def why(car, drive):
+    """What `why` says from the history alone."""
+    drive.clock.epoch_s = car.now.epoch_ms / 1000 - car.seconds
+    for drive.clock.seconds, message in car.said:
+        drive.deliver(message)
+    drive.advance(31)
+    return drive.json("why", "app")
+
+
+@pytest.mark.parametrize("labels", [{}, {"memory_max": "64Mi"}], ids=["raised first", "never raised"])
+def test_why_names_a_killed_leak_and_keeps_its_maximum(drive, labels):
+    with closing(SmallNode()) as car:
+        car.serve("app", **labels)
+        seconds = 54 if labels else 246
+        play(car, 54, app=lambda s: 10 + s * seconds / 54)
+        kill(car)
+        found = why(car, drive)
+    text = "\n".join(found["text"])
+    assert "OOM-killed" in found["text"][0] and found["cause"] == "MAXIMUM"
+    assert re.search("cause: likely a memory leak\nleak: it grew by .* MiB/s", text), text
+    assert "keep its maximum" in found["remedy"]["text"]
+    assert not re.search("memory-max|preallocate|--memory", text), text
+
+
+def test_why_does_not_advise_more_memory_for_a_leak_that_a_raise_has_saved_so_far(car):
+    play(car, 52, app=lambda s: 10 + 4 * s)
+    peak = MemoryPeak(peak_id="p", node=NODE, workload_id="app", since=car.now.epoch_ms, baseline=64, highest=218)
+    found = answer((NODE, "app"), seen(car), None, memory=Memory(peak=peak))
+    assert "will reach its maximum of 256 MiB in about" in dict(found.lines)["cause"]
+    assert (found.cause, found.remedy.paste) == ("MEMORY_LIMIT", "podman top app pid vsz comm")

@@ -2,6 +2,7 @@
 
 from contextlib import closing
 
+from components.tools.episodes.causes import cause_of
 from components.tools.episodes.episode import CHART_POINTS_MAX
 from components.tools.episodes.recorder import PRUNE_S
 from schemas.codec import Cleared
@@ -18,10 +19,10 @@ def test_the_cause_is_what_held_it_back_longest_and_while_it_is_late_the_newest(
     for bottleneck, seconds in (("CPU_LIMIT", 1), ("NODE_FULL", 9), ("THREADS", 2)):
         drive.say(demand(bottleneck))
         drive.samples(*[500] * seconds)
-    assert drive.episodes[0].diagnoses[0].bottleneck == "THREADS"
+    assert cause_of(drive.episodes[0]).bottleneck == "THREADS"
     drive.samples(*[95] * 20)
     drive.recover()
-    assert drive.episodes[0].diagnoses[0].bottleneck == "NODE_FULL"
+    assert cause_of(drive.episodes[0]).bottleneck == "NODE_FULL"
 
 
 def test_the_wait_for_a_good_sample_after_a_raise_that_helped_is_no_cause(drive):
@@ -29,7 +30,7 @@ def test_the_wait_for_a_good_sample_after_a_raise_that_helped_is_no_cause(drive)
     drive.say(demand("CPU_LIMIT"), demand("NONE"))
     drive.samples(500, 500)
     drive.recover(drive.scale("web", 200, 400))
-    assert drive.episodes[0].diagnoses[0].bottleneck == "CPU_LIMIT"
+    assert cause_of(drive.episodes[0]).bottleneck == "CPU_LIMIT"
 
 
 def test_a_long_chart_stays_small_and_keeps_the_lowest_frame_rate(drive):

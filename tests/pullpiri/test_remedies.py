@@ -7,9 +7,10 @@ import yaml
 
 from components.common.pullpiri.models import read_models
 from components.tools.cli.commands.why import answer
+from components.tools.episodes.causes import cause_of
 from components.tools.episodes.deployed import give_heap, give_label, give_memory
 from components.tools.episodes.episode import Episode, Finding
-from components.tools.episodes.explanation import cause_of, lines_of
+from components.tools.episodes.explanation import describe_cause, lines_of
 from components.tools.episodes.remedies import remedy_for
 from components.tools.episodes.store import Filter
 from components.tools.overview.heaps import HeapCrash
@@ -57,7 +58,7 @@ def why(car):
 def test_the_remedies_for_a_model_are_an_annotation_and_its_own_format_also_in_the_history(vehicle):
     car = vehicle()
     car.wait(15)
-    for text in (why(car), "\n".join(text for _, text in lines_of(recorded(car)))):
+    for text in (why(car), "\n".join(text for _, text in lines_of(recorded(car), cause_of(recorded(car))))):
         assert "--format pullpiri" in text and 'piriscale.preallocate: "true"' in text
         assert "metadata.annotations of the model radio" in text and "--label" not in text
 
@@ -87,7 +88,10 @@ def test_the_history_knows_that_a_label_had_switched_a_service_off():
     with closing(Play()) as car:
         car.serve("web", labels={"enabled": "false"}, load=0.5)
         car.wait(8)
-        assert cause_of(car.episodes[0]) == "it is switched off by the label piriscale.enabled=false"
+        episode = car.episodes[0]
+        assert (
+            describe_cause(episode, cause_of(episode)) == "it is switched off by the label piriscale.enabled=false"
+        )
 
 
 @pytest.mark.parametrize(
@@ -109,7 +113,8 @@ def test_a_remedy_fits_the_container_that_must_change(deployment, place, label, 
     def remedy(bottleneck):
         found = Finding(diagnoses=[Diagnosis(bottleneck=bottleneck, evidence="", workloads=["radio"])])
         about = {"findings": {bottleneck: found}, "deployments": {"radio": deployment, "web": QUADLET}}
-        return remedy_for(Episode(episode_id="e", node=NODE, workload_id="web", since=0, **about))
+        episode = Episode(episode_id="e", node=NODE, workload_id="web", since=0, **about)
+        return remedy_for(episode, cause_of(episode))
 
     assert place in remedy("NODE_FULL").text and remedy("NODE_FULL").paste == label
     assert remedy("DEPENDENCY").paste.endswith(f"--workload radio --format {spelling}")

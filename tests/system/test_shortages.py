@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import time
 from pathlib import Path
@@ -12,6 +13,7 @@ import pytest
 
 from tests.cli.system import Configuration
 from tests.fixtures import programs
+from tests.fixtures.podman import Box
 from tests.fixtures.vehicle_programs import installed
 from tests.fixtures.waiting import eventually
 from tests.fixtures.workshop import NOBODY
@@ -51,7 +53,7 @@ def printed(system, wanted, *words, within_s=60):
 
 
 def why(system, name, wanted):
-    return json.loads(printed(system, wanted, "why", name, "--json"))
+    return json.loads(printed(system, wanted, "why", name, "--json", within_s=40))
 
 
 def logs(box):
@@ -250,3 +252,78 @@ def test_any_other_limit_that_refuses_something_is_named_with_its_option(system,
     assert "all is well" not in printed(system, advised, "status", within_s=20)
     printed(system, advised, "why", "refused", within_s=5)
     assert "reached" not in sample(system, "content")
+
+
+GO = """
+package main
+
+import ("os"; "runtime"; "runtime/debug"; "time")
+
+type node struct { next *node; rest [6]*int }
+
+var garbage []byte
+
+func main() {
+    if os.Getenv("GOMEMLIMIT") == "" { debug.SetMemoryLimit(64 << 20 / 10 * 9) }
+    var live *node
+    for count := 0; count < 51 << 20 / 64; count++ { live = &node{next: live} }
+    for range time.Tick(10 * time.Millisecond) {
+        garbage = make([]byte, 128 << 10)
+        runtime.KeepAlive(live)
+    }
+}
+"""
+
+
+@pytest.mark.parametrize("options", [["--env=GOMEMLIMIT=58MiB"], []], ids=["by its environment", "by itself"])
+def test_a_go_service_at_its_soft_limit_is_told_that_its_collector_may_be_the_cause(
+    system, podman, tmp_path, options
+):
+    (tmp_path / "main.go").write_text(GO)
+    build = [installed("go", "golang-go"), "build", "-o", "service", "main.go"]
+    subprocess.run(build, cwd=tmp_path, env=os.environ | {"GOCACHE": str(tmp_path / "cache")}, check=True)
+    name, options = f"go-{len(options)}", [f"--volume={tmp_path}:/go:ro", *options]
+    programs.program(podman, name, "/go/service", cpus=0.1, memory_mib=64, labels=SERVICE, options=options)
+    answer = why(system, name, "GOMEMLIMIT")
+    print(*answer["text"], sep="\n")
+    assert re.search(r"collector.* \d+ MiB|\d+ MiB.*collector", " ".join(answer["text"]))
+    assert "collector" in printed(system, "GOMEMLIMIT", "recommend", name)
+
+
+LEAKS = """
+import time
+kept = []
+while True:
+    kept.append(b"x" * (1 << 20))
+    time.sleep(0.1)
+"""
+
+
+def test_a_leak_is_forecast_and_after_its_kill_nobody_advises_feeding_it(system, podman):
+    box = programs.python(podman, "leak", LEAKS, memory_mib=64, labels=SERVICE)
+    assert re.search(
+        r"grew by (9[.0-9]*|10) MiB/s", printed(system, "will reach its maximum of 256 MiB", "status")
+    )
+    eventually(lambda: not runs(box), "it is killed")
+    answer = why(system, "leak", "OOM-killed")
+    print(*answer["text"], sep="\n")
+    assert "cause: likely a memory leak" in answer["text"] and "memory-max" not in str(answer)
+    printed(system, "likely a memory leak", "recommend", "leak")
+    assert "--memory=64m" in printed(system, "--memory", "recommend", "leak", "--format", "podman")
+
+
+def test_kills_at_two_limits_are_told_apart(system, podman):
+    grow = "trap '/bin/busybox tail /dev/zero' USR1; while true; do /bin/busybox sleep 0.1; done"
+    box = Box(podman, "twice", podman.run("twice", "sh", "-c", grow, memory_mib=256))
+    for count, mib in ((1, 256), (2, 64)):
+        box.write_memory(mib * MIB)
+        eventually(
+            lambda mib=mib: sample(system, "twice").get("limits", {}).get("memory_limit") == mib, "it is set"
+        )
+        os.kill(box.pid, signal.SIGUSR1)
+        system.client.await_message(
+            f"perf/health/{NODE}/twice", lambda body, count=count: body["oom_kills"] == count
+        )
+    for command in (("status",), ("why", "twice")):
+        printed(system, "at 256 MiB, and then at its own limit of 64 MiB", *command, within_s=10)
+    assert "own limit of 256 MiB" in printed(system, "own limit of 64 MiB", "history", "twice", within_s=10)

@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
+from components.common.measurement._collector import suspect_collector
 from components.common.measurement.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.limits import CPU, MEMORY, Limits
@@ -39,6 +40,7 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
     else:
         (cpu, cpu_why), (memory, memory_why) = _cpu_advice(record), _memory_advice(record)
         memory_max, falls = _falling_maximum(record, memory)
+        cpu_why = "; ".join(filter(None, (cpu_why, _collector(record, cpu))))
         reasons = [cpu_why, memory_why, falls, *_doubts(record), f"in mode {record.mode}" if record.mode else ""]
     return Recommendation(
         node=node,
@@ -51,6 +53,14 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
         deployment=record.deployment,
         memory_max=memory_max,
     )
+
+
+def _collector(record: Profile, cpu: int) -> str:
+    """The doubt about advice for more CPU, if a garbage collector may have taken that CPU."""
+    own, used = record.baseline, record.usage.highest("memory")
+    needs_more = own.cpu_limit is not None and cpu > own.cpu_limit
+    collector = suspect_collector(used, own.memory_limit, record.heap) if needs_more else None
+    return f"{collector}{', so raise that first' * bool(collector.soft_limit)}" if collector else ""
 
 
 def _falling_maximum(record: Profile, memory: int) -> tuple[int | None, str]:

@@ -16,7 +16,7 @@ from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.cli.errors import CliError
-from components.tools.cli.past import read_missed_raises
+from components.tools.cli.past import KillNotes, read_kill_notes
 from components.tools.episodes.store import Filter
 from components.tools.overview.overview import Overview
 from schemas.enums import Phase, TaskState
@@ -79,7 +79,8 @@ def add_journals(overview: Overview, settings: Settings) -> None:
 def _add_missed_raises(overview: Overview, path: Path) -> None:
     for key, health in overview.health.items():
         wanted = Filter(limit=1, node=key[0], workload=key[1])
-        if health.oom_kills and (missed := read_missed_raises(path, wanted).get(health.killed_at)):
+        notes = read_kill_notes(path, wanted) if health.oom_kills else {}
+        if missed := notes.get(health.killed_at, KillNotes()).missed_raise:
             overview.missed_raises[key] = missed.text
 
 

@@ -21,15 +21,18 @@ from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table
+from components.tools.episodes.causes import cause_of
 from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.explanation import cause_of, how_long, raises_of, sparkline, utc, verdict_of
+from components.tools.episodes.explanation import describe_cause, how_long, raises_of, sparkline, utc, verdict_of
+from components.tools.episodes.kills import describe_kills
 from components.tools.episodes.missed_raises import MissedRaise
 from components.tools.episodes.peaks import describe_peak, duration_of
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
 from components.tools.overview.instant import is_instant
 from components.tools.overview.words import describe_indicators
+from schemas.allocation import Leak
 from schemas.limits import Limits
-from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
+from schemas.performance import OomKill, PerfEffect, PerfOutcome, WorkloadHealth
 from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
@@ -62,9 +65,19 @@ class _Scaling(BaseModel):
         return Ending(at_ms, self.final, ScalingAction(**about, current=self.current, target=self.target))
 
 
-class _Kill(BaseModel):
+class KillNotes(BaseModel):
+    """What the recorder has stored beside the report of an OOM kill."""
+
     killed_at: int | None = None
     missed_raise: MissedRaise | None = None
+    leak: Leak | None = None
+
+
+class ListedKill(OomKill):
+    """One report of OOM kills, with its workload."""
+
+    node: str
+    workload_id: str
 
 
 Dated = TypeVar("Dated", Ending, Decision)
@@ -121,11 +134,24 @@ def read_kills(path: Path, wanted: Filter) -> list[WorkloadHealth]:
     return read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)]) or []
 
 
-def read_missed_raises(path: Path, wanted: Filter) -> dict[int | None, MissedRaise]:
-    """Why no instant raise prevented the newest OOM kills, by the time of each kill. Raises CliError."""
-    parse = _Kill.model_validate_json
+def read_kill_notes(path: Path, wanted: Filter) -> dict[int | None, KillNotes]:
+    """What explains the newest OOM kills, by the time of each kill. Raises CliError."""
+    parse = KillNotes.model_validate_json
     kills = read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)])
-    return {one.killed_at: one.missed_raise for one in kills or () if one.missed_raise}
+    return {one.killed_at: one for one in kills or ()}
+
+
+def read_each_kill(path: Path, wanted: Filter) -> list[ListedKill]:
+    """The newest OOM kills, each once. A report repeats the kills of the last minutes. Raises CliError."""
+    found: dict[tuple[str, str, int], ListedKill] = {}
+    for report in read_kills(path, wanted):
+        # If the clock was set, only `killed_at` was corrected in the file.
+        step_ms = (report.killed_at or 0) - report.each_kill[-1].at if report.each_kill else 0
+        for one in reversed(report.each_kill):
+            about = {"node": report.node, "workload_id": report.workload_id, "at": max(0, one.at + step_ms)}
+            kill = ListedKill(**one.model_dump() | about)
+            found.setdefault((kill.node, kill.workload_id, one.at), kill)
+    return [one for one in found.values() if wanted.has(one.at)][: wanted.limit]
 
 
 def read_last_instant(path: Path, wanted: Filter) -> Ending | None:
@@ -172,7 +198,7 @@ def show_episodes(episodes: Sequence[Episode], screen: Console) -> None:
         (
             *(utc(one.since), one.node, one.workload_id, how_long(one)),
             describe_indicators([one.worst] if one.worst else []),
-            *(cause_of(one), raises_of(one), verdict_of(one), sparkline(one)),
+            *(describe_cause(one, cause_of(one)), raises_of(one), verdict_of(one), sparkline(one)),
         )
         for one in episodes
     ]
@@ -184,6 +210,20 @@ def show_peaks(peaks: Sequence[MemoryPeak], screen: Console) -> None:
     """Print a row for each memory peak."""
     rows = [(utc(one.since), one.node, one.workload_id, describe_peak(one), duration_of(one)) for one in peaks]
     show_table(screen, "memory peaks", ("BEGAN (UTC)", "NODE", "WORKLOAD", "WHAT", "LASTED"), rows)
+
+
+def show_kills(kills: Sequence[ListedKill], screen: Console) -> None:
+    """Print a row for each OOM kill."""
+    rows = [
+        (
+            utc(one.at),
+            one.node,
+            one.workload_id,
+            describe_kills(one.number, one.cause, one.limit, likely=bool(one.likely)),
+        )
+        for one in kills
+    ]
+    show_table(screen, "OOM kills", ("AT (UTC)", "NODE", "WORKLOAD", "WHAT"), rows)
 
 
 def no_history(path: Path) -> str:

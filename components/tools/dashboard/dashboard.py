@@ -26,7 +26,9 @@ from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
 from schemas.codec import Decoded, decode_once
 from schemas.enums import CauseType
+from schemas.limits import MEMORY
 from schemas.metrics import NodeMetrics
+from schemas.performance import OomKill
 from schemas.scaling import ScalingAction, ScalingStatus, proved, signed
 from schemas.topics import TOPICS, Role
 
@@ -243,7 +245,7 @@ class Dashboard(Component):
         if (node, workload) not in self._overview.workloads:
             raise QueryError(f"{workload} on {node} is not known", 404)
         marks = map(timeline_row, self._timelines.of(node, workload))
-        series = self._overview.history.follow(node, workload)
+        series, health = self._overview.history.follow(node, workload), self._overview.health.get((node, workload))
         demand, advice = (
             self._overview.demands.get((node, workload)),
             self._overview.recommendations.get((node, workload)),
@@ -255,6 +257,7 @@ class Dashboard(Component):
             "thresholds": dict(series.thresholds),
             "own": demand.baseline.numbers if demand else {},
             "recommended": advice.recommended.numbers if advice else {},
+            "kills": [_kill_mark(one) for one in (health.each_kill if health else ())],
             "marks": [mark for mark in marks if mark["scaled"]][:MARKS_MAX],
         }
 
@@ -285,3 +288,8 @@ class Dashboard(Component):
         self._requested.send(action, now)
         self._actions_total.labels("dry_run" if action.dry_run else "scaling").inc()
         return action
+
+
+def _kill_mark(kill: OomKill) -> Document:
+    text = f"killed at {MEMORY.words(kill.limit)}" if kill.limit else "killed"
+    return {"at": kill.at, "limit": kill.limit, "text": f"probably {text}" if kill.likely else text}

@@ -6,9 +6,10 @@ from typing import Final
 from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.dashboard.items import Document
+from components.tools.episodes.causes import cause_of, coincides
 from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.explanation import cause_of, how_long, lines_of
-from components.tools.episodes.peaks import beside_peaks, coincides, describe_peak, lines_of_peak
+from components.tools.episodes.explanation import describe_cause, how_long, lines_of
+from components.tools.episodes.peaks import beside_peaks, describe_peak, lines_of_peak
 from components.tools.episodes.recorder import Recorder
 from components.tools.episodes.store import Filter
 from components.tools.overview.events import Level
@@ -66,12 +67,13 @@ def _peak_row(peak: MemoryPeak) -> Document:
 
 
 def _row(episode: Episode) -> Document:
+    cause = cause_of(episode)
     return {
         "key": episode.episode_id,
         "node": episode.node,
         "workload": episode.workload_id,
         "since": episode.since,
         "level": Level.BAD if episode.killed else _LEVELS.get(episode.state, Level.QUIET),
-        "text": f"{how_long(episode)} · {cause_of(episode)}",
-        "lines": list(lines_of(episode)),
+        "text": f"{how_long(episode)} · {describe_cause(episode, cause)}",
+        "lines": list(lines_of(episode, cause)),
     }

@@ -1,9 +1,9 @@
 """Episodes: each time that a workload was late, kept for days, and explained. Decides nothing.
 
-    messages ─▶ tracker ─▶ episode ─▶ store ─▶ explanation, remedies ─▶ `why`, `history`, the page
+    messages ─▶ tracker ─▶ episode ─▶ store ─▶ causes ─▶ explanation, remedies ─▶ `why`, `history`, the page
 
 `recorder` connects them. It runs inside the dashboard, which may hear every topic in every deployment, and alone
-under the dashboard's identity where `up` serves no page. Causes are PolicyManager's diagnoses, except that
-an OOM kill always comes first (`kills`). Memory `peaks` are recorded beside the episodes, from samples alone.
-`present` adds what the retained messages say about this moment.
+under the dashboard's identity where `up` serves no page. `causes` alone ranks PolicyManager's diagnoses, OOM
+kills, leaks and memory `peaks`, which are recorded beside the episodes from samples alone. `present` has what the
+retained messages say about this moment, and `answers` puts both together for `why`.
 """

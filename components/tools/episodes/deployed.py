@@ -56,18 +56,25 @@ def give_memory(deployment: Deployment, mib: int | None) -> Remedy:
 
 def give_heap(deployment: Deployment, crash: HeapCrash) -> Remedy:
     """How a container is created with the larger heap, and with the memory limit for that."""
-    if not crash.variable or deployment.tool not in _FORMATS:
+    if not crash.variable:
         return Remedy(crash.advice, crash.paste)
-    name, _, value = crash.variable.partition("=")
-    variable = {
+    return give_variable(deployment, crash.advice, crash.variable, crash.memory_limit)
+
+
+def give_variable(deployment: Deployment, advice: str, variable: str, memory_limit: int | None) -> Remedy:
+    """How a container is created with the environment variable NAME=VALUE, and with a memory limit in MiB."""
+    memory = give_memory(deployment, memory_limit).paste if memory_limit else ""
+    if deployment.tool not in _FORMATS:
+        return Remedy(advice, f"{memory} --env {variable}".lstrip())
+    name, _, value = variable.partition("=")
+    line = {
         "pullpiri": f"env: [{{name: {name}, value: {json.dumps(value)}}}]",
         "compose": f"environment: {{{name}: {json.dumps(value)}}}",
-        "quadlet": f"Environment={crash.variable}",
+        "quadlet": f"Environment={variable}",
     }[deployment.tool]
-    memory = give_memory(deployment, crash.memory_limit).paste if crash.memory_limit else ""
     if memory and deployment.tool == "pullpiri":
         memory = f"resources: {{limits: {{{memory}}}}}"
-    return Remedy(f"{crash.advice}; merge this into {place_of(deployment)}", f"{memory}\n{variable}".lstrip())
+    return Remedy(f"{advice}; merge this into {place_of(deployment)}", f"{memory}\n{line}".lstrip())
 
 
 def format_of(deployment: Deployment) -> str:

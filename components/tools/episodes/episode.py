@@ -9,20 +9,24 @@ from components.tools.episodes.deployed import BY_HAND
 from components.tools.episodes.kills import (
     KILL_SLACK_MS,
     describe_kills,
-    diagnosis_of,
-    is_about_cpu,
-    with_kill_first,
 )
 from components.tools.episodes.missed_raises import MissedRaise, Obstacle
-from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.measures import Measures
-from schemas.allocation import WorkloadDemand
-from schemas.diagnosis import Bottleneck, Detail, Diagnosis
+from schemas.allocation import Leak, WorkloadDemand
+from schemas.diagnosis import Bottleneck, Diagnosis
 from schemas.limits import Limits
 from schemas.metrics import OomCause
-from schemas.node import Deployment
-from schemas.performance import Ending, Indicator, PerfEffect, PerfEvent, RaiseVerdict, WorkloadHealth
+from schemas.node import Deployment, Heap
+from schemas.performance import (
+    KILLS_LISTED,
+    Ending,
+    Indicator,
+    PerfEffect,
+    PerfEvent,
+    WorkloadHealth,
+)
+from schemas.wording import for_people
 
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
@@ -149,6 +153,14 @@ class Episode(BaseModel):
     """True if its kills are likely, but not proven."""
     missed_raise: MissedRaise | None = None
     """Why no instant raise prevented its newest kill; None: that was not recorded."""
+    kill_limits: list[int] | None = None
+    """The memory limit of each of its newest kills, as far as they are known."""
+    reported_as: str = Field("", exclude=True)
+    """The words for a kill of a release before 0.5.0, which has its limit nowhere else."""
+    leak: Leak | None = None
+    memory_used: int | None = None
+    """The usage at its newest event, MiB."""
+    heap: Heap | None = None
     raised: dict[str, Change] = Field(default_factory=dict)
     """The raises of this workload and of its dependencies, by workload."""
     lowered: dict[str, Change] = Field(default_factory=dict)
@@ -159,12 +171,15 @@ class Episode(BaseModel):
     effect: PerfEffect | None = None
 
     @classmethod
-    def of_kill(cls, health: WorkloadHealth, missed: MissedRaise | None = None) -> "Episode":
+    def of_kill(
+        cls, health: WorkloadHealth, missed: MissedRaise | None = None, leak: Leak | None = None
+    ) -> "Episode":
         """An OOM kill outside any episode, such as in a container that nothing watches."""
         at_ms = health.killed_at or 0
         about = {"node": health.node, "workload_id": health.workload_id, "since": at_ms}
         episode = cls.model_validate({"episode_id": f"kill-{at_ms}", "state": EpisodeState.ENDED, **about})
         episode.add_kills(health, health.oom_kills, missed)
+        episode.leak, episode.reported_as = leak, "" if health.oom_cause else for_people(health.attention or "")
         return episode
 
     @property
@@ -186,7 +201,11 @@ class Episode(BaseModel):
     def kills_in_words(self) -> str:
         """How many processes were killed, and at which limit."""
         return describe_kills(
-            self.oom_kills or 1, self.oom_cause, self.killed_under_mib, likely=bool(self.oom_likely)
+            self.oom_kills or 1,
+            self.oom_cause,
+            self.killed_under_mib,
+            likely=bool(self.oom_likely),
+            limits=self.kill_limits or (),
         )
 
     @property
@@ -200,49 +219,12 @@ class Episode(BaseModel):
         return self.state is EpisodeState.OPEN and (self.latest is None or self.latest.over)
 
     @property
-    def diagnoses(self) -> tuple[Diagnosis, ...]:
-        """The present diagnoses while the workload is late. Afterwards those under which it was late longest.
-
-        An OOM kill always comes first.
-        """
-        found = self._decisive()
-        if self.killed and self.missed_raise and (bound := diagnosis_of(self.missed_raise)):
-            return (bound, *filter(is_about_cpu, found))
-        return with_kill_first(found, self.oom_cause, self.kills_in_words) if self.killed else found
-
-    @property
-    def cause_beside_kill(self) -> Diagnosis | None:
-        """What else held back a workload that was OOM-killed."""
-        longest_first = sorted(self.findings.values(), key=lambda one: -one.late_ms)
-        found = (*self._decisive(), *(one for finding in longest_first for one in finding.diagnoses))
-        return next(filter(is_about_cpu, found), None) if self.killed else None
-
-    @property
     def killed_before_raise(self) -> bool:
         """Whether it was killed under less memory than an earlier episode had got for it."""
         if self.killed_by_other_limit or self.preallocation_target.memory_limit:
             return False
         had = self.raised.get(self.workload_id, Change()).before.memory_limit or self.limits.memory_limit
         return 0 < (self.killed_under_mib or 0) < (had or 0) and self.by_hand is None
-
-    def _decisive(self) -> tuple[Diagnosis, ...]:
-        """A starved job is diagnosed only for a moment. It still explains more than "nothing is short"."""
-        found, neighbours = self._present_or_longest(), self.findings.get(Bottleneck.NEIGHBOURS)
-        if found and found[0].bottleneck is Bottleneck.NONE and neighbours is not None:
-            return neighbours.diagnoses if detail_of(neighbours.diagnoses[0]) == Detail.STARVED_JOB else found
-        return found
-
-    def _present_or_longest(self) -> tuple[Diagnosis, ...]:
-        if self.is_late and self.present in self.findings:
-            return self.findings[self.present].diagnoses
-        if self.cured and self.raised_for in self.findings:
-            return self.findings[self.raised_for].diagnoses
-        # After a raise that helped, "nothing is short" only describes the wait for the next good sample.
-        helped = self.effect is not None and self.effect.helped
-        ranked = sorted(
-            self.findings, key=lambda one: (helped and one is Bottleneck.NONE, -self.findings[one].late_ms)
-        )
-        return self.findings[ranked[0]].diagnoses if ranked else ()
 
     @property
     def trusted_effect(self) -> PerfEffect | None:
@@ -253,22 +235,6 @@ class Episode(BaseModel):
     def memory_raised_to(self) -> int | None:
         """The highest memory limit that its raises gave it, MiB; None: its memory was not raised."""
         return self.raised.get(self.workload_id, Change()).after.memory_limit
-
-    @property
-    def raised_in_vain(self) -> bool:
-        """Whether the cause is a limit of its own, and more of that did not help."""
-        own_limit = any(one.bottleneck in RELIEVED_BY_A_RAISE for one in self.diagnoses[:1])
-        return own_limit and self.trusted_effect is not None and self.trusted_effect.judged.in_vain
-
-    @property
-    def raised_needlessly(self) -> bool:
-        """Whether it recovered without using the raise of the limit that had looked like the cause."""
-        return self.raised_in_vain and self.effect is not None and self.effect.judged is RaiseVerdict.NEEDLESS
-
-    @property
-    def cause_is_measured(self) -> bool:
-        """Whether a shortage or a kill was seen, and no verdict contradicts it."""
-        return any(one.bottleneck is not Bottleneck.NONE for one in self.diagnoses[:1]) and not self.raised_in_vain
 
     def deployment_of(self, workload: str) -> Deployment:
         """How a workload of its node was deployed."""
@@ -300,11 +266,15 @@ class Episode(BaseModel):
         self.oom_kills = (self.oom_kills or 0) + number
         self.oom_cause, self.oom_likely, self.missed_raise = health.oom_cause, health.oom_likely, missed
         self.killed_at, self.killed_under_mib = health.killed_at, health.oom_limit or self.killed_under_mib
+        limits = [one.limit for one in health.each_kill for _ in range(min(one.number, KILLS_LISTED)) if one.limit]
+        if number and limits:
+            self.kill_limits = [*(self.kill_limits or ()), *limits[-number:]][-KILLS_LISTED:]
 
     def add_demand(self, demand: WorkloadDemand) -> None:
         """Take the limits of PolicyManager's newest plan. Of preallocation, the earliest plan counts."""
         self.limits = self.limits.merged(demand.given)
         self.baseline = demand.baseline.merged(self.baseline)
+        self.leak = demand.leak or (self.leak if self.killed else None)
         self.demand = self.demand.merged(demand.demand.at_least(self.demand))
         if self.preallocation_target.empty and demand.preallocation_target is not None:
             self.preallocation_target, self.not_preallocated = demand.preallocation_target, demand.not_preallocated

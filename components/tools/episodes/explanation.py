@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.episode import Change, Episode, EpisodeState
-from components.tools.episodes.missed_raises import Obstacle
 from components.tools.episodes.preallocation import switch_for, what_it_had
 from components.tools.episodes.remedies import remedy_for
 from components.tools.overview.decisions import changed, result_of
@@ -14,7 +14,6 @@ from components.tools.overview.diagnoses import name_bottleneck, some_of
 from components.tools.overview.pullpiri import NO_NEXT_RUN
 from components.tools.overview.words import lasting, listed, measure
 from schemas.limits import MEMORY
-from schemas.metrics import OomCause
 from schemas.performance import Ending, RaiseVerdict
 from schemas.wording import describe_actual, for_people
 
@@ -57,21 +56,19 @@ def how_long(episode: Episode) -> str:
     return text
 
 
-def cause_of(episode: Episode) -> str:
-    """The decisive bottleneck in a few words."""
-    if episode.oom_cause is OomCause.NODE:
-        return "the node ran out of memory"
-    if episode.obstacle is Obstacle.WATCHER_DOWN:
-        return "the watcher did not work"
-    if episode.missed_raise and episode.obstacle is Obstacle.POOL_EMPTY:
-        return episode.missed_raise.text
-    if episode.switched_off and not episode.killed:
-        return describe_switch(episode.deployment_of(episode.workload_id))
-    diagnoses = episode.diagnoses
-    words = name_bottleneck(diagnoses[0]) if diagnoses else "not recorded"
-    if episode.raised_in_vain:
-        return f"{words}, but {'it recovered by itself' if episode.raised_needlessly else 'more did not help'}"
-    return words
+def describe_cause(episode: Episode, cause: Cause) -> str:
+    """The cause of an episode in a few words."""
+    words = name_bottleneck(cause.diagnoses[0]) if cause.diagnoses else "not recorded"
+    return {
+        Kind.NODE_MEMORY: "the node ran out of memory",
+        Kind.LEAK: "likely a memory leak",
+        Kind.WATCHER_DOWN: "the watcher did not work",
+        Kind.NO_ROOM: episode.missed_raise.text if episode.missed_raise else words,
+        Kind.SWITCHED_OFF: describe_switch(episode.deployment_of(episode.workload_id)),
+        Kind.RECOVERED_BY_ITSELF: f"{words}, but it recovered by itself",
+        Kind.COLLECTOR: f"{words}, but its garbage collector may be the cause",
+        Kind.RAISED_IN_VAIN: f"{words}, but more did not help",
+    }.get(cause.kind, words)
 
 
 def raises_of(episode: Episode) -> str:
@@ -112,26 +109,26 @@ def sparkline(episode: Episode) -> str:
     return bars
 
 
-def lines_of(episode: Episode) -> Iterator[Line]:
+def lines_of(episode: Episode, cause: Cause) -> Iterator[Line]:
     """The answer of `why`, below its headline."""
     if episode.killed:
         yield "killed", episode.kills_in_words
     yield from _measurements(episode)
-    yield from _causes(episode)
+    yield from cause_lines(episode, cause)
     yield from _actions(episode)
     yield "result", verdict_of(episode)
-    yield from advice_on(episode)
+    yield from advice_on(episode, cause)
 
 
-def advice_on(episode: Episode) -> Iterator[Line]:
+def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
     """The remedy, and preallocation as a second one. Notes say what keeps a next run from getting more memory."""
     deployment = episode.deployment_of(episode.workload_id)
     if episode.killed and episode.switched_off:
         yield "note", f"{describe_switch(deployment)}, so its memory is not raised"
     if episode.killed and deployment.tool == "pullpiri":
         yield "note", NO_NEXT_RUN
-    yield from advise(remedy_for(episode))
-    if switch := switch_for(episode):
+    yield from advise(remedy_for(episode, cause))
+    if switch := switch_for(episode, cause):
         yield from advise(switch, "or")
 
 
@@ -153,9 +150,22 @@ def _measurements(episode: Episode) -> Iterator[Line]:
         yield "chart", f"{bars} {lasting(episode.recorded_ms)}"
 
 
-def _causes(episode: Episode) -> Iterator[Line]:
-    diagnoses, second = episode.diagnoses[:CAUSES_SHOWN], episode.cause_beside_kill
-    yield "cause", cause_of(episode)
+def cause_lines(episode: Episode, cause: Cause, *, brief: bool = False) -> Iterator[Line]:
+    """The cause, and what speaks for it. `brief` is for a kill without an episode, which has no diagnoses."""
+    words, missed = describe_cause(episode, cause), episode.missed_raise
+    yield "cause", words
+    if cause.leak:
+        yield "leak", for_people(cause.leak.evidence)
+    if not brief:
+        yield from _evidence(episode, cause)
+    if missed and missed.text != words and not episode.switched_off:
+        yield "note", for_people(missed.text)
+    if not brief and (text := what_it_had(episode, cause)):
+        yield "note", text
+
+
+def _evidence(episode: Episode, cause: Cause) -> Iterator[Line]:
+    diagnoses, second = cause.diagnoses[:CAUSES_SHOWN], cause.beside
     shown_elsewhere = (
         episode.kills_in_words,
         second and second.evidence,
@@ -166,15 +176,8 @@ def _causes(episode: Episode) -> Iterator[Line]:
         yield "evidence", text
     if second is not None:
         yield "also", listed(name_bottleneck(second), for_people(second.evidence))
-    yield from missed_raise_of(episode)
-    if text := what_it_had(episode):
-        yield "note", text
-
-
-def missed_raise_of(episode: Episode) -> Iterator[Line]:
-    """Why no instant raise prevented its kill, if that was recorded."""
-    if episode.missed_raise and episode.missed_raise.text != cause_of(episode) and not episode.switched_off:
-        yield "note", for_people(episode.missed_raise.text)
+    if cause.collector:
+        yield "memory", str(cause.collector)
 
 
 def _actions(episode: Episode) -> Iterator[Line]:
@@ -208,8 +211,8 @@ def advise(remedy: Remedy, label: str = "you can") -> list[Line]:
 def document_of(episode: Episode) -> dict[str, Any]:
     """An episode for scripts."""
     hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured", "began_with"}
-    diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in episode.diagnoses]
-    return episode.model_dump(mode="json", exclude_none=True, exclude={*hidden, "deployments"}) | {
+    diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in cause_of(episode).diagnoses]
+    return episode.model_dump(mode="json", exclude_none=True, exclude={*hidden, "deployments", "heap"}) | {
         "cause": diagnoses[0]["bottleneck"] if diagnoses else None,
         "diagnoses": diagnoses,
     }

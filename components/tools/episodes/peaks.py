@@ -1,13 +1,13 @@
-"""A memory peak in words, and its place among the episodes. `why`, `history` and the page all show these."""
+"""A memory peak in words. `why`, `history` and the page all show these."""
 
 from collections.abc import Iterable, Iterator, Sequence
 
 from components.common.measurement._memory_peaks import MemoryPeak
-from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.causes import is_part_of
+from components.tools.episodes.episode import Episode
 from components.tools.episodes.explanation import Line
-from components.tools.episodes.kills import KILL_SLACK_MS, describe_kills
+from components.tools.episodes.kills import describe_kills
 from components.tools.overview.words import lasting
-from schemas.diagnosis import Bottleneck
 from schemas.limits import MEMORY
 
 
@@ -32,39 +32,6 @@ def lines_of_peak(peak: MemoryPeak) -> Iterator[Line]:
         yield "result", f"the raise saved it: at its baseline of {baseline} it would have run out of memory"
 
 
-def coincides(episode: Episode, peak: MemoryPeak) -> bool:
-    """Whether an episode of the same workload was open while the peak grew."""
-    if (episode.node, episode.workload_id) != (peak.node, peak.workload_id):
-        return False
-    return episode.covers(peak.since) or peak.since <= episode.since <= peak.since + peak.grew_ms + KILL_SLACK_MS
-
-
-def is_part_of(episode: Episode, peak: MemoryPeak) -> bool:
-    """Whether an episode only saw the peak approach a limit. The peak then tells the whole story."""
-    if (worst := episode.worst) is None or worst.is_app_metric:
-        return False
-    about_memory = worst.metric == "memory_percent" or episode.covers(peak.since)
-    unhindered = all(one.bottleneck in (Bottleneck.MEMORY_LIMIT, Bottleneck.NONE) for one in episode.diagnoses[:1])
-    return about_memory and unhindered and not episode.killed and coincides(episode, peak)
-
-
 def beside_peaks(episodes: Iterable[Episode], peaks: Sequence[MemoryPeak]) -> list[Episode]:
     """The episodes that are no part of one of these peaks."""
     return [episode for episode in episodes if not any(is_part_of(episode, peak) for peak in peaks)]
-
-
-def outranks(peak: MemoryPeak, episode: Episode | None) -> bool:
-    """Whether `why` explains this peak instead of the last episode.
-
-    A program that fills memory is often throttled for a moment. That matters less than its rescue, unless it goes
-    on or the program's own metric has suffered from a measured cause.
-    """
-    if episode is None or is_part_of(episode, peak):
-        return True
-    if episode.state is EpisodeState.OPEN:
-        return False
-    if episode.covers(peak.since):
-        return not (
-            episode.killed or (episode.worst and episode.worst.is_app_metric and episode.cause_is_measured)
-        )
-    return episode.since < peak.since

@@ -1,5 +1,6 @@
 """What `why` says about preallocation: the switch to a workload without it, and otherwise what it had."""
 
+from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy
 from components.tools.episodes.episode import Episode
 from components.tools.episodes.kills import MEMORY_LIMIT
@@ -10,9 +11,9 @@ from schemas.limits import ROOMS
 from schemas.wording import for_people
 
 
-def what_it_had(episode: Episode) -> str:
+def what_it_had(episode: Episode, cause: Cause) -> str:
     """What preallocation had given the limit that was too low. Empty: preallocation was off for that limit."""
-    name = _short_limit(episode)
+    name = _short_limit(episode, cause)
     if name is None or (target := episode.preallocation_target.number(name)) is None:
         return ""
     kind, own = ROOMS[name], episode.baseline.number(name) or 0
@@ -28,9 +29,9 @@ def what_it_had(episode: Episode) -> str:
     return f"preallocation was on, but it had only {amount} instead of {kind.words(target)}: {reason}"
 
 
-def switch_for(episode: Episode) -> Remedy | None:
+def switch_for(episode: Episode, cause: Cause) -> Remedy | None:
     """The advice to switch preallocation on, if it could have prevented the kill or the late first peak."""
-    name = _short_limit(episode)
+    name = _short_limit(episode, cause)
     if (
         name is None
         or name in episode.preallocation_target.numbers
@@ -44,7 +45,7 @@ def switch_for(episode: Episode) -> Remedy | None:
         return label_for(episode, "preallocate", "memory").after(text)
     began_with, own = episode.began_with.number(name), episode.baseline.number(name)
     first_peak = began_with is not None and own is not None and began_with <= own
-    if first_peak and episode.somebody_waited and episode.diagnoses[0].bottleneck in RELIEVED_BY_A_RAISE:
+    if first_peak and episode.somebody_waited and cause.bottleneck in RELIEVED_BY_A_RAISE:
         return label_for(episode, "preallocate", "true").after(text)
     return None
 
@@ -55,11 +56,13 @@ def _could_prevent_kill(episode: Episode) -> bool:
     return missed is not None and missed.obstacle in in_the_way and not missed.at_start
 
 
-def _short_limit(episode: Episode) -> str | None:
+def _short_limit(episode: Episode, cause: Cause) -> str | None:
     """The limit of its own that was too low; None: the cause is another, so preallocation does not matter."""
+    if cause.kind in (Kind.LEAK, Kind.COLLECTOR):
+        return None
     if episode.killed:
         return MEMORY_LIMIT if episode.killed_under_mib and not episode.killed_by_other_limit else None
-    if episode.raised_in_vain or not episode.diagnoses:
+    if cause.kind in (Kind.RECOVERED_BY_ITSELF, Kind.RAISED_IN_VAIN) or not cause.diagnoses:
         return None
-    decisive = episode.diagnoses[0]
+    decisive = cause.diagnoses[0]
     return decisive.limit if decisive.limit in ROOMS else None

@@ -6,7 +6,7 @@ from typing import Any, Final
 from components.common.component import Instant
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.presence import CONTROL_PLANE, away
-from components.tools.episodes.deployed import BY_HAND, Remedy, describe_switch, give_heap, give_label
+from components.tools.episodes.deployed import BY_HAND, Remedy, describe_switch, give_label
 from components.tools.episodes.episode import Change, Episode
 from components.tools.episodes.explanation import (
     Line,
@@ -24,7 +24,6 @@ from components.tools.episodes.tracker import Tracker
 from components.tools.overview.conditions import condition_of, describe_silent_sources, remarks_on
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
-from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import describe_next_start
 from components.tools.overview.other_limits import reached_limits
@@ -56,6 +55,11 @@ class Answer:
     episode: Episode | None = None
     peak: MemoryPeak | None = None
     """Its newest memory peak."""
+
+    def add_line(self, label: str, text: str) -> None:
+        """Put a line before the remedies."""
+        place = next((at for at, line in enumerate(self.lines) if line[0] == "you can"), len(self.lines))
+        self.lines.insert(place, (label, text))
 
     def document(self) -> dict[str, Any]:
         """For scripts."""
@@ -104,17 +108,6 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
         notes.append(describe_risk(policy))
     notes.append(describe_next_start(overview, key))
     return [("note", text) for text in notes if text]
-
-
-def crash_answer(overview: Overview, key: Key) -> Answer | None:
-    """Explain a crash at the bound of a heap; None: there was none. Like an OOM kill, it outranks lateness."""
-    if (crash := heap_crash_of(overview, key)) is None:
-        return None
-    remedy, headline = (
-        give_heap(overview.measures.deployment_of(key) or BY_HAND, crash),
-        f"{key[1]} on {key[0]} crashed with exit code {crash.exit_code}",
-    )
-    return Answer(key, headline, [("cause", crash.cause), *advise(remedy)], "HEAP", remedy)
 
 
 def is_seen(overview: Overview, key: Key, now_ms: int) -> bool:

@@ -209,12 +209,17 @@ class Recorder(Component):
             self._note_peak(peak)
         if isinstance(message, WorkloadHealth) and message.oom_kills:
             self._add_kill(message, None)
+        if isinstance(message, WorkloadDemand) and message.leak:
+            key = (message.node, message.workload_id)
+            if kill := self._tracker.explain_by_leak(key):
+                self._add_kill(kill, self.missed.newest.get(key))
         for kill, missed in self.missed.update(message, self._now.monotonic, retained=retained):
             self._add_kill(kill, missed)
             self._tracker.explain_kill(kill, missed)
 
     def _add_kill(self, kill: WorkloadHealth, missed: MissedRaise | None) -> None:
-        body = kill.model_dump(mode="json", exclude_none=True) | ({"missed_raise": missed} if missed else {})
+        notes = {"missed_raise": missed, "leak": self._tracker.leak_of((kill.node, kill.workload_id))}
+        body = kill.model_dump(mode="json", exclude_none=True) | {key: one for key, one in notes.items() if one}
         self._add(Kind.KILL, f"{kill.node}/{kill.workload_id}/{kill.killed_at}", kill, body)
         self._write_within(NEWS_WITHIN_S)
 

@@ -1,17 +1,22 @@
 """The one thing that a person can do about each bottleneck."""
 
+import math
 from typing import Final
 
-from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, switch_on
+from components.common.measurement._collector import Collector
+from components.tools.episodes.causes import Cause, Kind
+from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, give_variable, switch_on
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.kills import MEMORY_LIMIT
-from components.tools.episodes.missed_raises import Obstacle
 from components.tools.overview.codes import detail_of, overcommit_of
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import ROOMS
-from schemas.metrics import OomCause
+from schemas.node import Deployment
 from schemas.scaling import PRIORITY_MAX
 
+SOFT_LIMIT_MARGIN: Final = 1.1
+"""Go advises a memory limit this far above GOMEMLIMIT."""
+MEMORY_STEP: Final = 16
 _BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
 
 
@@ -19,44 +24,61 @@ NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its met
 SILENT_SOURCE: Final = Remedy("unless it is idle, see what that source reads", "piriscale sources")
 
 
-def remedy_for(episode: Episode) -> Remedy:
-    """The remedy for the decisive diagnosis. Without a measured cause, it only says where to look.
+def remedy_for(episode: Episode, cause: Cause) -> Remedy:
+    """The remedy for the cause of an episode. Without a measured cause, it only says where to look.
 
     Names come from topics, so they need no quoting.
     """
-    node, name = episode.node, episode.workload_id
-    if episode.switched_off and not episode.killed:
-        return switch_on(episode.deployment_of(name))
-    if not episode.diagnoses or episode.raised_needlessly:
-        return Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
-    if episode.killed and (remedy := _against_kill(episode)):
-        return remedy
-    if episode.diagnoses[0].unseen:
-        return Remedy(f"see on {node} what its kernel lacks", "piriscale doctor")
-    return _against(episode, episode.diagnoses[0])
+    node, name, deployment = episode.node, episode.workload_id, episode.deployment_of(episode.workload_id)
+    match cause.kind:
+        case Kind.NODE_MEMORY:
+            text = f"limit the memory of all that runs on {node}; see what uses most"
+            remedy = Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
+        case Kind.LEAK:
+            remedy = against_leak(name)
+        case Kind.WATCHER_DOWN:
+            remedy = Remedy("see whether the watcher works again", f"piriscale status --node {node}")
+        case Kind.NO_ROOM if cause.bottleneck is not Bottleneck.PARENT_LIMIT:
+            text = "keep these peaks apart, or make room on the node; see who has more than they need"
+            remedy = Remedy(text, f"piriscale recommend --node {node}")
+        case Kind.KILLED_AT_START:
+            twice = 2 * (episode.killed_under_mib or 0)
+            remedy = give_memory(deployment, max(twice, episode.limits.memory_limit or 0))
+        case Kind.KILLED_BEFORE_RAISE:
+            remedy = give_memory(deployment, episode.limits.memory_limit)
+        case Kind.SWITCHED_OFF:
+            remedy = switch_on(deployment)
+        case Kind.NOT_RECORDED | Kind.RECOVERED_BY_ITSELF:
+            remedy = Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
+        case Kind.COLLECTOR if cause.collector:
+            remedy = _against_collector(deployment, cause.collector)
+        case _:
+            remedy = _against_bottleneck(episode, cause.diagnoses[0], in_vain=cause.kind is Kind.RAISED_IN_VAIN)
+    return remedy
 
 
-def _against_kill(episode: Episode) -> Remedy | None:
-    """None: the kill's diagnosis has the remedy."""
-    node, deployment = episode.node, episode.deployment_of(episode.workload_id)
-    if episode.oom_cause is OomCause.NODE:
-        text = f"limit the memory of all that runs on {node}; see what uses most"
-        return Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
-    if episode.obstacle is Obstacle.WATCHER_DOWN:
-        return Remedy("see whether the watcher works again", f"piriscale status --node {node}")
-    if episode.obstacle is Obstacle.MAXIMUM or (episode.missed_raise and episode.missed_raise.parent):
-        return None
-    if episode.obstacle is Obstacle.POOL_EMPTY:
-        text = "keep these peaks apart, or make room on the node; see who has more than they need"
-        return Remedy(text, f"piriscale recommend --node {node}")
-    if episode.missed_raise and episode.missed_raise.at_start and episode.killed_under_mib:
-        return give_memory(deployment, max(2 * episode.killed_under_mib, episode.limits.memory_limit or 0))
-    return give_memory(deployment, episode.limits.memory_limit) if episode.killed_before_raise else None
+def against_leak(name: str) -> Remedy:
+    """A leak fills any limit, so its maximum is what protects its neighbours."""
+    text = "mend the leak, and keep its maximum: more memory would only delay a kill; see which process grows"
+    return Remedy(text, f"podman top {name} pid vsz comm")
 
 
-def _against(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+def _against_collector(deployment: Deployment, collector: Collector) -> Remedy:
+    soft_limit = 2 * (collector.soft_limit or collector.used)
+    memory = max(collector.baseline or 0, MEMORY_STEP * math.ceil(soft_limit * SOFT_LIMIT_MARGIN / MEMORY_STEP))
+    variable, advice = f"GOMEMLIMIT={soft_limit}MiB", "give its collector more room, before you give it more CPU"
+    return give_variable(deployment, advice, variable, memory)
+
+
+def _against_bottleneck(episode: Episode, diagnosis: Diagnosis, *, in_vain: bool) -> Remedy:
+    if diagnosis.unseen:
+        return Remedy(f"see on {episode.node} what its kernel lacks", "piriscale doctor")
+    return _against(episode, diagnosis, in_vain=in_vain)
+
+
+def _against(episode: Episode, diagnosis: Diagnosis, *, in_vain: bool) -> Remedy:
     node, name, others = episode.node, episode.workload_id, diagnosis.workloads
-    match None if episode.raised_in_vain else diagnosis.bottleneck:
+    match None if in_vain else diagnosis.bottleneck:
         case Bottleneck.CPU_LIMIT | Bottleneck.MEMORY_LIMIT | Bottleneck.PAGE_CACHE | Bottleneck.DEPENDENCY:
             short = others[0] if others and diagnosis.bottleneck is Bottleneck.DEPENDENCY else None
             remedy = Remedy(

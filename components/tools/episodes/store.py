@@ -29,6 +29,7 @@ _MIGRATIONS: Final = (
     # An episode and a kill may also have the key `missed_raise`, and a scaling may be an instant change.
     "SELECT 1",  # there are entries of the kind `peak`, and a missed raise has further keys with defaults
     "SELECT 1",  # a missed raise may name the parent that was full
+    # In the same version, an episode and a kill may have a leak and the limit of each kill.
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
@@ -66,6 +67,7 @@ _NOT_COMPLETED: Final = """NOT instr(body, '"outcome":"COMPLETED"')"""
 _MAY_NEED_ATTENTION: Final = {
     Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))"""
     """ OR instr(body, '"oom_kills":') OR instr(body, '"killed_under_mib":')""",
+    Kind.KILL: "1",
     Kind.PEAK: """NOT instr(body, '"oom_kills":0')""",
     Kind.SCALING: f"""{_NOT_COMPLETED} OR instr(body, '"dry_run":true') OR id IN ({_IN_VAIN.format("id")})""",
     Kind.DECISION: f"""instr(body, '"reason":') OR {_NOT_COMPLETED} AND NOT instr(body, '"NOT_REQUIRED"')"""
@@ -191,7 +193,8 @@ class Store:
                 " VALUES (?, ?, ?, ?, ?, ?, ?)"
                 " ON CONFLICT (kind, id) DO UPDATE"
                 " SET at_ms = CASE kind WHEN 'kill' THEN at_ms ELSE excluded.at_ms END, body = excluded.body"
-                """ WHERE kind IN ('episode', 'effect', 'peak') OR instr(excluded.body, '"missed_raise":')""",
+                """ WHERE kind IN ('episode', 'effect', 'peak') OR instr(excluded.body, '"missed_raise":')"""
+                """ OR instr(excluded.body, '"leak":') AND NOT instr(body, '"missed_raise":')""",
                 entries,
             )
             while self._number("PRAGMA page_count") - self._number("PRAGMA freelist_count") > self._pages_max:

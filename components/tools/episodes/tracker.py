@@ -13,7 +13,7 @@ from components.tools.overview.decisions import BY_PEOPLE, refusal_of
 from components.tools.overview.instant import is_instant
 from components.tools.overview.measures import Measures
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
-from schemas.allocation import WorkloadDemand
+from schemas.allocation import Leak, WorkloadDemand
 from schemas.codec import Cleared, Decoded
 from schemas.diagnosis import Diagnosis
 from schemas.enums import ActionOutcome, CauseType
@@ -36,6 +36,8 @@ LEAD_IN_S: Final = 30.0
 """A chart begins with the samples that led to the first event, if they are no older than this."""
 CHANGED_MAX: Final = 64
 """The most workloads that one episode lists as raised, and as lowered."""
+LEAK_WITHIN_MS: Final = 10_000
+"""PolicyManager reports within this time that a kill has ended a leak."""
 EVENTS_MAX: Final = 5_000
 """So many events are remembered with their episode, for raises that end after it."""
 
@@ -53,6 +55,7 @@ class _Workload:
     """Its newest instant changes: the time, and the limits before and after."""
     kills: tuple[int, int] = (0, 0)
     """The time and the number of the OOM kills in its last health message."""
+    last_kill: WorkloadHealth | None = None
     chart_at: float = 0.0
     """When the open episode's chart starts, monotonic s."""
     sampled: bool = False
@@ -115,6 +118,23 @@ class Tracker:
                 self._changed(episode, True)
             case Cleared() if message.message in (PerfState, WorkloadDemand, WorkloadHealth):
                 self._on_cleared(message.message, (message.values["node"], message.values["workload_id"]))
+
+    def leak_of(self, key: Key) -> Leak | None:
+        """The leak that PolicyManager reports for a workload."""
+        demand = self._workloads[key].demand if key in self._workloads else None
+        return demand.leak if demand else None
+
+    def explain_by_leak(self, key: Key) -> WorkloadHealth | None:
+        """Add to the episode of a kill a leak that was found only by that kill. Returns the kill, if it is new."""
+        workload, leak = self._workloads.get(key, _Workload()), self.leak_of(key)
+        kill = workload.last_kill
+        if not (kill and leak and leak.killed and self._now_ms - (kill.killed_at or 0) <= LEAK_WITHIN_MS):
+            return None
+        for episode in (workload.episode, workload.ended):
+            if episode and episode.killed and episode.has_kill(kill):
+                episode.leak = leak
+                self._changed(episode, True)
+        return kill
 
     def explain_kill(self, kill: WorkloadHealth, missed: MissedRaise) -> None:
         """Add to the episode of a kill why no instant raise prevented it."""
@@ -220,12 +240,13 @@ class Tracker:
     def _on_kills(self, workload: _Workload, health: WorkloadHealth) -> None:
         """Add new OOM kills to their episode. The health counts all kills of the last minutes together."""
         (known_at, known), killed_at = workload.kills, health.killed_at or 0
-        workload.kills = (killed_at, health.oom_kills)
+        workload.kills, workload.last_kill = (killed_at, health.oom_kills), health if health.oom_kills else None
         episode = workload.episode or workload.ended
         if not health.oom_kills or killed_at == known_at or episode is None or not episode.has_kill(health):
             return
         if known or not episode.oom_kills:  # otherwise a retained message repeats what a resumed episode has
             episode.add_kills(health, max(1, health.oom_kills - known))
+            episode.leak = self.leak_of((health.node, health.workload_id)) or episode.leak
             self._changed(episode, True)
 
     def _on_degraded(self, workload: _Workload, message: PerfDegraded | PerfState, now: Instant) -> None:
@@ -267,6 +288,8 @@ class Tracker:
             episode.killed_under_mib = limits.memory_limit
             self._changed(episode, True)
         episode.add_trends(event)
+        episode.memory_used = event.usage.memory if event.usage else episode.memory_used
+        episode.heap = self.names.heap_of((episode.node, episode.workload_id)) or episode.heap
         self._episode_ids[event.event_id] = episode.episode_id
         if len(self._episode_ids) > EVENTS_MAX:
             del self._episode_ids[next(iter(self._episode_ids))]

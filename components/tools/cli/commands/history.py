@@ -22,17 +22,20 @@ from components.tools.cli.journals import as_kept
 from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import (
     Decision,
+    ListedKill,
     Since,
     Until,
     incomplete,
     merged,
     no_history,
+    read_each_kill,
     read_episodes,
     read_file,
     read_kept,
     read_peaks,
     remark,
     show_episodes,
+    show_kills,
     show_peaks,
 )
 from components.tools.cli.screen import console, show_table, styled
@@ -202,6 +205,8 @@ def history(
     with suppress(CliError):  # the other readers of this file report it
         if peaks := read_peaks(path, selection, is_copy=data is not None):
             parts["peaks"] = peaks
+        if not episodes and (kills := read_each_kill(path, selection)):
+            parts["kills"] = kills
     if episodes or since is not None or until is not None:
         found = read_episodes(path, selection, is_copy=data is not None)
         if found is None and episodes:
@@ -217,13 +222,15 @@ def history(
         _show_parts(parts)
 
 
-def _document(one: Episode | MemoryPeak | Entry | Notice) -> dict[str, Any]:
+def _document(one: Episode | MemoryPeak | ListedKill | Entry | Notice) -> dict[str, Any]:
     if isinstance(one, Episode):
         return document_of(one)
-    return _plain(one) if isinstance(one, MemoryPeak) else one.document()
+    return _plain(one) if isinstance(one, MemoryPeak | ListedKill) else one.document()
 
 
 def _show_parts(parts: Mapping[str, Any]) -> None:
+    if kills := parts.get("kills"):
+        show_kills(kills, console())
     if peaks := parts.get("peaks", ()):
         show_peaks(peaks, console())
     if parts.get("episodes") is not None and ((others := beside_peaks(parts["episodes"], peaks)) or not peaks):

@@ -24,72 +24,53 @@ from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
 from components.tools.cli.past import (
+    KillNotes,
     Until,
     incomplete,
     no_history,
     read_episodes,
     read_file,
+    read_kill_notes,
     read_kills,
     read_last_instant,
-    read_missed_raises,
     read_peaks,
     remark,
 )
 from components.tools.cli.screen import console, printable
-from components.tools.episodes.deployed import Remedy
+from components.tools.episodes.answers import render
+from components.tools.episodes.causes import Facts, find_cause
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import (
-    Line,
-    advice_on,
-    advise,
-    cause_of,
-    document_of,
-    headline,
-    how_long,
-    lines_of,
-    missed_raise_of,
-    next_run,
     utc,
 )
-from components.tools.episodes.missed_raises import MissedRaise
-from components.tools.episodes.peaks import coincides, describe_peak, is_part_of, lines_of_peak, outranks
+from components.tools.episodes.peaks import describe_peak
 from components.tools.episodes.present import (
     Answer,
     absent_role,
-    crash_answer,
-    is_seen,
-    notes_on_limits,
     open_episode,
-    present_answer,
 )
 from components.tools.episodes.recorder import NEWS_WITHIN_S
-from components.tools.episodes.remedies import remedy_for
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.overview.diagnoses import some_of
+from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.instant import describe_instant
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import listed
-from schemas.diagnosis import Bottleneck
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport
 from schemas.performance import WorkloadHealth
-from schemas.wording import for_people
 
 INDENT: Final = 12
 RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
-RECENT_KILL_MS: Final = 600_000
-"""An OOM kill up to this long before an episode is mentioned with it."""
-RESTART_MS: Final = 30_000
-"""An episode that begins this soon after an OOM kill, is the restart, unless it has a metric and a cause."""
 
 
 class Memory(NamedTuple):
     """What the history has about a workload's memory, beside its episodes and kills."""
 
-    missed: Mapping[int | None, MissedRaise] = {}
-    """Why no instant raise prevented a kill, by the time of that kill."""
+    kills: Mapping[int | None, KillNotes] = {}
+    """What explains a kill, by its time."""
     peak: MemoryPeak | None = None
 
 
@@ -128,10 +109,10 @@ def why(
     found = answer(key, overview, kept[0] if kept else None, kill, settings, memory=memory)
     if (peak := memory.peak) is not None and found.peak is None:
         found.peak = peak
-        _add_line(found, "peak", f"from {utc(peak.since)} UTC it {describe_peak(peak)}")
+        found.add_line("peak", f"from {utc(peak.since)} UTC it {describe_peak(peak)}")
     if instant is not None:
         verb, text = describe_instant(instant.final)
-        _add_line(found, "instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}")
+        found.add_line("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}")
     if path and (lack := incomplete(path)):
         remark(lack)
     if kept is None:
@@ -166,14 +147,8 @@ def _about_instant_raises(path: Path | None, wanted: Filter, *, is_copy: bool) -
     with suppress(CliError):  # `_recorded` has reported a history that cannot be read
         if path is not None:
             peak = next(iter(read_peaks(path, wanted, is_copy=is_copy)), None)
-            return Memory(read_missed_raises(path, wanted), peak), read_last_instant(path, wanted)
+            return Memory(read_kill_notes(path, wanted), peak), read_last_instant(path, wanted)
     return Memory(), None
-
-
-def _add_line(found: Answer, label: str, text: str) -> None:
-    """Put a line before the remedies."""
-    place = next((at for at, line in enumerate(found.lines) if line[0] == "you can"), len(found.lines))
-    found.lines.insert(place, (label, text))
 
 
 def answer(
@@ -187,138 +162,56 @@ def answer(
 ) -> Answer:
     """Explain the open episode. Without one, explain the last episode or OOM kill, or else the present state.
 
-    `last` and `kill` are from the history. Without `overview`, nothing is known about the present.
+    `last` and `kill` are from the history, and stay as they are. Without `overview`, the present is not known.
     """
-    memory = memory or Memory()
-    if overview is None:
-        if last is not None and last.state is EpisodeState.OPEN:
-            last.state = EpisodeState.INTERRUPTED
-        return _past_answer(key, None, last, kill, settings, memory=memory) or Answer(
-            key, f"no episode of {key[1]} on {key[0]} is kept for that time"
-        )
-    if key in overview.degraded:
-        last = open_episode(overview, key, last, now_ms())
-    elif last is not None and last.state is EpisodeState.OPEN:
-        last.end_not_recorded = not absent_role(overview)
+    facts = _gather(key, overview, last, kill, settings, memory=memory or Memory())
+    return render(key, facts, find_cause(facts), overview, now_ms())
+
+
+def _gather(
+    key: Key,
+    overview: Overview | None,
+    stored: Episode | None,
+    kill: WorkloadHealth | None,
+    settings: Settings | None,
+    *,
+    memory: Memory,
+) -> Facts:
+    """Join the history with the present, in episodes of their own."""
+    last = _as_of_now(key, overview, stored and stored.model_copy(deep=True))
+    health, demand = (overview.health.get(key), overview.demands.get(key)) if overview else (None, None)
+    kill = health if health and health.oom_kills else kill
+    leak, apart = demand.leak if demand else None, None
+    if kill is not None:
+        notes, killed_at = memory.kills.get(kill.killed_at, KillNotes()), kill.killed_at or 0
+        its_leak = notes.leak or (leak if kill is health else None)
+        is_later = last is None or (killed_at > last.since and not last.covers(killed_at))
+        if last is not None and not is_later and (last.oom_kills or last.has_kill(kill)):
+            last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or notes.missed_raise)
+            last.leak = its_leak or last.leak
+        else:
+            apart = Episode.of_kill(kill, notes.missed_raise, its_leak)
+    for episode in filter(None, (last, apart)):
+        _note_remedies_taken(episode, overview, settings)
+    return Facts(
+        episode=last,
+        kill=apart,
+        killed_at=None if kill is None else kill.killed_at or 0,
+        peak=memory.peak,
+        crash=heap_crash_of(overview, key) if overview else None,
+        leak=leak,
+        starving=bool(health and health.starving and not health.oom_kills),
+    )
+
+
+def _as_of_now(key: Key, overview: Overview | None, last: Episode | None) -> Episode | None:
+    """The last episode. The history may lack its beginning or its end."""
+    if overview is not None and key in overview.degraded:
+        return open_episode(overview, key, last, now_ms())
+    if last is not None and last.state is EpisodeState.OPEN:
+        last.end_not_recorded = overview is not None and not absent_role(overview)
         last.state = EpisodeState.ENDED if last.end_not_recorded else EpisodeState.INTERRUPTED
-    if crash := crash_answer(overview, key):
-        if last is not None and now_ms() - last.since <= RECENT_KILL_MS:
-            crash.lines.insert(1, ("also", f"{how_long(last)} from {utc(last.since)} UTC: {cause_of(last)}"))
-            crash.episode = last
-        return crash
-    return _present_or_past(key, overview, last, kill, settings, memory=memory)
-
-
-def _present_or_past(
-    key: Key,
-    overview: Overview,
-    last: Episode | None,
-    kill: WorkloadHealth | None,
-    settings: Settings | None,
-    *,
-    memory: Memory,
-) -> Answer:
-    """Explain the last episode or OOM kill with a line on the present, or else the present alone."""
-    present, health = present_answer(overview, key, now_ms()), overview.health.get(key)
-    if health is not None and health.oom_kills:
-        kill = health
-    elif health is not None and health.starving:
-        return present
-    if (found := _past_answer(key, overview, last, kill, settings, memory=memory)) is None:
-        return present
-    now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
-    is_open = (
-        found.episode is not None and found.episode.state is EpisodeState.OPEN and is_seen(overview, key, now_ms())
-    )
-    added = [] if is_open else [("now", listed(now, dict(present.lines).get("kernel")))]
-    after_kill = int(found.lines[0][0] == "killed")
-    found.lines[after_kill:after_kill] = added + notes_on_limits(overview, key)
-    return found
-
-
-def _past_answer(
-    key: Key,
-    overview: Overview | None,
-    last: Episode | None,
-    kill: WorkloadHealth | None,
-    settings: Settings | None,
-    *,
-    memory: Memory,
-) -> Answer | None:
-    """Explain the last episode, or the last OOM kill or rescue if that came later; None: there is none."""
-    killed_at, peak = (kill and kill.killed_at) or 0, memory.peak
-    found = _episode_or_kill_answer(key, overview, last, kill, settings, memory=memory)
-    if (
-        peak
-        and not peak.oom_kills
-        and not (kill and peak.since - killed_at <= RECENT_KILL_MS)
-        and outranks(peak, last)
-    ):
-        episode = found.episode if found else None
-        return _peak_answer(key, peak, last if last and coincides(last, peak) else episode)
-    return found
-
-
-def _episode_or_kill_answer(
-    key: Key,
-    overview: Overview | None,
-    last: Episode | None,
-    kill: WorkloadHealth | None,
-    settings: Settings | None,
-    *,
-    memory: Memory,
-) -> Answer | None:
-    """Explain the last episode, or the last OOM kill if that came later; None: there is neither."""
-    killed_at, (missed, peak) = (kill and kill.killed_at) or 0, memory
-    if kill is not None and (last is None or (killed_at > last.since and not last.covers(killed_at))):
-        return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
-    if last is None:
-        return None
-    _note_remedies_taken(last, overview, settings)
-    earlier: list[Line] = []
-    if kill is not None and (last.oom_kills or last.has_kill(kill)):
-        last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or missed.get(killed_at))
-    elif kill is not None and not last.killed and last.since - killed_at <= RECENT_KILL_MS:
-        at_restart = last.since - killed_at <= RESTART_MS and last.state is not EpisodeState.OPEN
-        if at_restart and not last.cause_is_measured:
-            return _kill_answer(key, overview, kill, settings, missed.get(killed_at))
-        if (peak and is_part_of(last, peak)) or (at_restart and not (last.worst and last.worst.is_app_metric)):
-            return replace(_kill_answer(key, overview, kill, settings, missed.get(killed_at)), episode=last)
-        earlier = [("killed", f"before that, by {utc(killed_at)} UTC, {Episode.of_kill(kill).kills_in_words}")]
-    lines = [*earlier, *lines_of(last)]
-    return Answer(key, headline(last), lines, document_of(last)["cause"], remedy_for(last), last)
-
-
-def _peak_answer(key: Key, peak: MemoryPeak, episode: Episode | None) -> Answer:
-    """Explain a rescue. `episode` is the last one, which ended before the peak or was open during it."""
-    lines = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)]
-    if episode is not None and not coincides(episode, peak):
-        lines.append(("earlier", f"{how_long(episode)} from {utc(episode.since)} UTC: {cause_of(episode)}"))
-    elif episode is not None and not is_part_of(episode, peak):
-        lines.append(("also", f"{how_long(episode)}: {cause_of(episode)}"))
-    remedy = Remedy(
-        "see the limits that it would need without raises",
-        f"piriscale recommend --node {key[0]} --workload {key[1]}",
-    )
-    title = f"{key[1]} on {key[0]} {describe_peak(peak)}"
-    return Answer(key, title, [*lines, *advise(remedy)], Bottleneck.MEMORY_LIMIT, remedy, episode, peak)
-
-
-def _kill_answer(
-    key: Key,
-    overview: Overview | None,
-    kill: WorkloadHealth,
-    settings: Settings | None,
-    missed: MissedRaise | None,
-) -> Answer:
-    """Explain an OOM kill that belongs to no episode. Releases before 0.5.0 name its limit only in their text."""
-    episode = Episode.of_kill(kill, missed)
-    _note_remedies_taken(episode, overview, settings)
-    text = for_people(kill.attention) if kill.attention and not kill.oom_cause else episode.kills_in_words
-    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
-    done = [("done", raised)] if desired and (raised := next_run(episode, desired.memory_limit)) else []
-    lines = [("killed", text), ("cause", cause_of(episode)), *missed_raise_of(episode), *done, *advice_on(episode)]
-    return Answer(key, headline(episode), lines, document_of(episode)["cause"], remedy_for(episode))
+    return last
 
 
 def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: Settings | None) -> None:

@@ -76,7 +76,7 @@ function take(news) {
     }
     data.last = Math.max(data.last, ...news[part].at.slice(-1));
   }
-  Object.assign(data, { thresholds: news.thresholds, marks: news.marks, named: news.named, own: news.own, recommended: news.recommended });
+  Object.assign(data, { thresholds: news.thresholds, marks: news.marks, kills: news.kills, named: news.named, own: news.own, recommended: news.recommended });
   draw();
 }
 
@@ -177,7 +177,7 @@ function options(at, [, label, unit], alone) {
   };
 }
 
-/** A thin line where each scaling came into force, or else began; above, what it changed. */
+/** A thin line where each scaling came into force, or else began, and at each OOM kill; above, what happened. */
 function drawMarks(plot, colour, labelled) {
   const { ctx, bbox } = plot;
   const unit = devicePixelRatio;
@@ -187,8 +187,11 @@ function drawMarks(plot, colour, labelled) {
   ctx.font = `${11 * unit}px system-ui, "DejaVu Sans", sans-serif`;
   ctx.lineWidth = Math.max(1, unit);
   ctx.setLineDash([2 * unit, 3 * unit]);
-  for (const mark of [...(data?.marks ?? [])].reverse()) {
-    const x = plot.valToPos((mark.in_force ?? mark.began) / 1000, 'x', true);
+  const timeOf = (mark) => (mark.in_force ?? mark.began) / 1000;
+  // The last sample of a killed container is older than its kill.
+  const kills = (data?.kills ?? []).map(({ at, text }) => ({ began: Math.min(at, plot.scales.x.max * 1000), level: 'bad', change: text }));
+  for (const mark of [...(data?.marks ?? []), ...kills].sort((one, other) => timeOf(one) - timeOf(other))) {
+    const x = Math.round(plot.valToPos(timeOf(mark), 'x', true));
     if (x < bbox.left || x > bbox.left + bbox.width) continue;
     ctx.strokeStyle = ctx.fillStyle = colour(mark.level);
     ctx.beginPath();
@@ -243,7 +246,8 @@ function drawLegend() {
   }
   byId('chart-legend').replaceChildren(...items.map(([key, word, text]) => h('li', { class: key }, `${word} `, h('b', {}, text))));
   const when = at === undefined || !table?.[0][at] ? 'now' : clock(table[0][at] * 1000);
-  const summary = `${when}: ${items.map(([, word, text]) => `${word} ${text}`).join(', ')}`;
+  const kills = (data?.kills ?? []).map((kill) => `${kill.text} (${clock(kill.at)})`);
+  const summary = `${when}: ${[...items.map(([, word, text]) => `${word} ${text}`), ...kills].join(', ')}`;
   set(byId('chart'), 'aria-label', summary);
   set(byId('moment'), 'aria-valuetext', summary);
 }

@@ -1,0 +1,102 @@
+"""The answer of `why`: the cause in lines, beside what is so now. No I/O, and no ranking."""
+
+from components.common.measurement._memory_peaks import MemoryPeak
+from components.tools.episodes.causes import RECENT_KILL_MS, Cause, Facts, Subject, cause_of, coincides, is_part_of
+from components.tools.episodes.deployed import BY_HAND, Remedy, give_heap
+from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.explanation import (
+    advice_on,
+    advise,
+    cause_lines,
+    describe_cause,
+    headline,
+    how_long,
+    lines_of,
+    next_run,
+    utc,
+)
+from components.tools.episodes.peaks import describe_peak, lines_of_peak
+from components.tools.episodes.present import Answer, is_seen, notes_on_limits, present_answer
+from components.tools.episodes.remedies import against_leak, remedy_for
+from components.tools.overview.heaps import HeapCrash
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import Overview
+from components.tools.overview.words import listed
+from schemas.wording import for_people
+
+
+def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
+    """The answer for a cause. Without `overview`, nothing is known about the present."""
+    match cause.subject:
+        case Subject.CRASH if facts.crash and overview:
+            return _of_crash(key, facts.crash, cause.episode, overview, now_ms)
+        case Subject.PEAK if facts.peak:
+            found = _of_peak(key, facts.peak, cause)
+        case Subject.KILL if facts.kill:
+            found = _of_kill(key, facts.kill, cause, overview)
+        case Subject.EPISODE if cause.episode:
+            found = _of_episode(key, cause.episode, cause)
+        case _ if overview:
+            return present_answer(overview, key, now_ms)
+        case _:
+            return Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
+    if overview is not None:
+        _add_present(found, overview, now_ms)
+    if facts.leak and not cause.leak:
+        found.add_line("also", for_people(str(facts.leak)))
+    return found
+
+
+def _add_present(found: Answer, overview: Overview, now_ms: int) -> None:
+    key = found.key
+    present = present_answer(overview, key, now_ms)
+    now = present.headline.removeprefix(f"{key[1]} on {key[0]} ")
+    is_open = found.episode and found.episode.state is EpisodeState.OPEN and is_seen(overview, key, now_ms)
+    added = [] if is_open else [("now", listed(now, dict(present.lines).get("kernel")))]
+    after_kill = int(found.lines[0][0] == "killed")
+    found.lines[after_kill:after_kill] = added + notes_on_limits(overview, key)
+
+
+def _in_short(episode: Episode, *, dated: bool = True) -> str:
+    when = f" from {utc(episode.since)} UTC" if dated else ""
+    return f"{how_long(episode)}{when}: {describe_cause(episode, cause_of(episode))}"
+
+
+def _of_crash(key: Key, crash: HeapCrash, last: Episode | None, overview: Overview, now_ms: int) -> Answer:
+    remedy = give_heap(overview.measures.deployment_of(key) or BY_HAND, crash)
+    recent = last if last and now_ms - last.since <= RECENT_KILL_MS else None
+    lines = [("cause", crash.cause), *([("also", _in_short(recent))] if recent else ()), *advise(remedy)]
+    title = f"{key[1]} on {key[0]} crashed with exit code {crash.exit_code}"
+    return Answer(key, title, lines, "HEAP", remedy, recent)
+
+
+def _of_peak(key: Key, peak: MemoryPeak, cause: Cause) -> Answer:
+    lines, episode = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)], cause.episode
+    if episode is not None and not coincides(episode, peak):
+        lines.append(("earlier", _in_short(episode)))
+    elif episode is not None and not is_part_of(episode, peak):
+        lines.append(("also", _in_short(episode, dated=False)))
+    remedy = Remedy(
+        "see the limits that it would need without raises",
+        f"piriscale recommend --node {key[0]} --workload {key[1]}",
+    )
+    if cause.leak:
+        remedy = against_leak(key[1])
+        lines.append(("cause", for_people(str(cause.leak))))
+    title = f"{key[1]} on {key[0]} {describe_peak(peak)}"
+    return Answer(key, title, [*lines, *advise(remedy)], cause.bottleneck, remedy, episode, peak)
+
+
+def _of_kill(key: Key, kill: Episode, cause: Cause, overview: Overview | None) -> Answer:
+    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
+    done = [("done", raised)] if desired and (raised := next_run(kill, desired.memory_limit)) else []
+    lines = [("killed", kill.reported_as or kill.kills_in_words), *cause_lines(kill, cause, brief=True), *done]
+    remedy = remedy_for(kill, cause)
+    return Answer(key, headline(kill), [*lines, *advice_on(kill, cause)], cause.bottleneck, remedy, cause.episode)
+
+
+def _of_episode(key: Key, episode: Episode, cause: Cause) -> Answer:
+    lines = list(lines_of(episode, cause))
+    if kill := cause.earlier_kill:
+        lines.insert(0, ("killed", f"before that, by {utc(kill.since)} UTC, {kill.kills_in_words}"))
+    return Answer(key, headline(episode), lines, cause.bottleneck, remedy_for(episode, cause), episode)
