@@ -1,4 +1,4 @@
-"""Invariants 35 and 36, after the last fault: services have steady CPU loads that fit their node together."""
+"""Invariants 33 and 34, after the last fault: services have steady CPU loads that fit their node together."""
 
 from random import Random
 
@@ -7,8 +7,8 @@ from schemas.limits import Amount
 from tests.fixtures.instant import THROTTLED_US
 from tests.simulation.world import Violation
 
-NOT_LOWERED = "35 (no service is lowered below what it uses)"
-RESTS = "36 (the limits come to rest)"
+NOT_LOWERED = "33 (no service is lowered below what it uses)"
+RESTS = "34 (the limits come to rest)"
 SHARE = 0.4
 """In this share of the seeds that can have it, because it takes many steps."""
 STEP_S = 0.1

@@ -135,3 +135,12 @@ class TestRedisThatHasOutgrownItsLimit:
         board.reboot()
         found = board.play("redis.after_boot")
         assert found["has_its_data"] and not found["kills"], found["log"]
+
+
+def test_two_services_that_peak_together_share_the_processor_beside_a_job(board):
+    found = board.play("duet.play")
+    assert found["lowered_by_the_chain"] == 0, found["log"]
+    for service in found["services"]:
+        assert service["cpu_limit"] > service["needs"], found["log"]
+        assert service["late_s"] <= 1.5, found["log"]
+    assert found["job_limit"] == 100, found["log"]

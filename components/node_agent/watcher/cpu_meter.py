@@ -100,7 +100,11 @@ class CpuMeter:
         self._add(counters, now)
         if self._suspicion and now > self._suspicion.until:
             self._suspicion = None
-        if (held_us := counters.throttled_us - before.throttled_us) >= HELD_BACK_SHARE * self._period_s * 1e6:
+        if counters.throttled_us == before.throttled_us:
+            return self._suspicion is not None
+        since = max(now - self._period_s, self._held_at)  # one period's throttling can be reported in parts
+        earlier = next((one.counters for one in self._readings if since <= one.at < now), before)
+        if (held_us := counters.throttled_us - earlier.throttled_us) >= HELD_BACK_SHARE * self._period_s * 1e6:
             self._note_held_back(now)
             if now >= self._deaf_until:
                 used_us = (self._suspicion or before).used_us

@@ -89,12 +89,18 @@ class Stage(contextlib.ExitStack):
         options = (f"--memory={mib}m", f"--label={label}", *options)
         return self.enter_context(Service(self.folder / self._name(name), script or restarting(), options))
 
-    def main_process(self, name, mib, program):
+    def main_process(self, name, mib, program, *options, label=SERVICE):
         """Start a service whose only process is this Python program. Returns its name."""
         name, volume = self._name(name), f"--volume={self.folder}:/srv"
         (self.folder / f"{name}.py").write_text(program)
         _start(
-            name, f"exec {PYTHON} -uS /srv/{name}.py", *SHARED, volume, f"--memory={mib}m", f"--label={SERVICE}"
+            name,
+            f"exec {PYTHON} -uS /srv/{name}.py",
+            *SHARED,
+            volume,
+            f"--memory={mib}m",
+            f"--label={label}",
+            *options,
         )
         return name
 

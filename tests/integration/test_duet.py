@@ -1,0 +1,87 @@
+"""Services that peak together, with all components: only the watcher moves CPU between them."""
+
+import pytest
+
+from components.policy_manager.rules import instant as permit_rules
+from schemas.enums import CauseType
+from schemas.instant import InstantChange
+from schemas.performance import PerfEffect, PerfOutcome
+from schemas.scaling import ScalingAction, ScalingStatus
+from tests.integration.status import needs
+from tests.integration.test_instant import SERVICE, Services
+
+
+def duet(priorities=(100, 50), loads=(0.7, 0.55), *, threshold=False, job=None):
+    """Returns when both peaks have lasted for 6 s."""
+    car = Services()
+    car.add_job(**job or {})
+    services = []
+    for seed, (name, priority) in enumerate(zip("ab", priorities, strict=True)):
+        how = {"threshold_ms": 150 if threshold else None, "load": 0.06, "cost_s": 0.008, "seed": seed}
+        services.append(car.serve(name, labels=SERVICE | {"priority": str(priority)}, **how))
+        if not threshold:
+            services[-1].threshold_ms, services[-1].sample_s = 150, 1e9
+    for service, load in zip(services, loads, strict=True):
+        car.wait(3)
+        service.load = load
+    car.wait(6)
+    return car, services
+
+
+def lowered_by_chain(car):
+    return [
+        one for one in car.all(ScalingAction) if one.workload_id in "ab" and one.cause.for_workload in ("a", "b")
+    ]
+
+
+@pytest.mark.parametrize(
+    ("priorities", "job"), [((100, 50), {}), ((50, 100), {"class": "background"}), ((50, 50), {"priority": "50"})]
+)
+def test_both_are_in_time_and_the_limits_rest(priorities, job):
+    car, services = duet(priorities, job=job)
+    assert len({(car.cpu("a"), car.cpu("b")) for _ in car.run(4)}) == 1, car.history()
+    assert sum(one.late_s() for one in services) <= 0.5, car.history()
+    assert not lowered_by_chain(car)
+    assert not [one for one in car.all(ScalingAction) if one.workload_id in "ab" and one.target.cpu_limit]
+
+
+def test_the_first_raise_of_a_service_with_a_threshold_runs_the_whole_chain_and_all_is_reported():
+    car, services = duet(threshold=True)
+    assert sum(one.late_s() for one in services) <= 4
+    for service in services:
+        service.load = 0.06
+    car.wait(10)
+    for name in "ab":
+        (action,) = [
+            one
+            for one in car.all(ScalingAction, name)
+            if one.cause.type is CauseType.PERF and one.target.cpu_limit
+        ]
+        assert (action.action_id, "COMPLETED") in {(one.action_id, one.outcome) for one in car.all(PerfOutcome)}
+        assert car.all(PerfEffect, name)[0].helped
+        assert [one for one in car.all(ScalingStatus, name) if one.final][-1].actual.cpu_limit == car.cpu(name)
+    assert not [one for one in car.all(ScalingStatus) if one.final and one.outcome != "COMPLETED"]
+    assert all(one.startswith("job") for one in needs(car))
+
+
+@pytest.mark.parametrize("older_agent", [False, True])
+def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller(older_agent, monkeypatch):
+    if older_agent:
+        monkeypatch.setattr(permit_rules, "CpuBounds", lambda **_: None)
+    car, (_, high) = duet((50, 100), (0.95, 0.8))
+    car.wait(4)
+    assert car.cpu("b") > 800 and not high.late_s(car.seconds - 3), car.history()
+    taken = [one for one in car.all(InstantChange, "a") if one.in_use]
+    assert (bool(lowered_by_chain(car)), bool(taken)) == (older_agent, not older_agent)
+    assert car.plan("a").diagnoses[0].workloads[0] == "b"
+
+
+def test_the_chain_takes_from_a_service_that_the_watcher_may_not_lower():
+    car = Services()
+    how = {"threshold_ms": None, "threads": 2, "load": 0.06}
+    low = car.serve("low", labels=SERVICE | {"instant": "false"}, **how)
+    high = car.serve("high", labels=SERVICE | {"priority": "100"}, **how)
+    low.load = 2
+    car.until(lambda: car.cpu("low") == 1600, 10)
+    high.load = 0.8
+    car.until(lambda: car.cpu("high") > 800, 15)
