@@ -33,6 +33,13 @@ class Rule(NamedTuple):
 
 
 RULES = {
+    "usage-stays": Rule(
+        "a neighbour gives CPU that it uses, although all demands fit",
+        "node_agent/watcher/cpu_rule.py",
+        "unused",
+        "math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))",
+        "other.floor",
+    ),
     "owners-revision": Rule(
         "an account outlives the baseline that it was made for",
         "policy_manager/ownership/accounts.py",

@@ -2,6 +2,7 @@
 
 import json
 import time
+from pathlib import Path
 
 from tests.vm.guest.board import system
 from tests.vm.guest.board.system import CGROUPS, OURS, run, until
@@ -30,7 +31,7 @@ time.sleep(1000)
 
 def play(stage):
     """It leaves a threshold for the names that begin with "job" in the configuration."""
-    with open("/etc/piriscale/piriscale.toml", "a", encoding="utf-8") as file:
+    with Path("/etc/piriscale/piriscale.toml").open("a", encoding="utf-8") as file:
         file.write('\n[[monitoring.thresholds]]\nworkload = "job*"\n')
     run("systemctl", "restart", *OURS)
     job = stage.main_process("job", 32, "while True: pass", "--cpus=0.1", label="piriscale.priority=0")
