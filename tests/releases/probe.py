@@ -198,7 +198,7 @@ def main():
         "settings": lambda: settings(*argument),
         "labels": lambda: labels(argument),
         "rules": lambda: rules(*argument),
-        "played": lambda: of_the_tests("generated.node").play(argument),
+        "played": lambda: of_the_tests("generated.node").play(*argument),
         "readings": lambda: of_the_tests("reading").readings(argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)

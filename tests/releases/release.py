@@ -24,6 +24,8 @@ VERSIONS = {
     SEVENTH: "0.6.0",
     EIGHTH: "0.7.0",
 }
+FIXTURES = ("tests/fixtures/instant.py", "tests/fixtures/simulated.py")
+"""With these, a release's watcher runs on simulated containers."""
 
 
 @dataclass
@@ -65,9 +67,14 @@ class Release:
 OURS = Release("ours", ROOT)
 
 
+def has_watcher(name):
+    return name not in (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH)
+
+
 def install(commit, folder):
     """Unpack what the release's wheel holds, with the metadata by which it tells its version."""
     archive = ["git", "-C", str(ROOT), "archive", commit, "schemas", "broker", "components"]
+    archive += FIXTURES if has_watcher(commit) else ()
     try:
         packed = subprocess.run(archive, capture_output=True, check=False).stdout
     except FileNotFoundError:

@@ -3,14 +3,25 @@
 import pytest
 
 from tests.releases.generated.differences import ALLOWED, unexplained
-from tests.releases.generated.setups import draw, played
+from tests.releases.generated.lives import STORIES
+from tests.releases.generated.setups import FIRST_LIFE, draw, played
 from tests.releases.generated.sources import SOURCES
 from tests.releases.release import OURS, ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 SETUPS = [draw(seed) for seed in range(30)]
-FURTHER_SEEDS = [range(30, 45), range(45, 60)]
+LIVES = [draw(FIRST_LIFE + turn) for turn in range(len(STORIES))]
+FURTHER_SEEDS = [range(30, 45), range(45, 60), range(FIRST_LIFE + len(LIVES), FIRST_LIFE + 30)]
+
+BROKEN_BY_0_7_0 = [
+    ("restore_after_s=never", ("memory", "raised", "not raised")),
+    ("late before its peak", ("why.episode", True, False)),
+    ("a short job", ("scaling/status COMPLETED with more memory", True, False)),
+    ("a short job", ("piriscale_scaling_actions_total COMPLETED", True, False)),
+    ("a tight preallocation", ("memory", "not raised", "raised")),
+]
+"""The regressions that 0.7.0 is known to have: a trait of the setup, and how it differs from 0.6.0."""
 
 BROKEN_BY_0_4_0 = [
     ("on a full node", ("cpu", "raised", "raised too little")),
@@ -35,7 +46,7 @@ def releases(seventh, eighth):
 
 @pytest.fixture(scope="module")
 def released(releases):
-    return {version: played(release, SETUPS) for version, release in releases.items()}
+    return {version: played(release, SETUPS + LIVES, whole=True) for version, release in releases.items()}
 
 
 @pytest.fixture(scope="module")
@@ -48,8 +59,8 @@ def under_0_4_0(fifth):
     return played(fifth, SETUPS)
 
 
-def assert_only_allowed_differences(setups, released):
-    ours = played(OURS, setups)
+def assert_only_allowed_differences(setups, released, *, whole=True):
+    ours = played(OURS, setups, whole=whole)
     faults = [
         f"against {version}, {one}"
         for version, theirs in released.items()
@@ -59,20 +70,21 @@ def assert_only_allowed_differences(setups, released):
 
 
 def test_this_code_differs_from_the_last_two_releases_only_as_listed(released):
-    assert_only_allowed_differences(SETUPS, released)
+    assert_only_allowed_differences(SETUPS + LIVES, released)
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("seeds", FURTHER_SEEDS, ids=lambda seeds: f"from-{seeds.start}")
 def test_also_with_further_seeds(releases, seeds):
     setups = [draw(seed) for seed in seeds]
-    assert_only_allowed_differences(setups, {version: played(one, setups) for version, one in releases.items()})
+    released = {version: played(one, setups, whole=True) for version, one in releases.items()}
+    assert_only_allowed_differences(setups, released)
 
 
 @pytest.mark.extended
 def test_also_from_earlier_releases(under_0_3_0, under_0_4_0, sixth):
     released = {"0.3.0": under_0_3_0, "0.4.0": under_0_4_0, "0.5.0": played(sixth, SETUPS)}
-    assert_only_allowed_differences(SETUPS, released)
+    assert_only_allowed_differences(SETUPS, released, whole=False)
 
 
 @pytest.mark.extended
@@ -82,6 +94,16 @@ def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, under_0_4_0)
         (trait, change)
         for trait, change in BROKEN_BY_0_4_0
         if not any(one.has(trait) and one.change == change for one in found)
+    ]
+    assert missed == []
+
+
+def test_the_comparison_finds_each_regression_of_0_7_0(released):
+    found = unexplained("0.6.0", LIVES, released["0.6.0"], released["0.7.0"])
+    missed = [
+        (trait, change)
+        for trait, change in BROKEN_BY_0_7_0
+        if not any(one.anybody_has(trait) and one.change == change for one in found)
     ]
     assert missed == []
 

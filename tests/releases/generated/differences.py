@@ -7,7 +7,21 @@ release gave a wrong result, or a default has changed and the upgrade page names
 from collections.abc import Callable
 from dataclasses import dataclass
 
-ASPECTS = ("samples", "cpu", "status")
+from tests.releases.generated.lives import AFTER_THE_PEAK, LONG_AFTER, PEAK
+
+ASPECTS = ("samples", "cpu", "memory", "status", "page")
+SETTLED_S = 14
+FAILURES = {"scaling/status FAILED", "scaling/status INCONSISTENT"}
+"""The only signs that must not be new. Any other may be new, but must not be missing."""
+BY_CHANCE = (
+    "REJECTED",
+    "NOT_REQUIRED",
+    "FAILED",
+    "INCONSISTENT",
+    "piriscale_reconcile_attempts_total",
+    "status.instant",
+)
+"""No script can rely on signs that end like this. They depend on who has made a step, and at which moment."""
 
 
 @dataclass(frozen=True)
@@ -33,6 +47,10 @@ class Difference:
         return any({*traits} & {*one["traits"]} for one in self.setup["workloads"])
 
     @property
+    def is_after_a_memory_peak(self):
+        return self.phase >= PEAK and (self.has if self.workload else self.anybody_has)("a memory peak")
+
+    @property
     def had_a_peak(self):
         """Whether the workload needed more than its own limit in this phase or an earlier one."""
         return self.workload is not None and max(self.workload["needs"][: self.phase + 1]) > self.workload["cpu"]
@@ -55,25 +73,46 @@ def between(setup, theirs, ours):
             Difference(setup, one, phase, aspect, before[name], now[name])
             for one in setup["workloads"]
             for aspect in ASPECTS
-            if before[name := one["name"]][aspect] != now[name][aspect]
+            if before[name := one["name"]].get(aspect) != now[name].get(aspect)
         ]
         if before[""]["status"] != now[""]["status"] and not any(one.aspect == "status" for one in found):
             found.append(Difference(setup, None, phase, "status", before[""], now[""]))
         yield from found
+        for one in (*setup["workloads"], None):
+            was, seen = (side[one["name"] if one else ""] for side in (before, now))
+            for sign in _changed_signs(was, seen, is_settled=setup["phases"][phase]["seconds"] >= SETTLED_S):
+                had = sign in was["signs"]
+                yield Difference(setup, one, phase, sign, was | {sign: had}, seen | {sign: not had})
+
+
+def _changed_signs(before, now, *, is_settled):
+    """A sign is a kind of final message, a counter that has counted, or a JSON key that is not null.
+
+    Messages and counters add up, and may come some seconds late. So they are compared only after a long phase.
+    """
+    had, has = set(before.get("signs", ())), set(now.get("signs", ()))
+    lost = {
+        sign for sign in had - has if not sign.endswith(BY_CHANCE) and sign.rpartition(".")[0] not in had - has
+    }
+    if any(before.get(aspect) != now.get(aspect) for aspect in ("cpu", "memory")):
+        lost = {sign for sign in lost if not sign.startswith("status")}  # they follow from that difference
+    changed = lost | (has - had) & FAILURES
+    return sorted(sign for sign in changed if is_settled or sign.startswith(("status", "why")))
 
 
 @dataclass(frozen=True)
 class Allowed:
     release: str
     why: str
-    changes: set
-    """Each is an aspect, its value under the release, and its value now."""
+    changes: set | None
+    """Each is an aspect, its value under the release, and its value now. None: any."""
     where: Callable[[Difference], bool]
     key: str = ""
     """For a changed default: the line of the configuration that brings the earlier one back."""
 
     def covers(self, release, difference):
-        return release == self.release and difference.change in self.changes and self.where(difference)
+        is_named = self.changes is None or difference.change in self.changes
+        return release == self.release and is_named and self.where(difference)
 
 
 def corrected(release, why, changes, *traits, where=lambda _: True):
@@ -86,6 +125,12 @@ def changed_default(release, why, key, changes, where):
     return Allowed(release, why, changes, lambda one: not one.has(trait) and where(one), key)
 
 
+def missing(*signs):
+    return {(sign, True, False) for sign in signs}
+
+
+RETURNED = {("memory", "raised", "not raised")}
+PREALLOCATED = {("memory", "lacks preallocation", "preallocated")}
 SAMPLED = {("samples", False, True)}
 RAISED = {("cpu", "not raised", "raised"), ("cpu", "not raised", "raised too little")}
 RAISED_ENOUGH = {("cpu", "not raised", "raised"), ("cpu", "raised too little", "raised")}
@@ -194,6 +239,73 @@ ALLOWED = [
         "an HTTPS probe whose first handshake stalls",
     ),
     corrected("0.4.0", "`status` failed for a job that is throttled on purpose.", NOW_WELL, "a job"),
+    changed_default(
+        "0.6.0",
+        "The watcher raises a memory limit before the growth causes an event, an episode and a verdict.",
+        "instant = false",
+        missing(
+            *(
+                "perf/effect helped=True",
+                "perf/effect helped=False",
+                "why",
+                "why.episode",
+                "why.cause",
+                "why.remedy",
+            ),
+            *("piriscale_perf_events_total", "piriscale_perf_outcomes_total COMPLETED"),
+            *("piriscale_policy_decisions_total", "piriscale_scaling_effects_total"),
+        ),
+        lambda one: one.is_after_a_memory_peak and not one.anybody_has("late before its peak"),
+    ),
+    changed_default(
+        "0.6.0",
+        "A memory limit returns all the way to its baseline, although a higher peak is known.",
+        'restore_after_s = "never"',
+        RETURNED,
+        lambda one: one.is_after_a_memory_peak and one.phase == LONG_AFTER,
+    ),
+    changed_default(
+        "0.6.0",
+        "A new run gets only as much of a raise as the last one needed, so there is nothing to restore.",
+        'restore_after_s = "never"',
+        RETURNED | missing("piriscale_drift_total"),
+        lambda one: (
+            one.anybody_has("a restart") and not one.anybody_has("restore_after_s=never") and one.phase > PEAK
+        ),
+    ),
+    Allowed(
+        "0.6.0",
+        "A word for people has changed, and 0.7.0 has released the new one.",
+        {("page", "SYNCHRONIZED, running", "SYNCHRONIZED, watched")},
+        lambda one: one.has("a job"),
+    ),
+    Allowed(
+        "0.6.0",
+        "It kept memory free for a neighbour's next raise, instead of preallocating it.",
+        PREALLOCATED,
+        lambda one: one.has("preallocation"),
+    ),
+    *(
+        Allowed(
+            release,
+            "A neighbour kept the memory of a preallocation long after its peak.",
+            PREALLOCATED | RETURNED,
+            lambda one: one.anybody_has("a tight preallocation") and one.phase >= AFTER_THE_PEAK,
+        )
+        for release in ("0.6.0", "0.7.0")
+    ),
+    corrected(
+        "0.7.0",
+        "A restart ended a raise that should never return.",
+        {("memory", "not raised", "raised")},
+        "restore_after_s=never",
+    ),
+    Allowed(
+        "0.7.0",
+        "A member of a pod was killed, although another member did not use its preallocation.",
+        None,
+        lambda one: one.anybody_has("a tight preallocation in a pod") and one.phase >= PEAK,
+    ),
 ]
 
 

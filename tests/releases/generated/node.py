@@ -46,7 +46,6 @@ COMPONENTS = (*WITH_DATABASES, "monitoring_server", "metrics_adapter", "node_age
 STEP_S, LONG_STEP_S = 0.25, 1.0
 SETTLED_S = 15
 """So long after a change of the load, the clock goes on in long steps."""
-MEMORY = 256
 IN_MEMORY = "/dev/shm"  # noqa: S108 - a private folder is made there, so that no commit waits for a disk
 
 
@@ -59,17 +58,36 @@ class Workload:
 
     def __init__(self, drawn, runtime):
         self.drawn, self.name = drawn, drawn["name"]
-        limits = Limits(cpu_limit=drawn["cpu"], memory_limit=MEMORY)
-        container = runtime.add(self.name, limits, Amount(cpu=drawn["needs"][0], memory=MEMORY // 4))
-        labels = {f"piriscale.{name}": value for name, value in drawn["labels"].items()}
-        self.member = runtime._members[container.id]
-        self.member.container = replace(container, labels=labels, address="127.0.0.1")
         self.server = NETWORK.servers[drawn["server"]["port"]] = Server(**drawn["server"])
         self._runtime = runtime
+        self.create()
+
+    def create(self):
+        drawn = self.drawn
+        limits = Limits(cpu_limit=drawn["cpu"], memory_limit=drawn["memory"])
+        container = self._runtime.add(self.name, limits, Amount(cpu=drawn["needs"][0], memory=drawn["uses"][0]))
+        labels = {f"piriscale.{name}": value for name, value in drawn["labels"].items()}
+        self._id = container.id
+        self.member.container = replace(container, labels=labels, address="127.0.0.1")
+
+    @property
+    def member(self):
+        return self._runtime._members.get(self._id)
+
+    @property
+    def runs(self):
+        return self.member is not None and self.member.container.alive
+
+    @property
+    def used(self):
+        return self.member.usage.memory
 
     def need(self, cpu):
         self._runtime.read(self.member.container)  # counts the CPU time so far
-        self.member.usage = Amount(cpu=cpu, memory=self.member.usage.memory)
+        self.member.usage = Amount(cpu=cpu, memory=self.used)
+
+    def use(self, mib):
+        self.member.usage = Amount(cpu=self.member.usage.cpu, memory=mib)
 
     def work(self, seconds):
         self.server.starved = self.member.usage.cpu > self.member.limits.cpu_limit
@@ -86,16 +104,18 @@ class Workload:
         return []
 
     def cpu(self):
+        if not self.runs:
+            return "ended"
         limit, need, own = self.member.limits.cpu_limit, self.member.usage.cpu, self.drawn["cpu"]
         return "not raised" if limit <= own else "raised too little" if limit < need else "raised"
 
 
 class Node:
     def __init__(self, setup, folder):
-        sections = setup["file"] | {name: {"database": str(folder / name)} for name in WITH_DATABASES}
+        sections = setup["file"] | {name: {"database": str(folder / f"{name}.sqlite3")} for name in WITH_DATABASES}
         sections["node_agent"] = {"node": NODE, "runtime": "simulated", "state_dir": str(folder / "agent")}
         self.settings = Settings.model_validate(sections)
-        runtime = simulated.SimulatedRuntime(Amount(cpu=setup["cpu"], memory=16_384))
+        runtime = self.runtime = self._make_runtime(Amount(cpu=setup["cpu"], memory=setup["memory"]))
         simulated.populated = lambda *_: runtime
         self.workloads = [Workload(one, runtime) for one in setup["workloads"]]
         self.components = [import_module(f"components.{name}").build(self.settings, print) for name in COMPONENTS]
@@ -107,20 +127,37 @@ class Node:
             status.doubts = "; ".join(self.settings.warnings) or None
             self.carry(component, [*component.start(now()), *component.connected(now()), status.now()])
 
+    def close(self):
+        for component in self.components:
+            component.close()
+
+    def _make_runtime(self, total):
+        return simulated.SimulatedRuntime(total)
+
     def play(self, number, phase):
         """What people see of each workload at the end of a phase. The name "" stands for the whole system."""
         self.sampled.clear()
-        for one in self.workloads:
-            one.need(one.drawn["needs"][number])
-        if "mode" in phase:
-            self.carry(None, [VehicleMode(mode=phase["mode"])])
         began = CLOCK.seconds
+        self._begin(number, phase)
         while (passed := CLOCK.seconds - began) < phase["seconds"]:
             self._step(STEP_S if passed < SETTLED_S else LONG_STEP_S)
         overview = Overview()
         for retained, messages in ((True, self.retained), (False, self.latest)):
             for topic in sorted(messages):
                 overview.update(messages[topic], now().epoch_ms, retained=retained)
+        return self._seen(overview)
+
+    def _begin(self, number, phase):
+        for one in self._running:
+            one.need(one.drawn["needs"][number])
+        if "mode" in phase:
+            self.carry(None, [VehicleMode(mode=phase["mode"])])
+
+    @property
+    def _running(self):
+        return [one for one in self.workloads if one.runs]
+
+    def _seen(self, overview):
         seen = {"": self._status(overview, None)}
         for one in self.workloads:
             seen[one.name] = {"samples": one.name in self.sampled, "cpu": one.cpu()}
@@ -135,7 +172,7 @@ class Node:
         return {"status": 0 if well else 1, "text": [line.strip() for line in lines[1:] if line.startswith("  ")]}
 
     def _step(self, seconds):
-        for one in self.workloads:
+        for one in self._running:
             one.work(seconds)
         end = CLOCK.seconds + seconds
         while self._returning and self._returning[0][0] <= end:
@@ -143,7 +180,7 @@ class Node:
             CLOCK.seconds = max(at, CLOCK.seconds)
             self.carry(component, component.handle(result, now()))
         CLOCK.seconds = max(end, CLOCK.seconds)
-        self.carry(None, [message for one in self.workloads for message in one.published()])
+        self.carry(None, [message for one in self._running for message in one.published()])
         for component, status in zip(self.components, self.statuses, strict=True):
             self.carry(component, component.tick(now()))
             status.report("problem", component.problem)
@@ -182,10 +219,12 @@ class Node:
         if isinstance(output, Cleared):
             frame = clear(output)
             self.retained.pop(frame.topic, None)
+            self._published(frame, output)
             return frame.topic, decode(frame.topic, frame.payload)
         stamps = {"id": output.id or f"id-{next(self._numbers)}", "ts": output.ts or now().epoch_ms}
         frame = encode(output.model_copy(update=stamps))
         heard = decode(frame.topic, frame.payload)
+        self._published(frame, heard)
         if frame.retain:
             self.retained[frame.topic] = heard
         elif isinstance(heard, ContainerMetrics | NodeMetrics | DeadLetter):
@@ -194,9 +233,13 @@ class Node:
             self.sampled.add(heard.workload_id)
         return frame.topic, heard
 
+    def _published(self, frame, message):
+        """A subclass can follow all messages here."""
 
-def play(setups):
-    """For each setup, what is seen at the end of each phase."""
+
+def play(setups, whole):
+    """For each setup, what is seen at the end of each phase. `whole`: with the watcher and the history."""
+    kind = import_module("tests.releases.generated.whole_node").WholeNode if whole else Node
     logging.disable(logging.WARNING)
     in_memory = IN_MEMORY if os.access(IN_MEMORY, os.W_OK) else None
     seen = []
@@ -204,8 +247,7 @@ def play(setups):
         CLOCK.seconds = 1000.0
         NETWORK.servers.clear()
         with tempfile.TemporaryDirectory(dir=in_memory) as folder:
-            node = Node(setup, Path(folder))
+            node = kind(setup, Path(folder))
             seen.append([node.play(number, phase) for number, phase in enumerate(setup["phases"])])
-            for component in node.components:
-                component.close()
+            node.close()
     return seen

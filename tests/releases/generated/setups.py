@@ -2,47 +2,59 @@
 
 Two of three seeds give a node with room for all, whose containers have every kind of source. The third gives a
 full node, whose containers publish their own samples and compete for CPU. What one container gets depends on
-the others only there.
+the others only there. The seeds from `FIRST_LIFE` on give the setups of `lives.py` instead.
 """
 
 import random
 from dataclasses import asdict
 
+from tests.releases.generated.lives import RESERVED_MIB, life
 from tests.releases.generated.sources import IDLE, SOURCES, Workload, own_samples
 from tests.releases.release import FOURTH
 
 PEAK_S, CALM_S, LONG_CALM_S = 9, 14, 200
 FIRST_PORT = 8000
+FIRST_LIFE = 1000
 KINDS_IN_TURN = 2
 """So many containers of each node with room take the next kinds of source, so that a few seeds have them all."""
 
 
 def draw(seed):
     rng = random.Random(seed)
-    cpu, phases, workloads = (
-        _full_node(rng, seed // 3) if seed % 3 == 2 else _node_with_room(rng, seed - seed // 3)
-    )
+    cpu, memory, file = 4000, 16_384, {}
+    if seed >= FIRST_LIFE:
+        memory, phases, workloads = life(rng, seed - FIRST_LIFE)
+        file["resource_manager"] = {"reserved": {"memory": RESERVED_MIB}}
+    elif seed % 3 == 2:
+        cpu, phases, workloads = _full_node(rng, seed // 3)
+    else:
+        cpu, phases, workloads = _node_with_room(rng, seed - seed // 3)
 
     def entries(kind):
         return [{"workload": one.name, **entry} for one in workloads for entry in getattr(one, kind)]
 
-    file = {"source": entries("sources"), "policy": entries("policies")}
+    file |= {"source": entries("sources"), "policy": entries("policies")}
     file["monitoring"] = {"thresholds": entries("thresholds")}
     has_classes = any(trait.startswith("class=") for one in workloads for trait in one.traits)
     return {
         "seed": seed,
         "has_classes": has_classes,
         "cpu": cpu,
+        "memory": memory,
         "file": file,
         "phases": phases,
         "workloads": list(map(asdict, workloads)),
     }
 
 
-def played(release, setups):
-    """What a release shows at the end of each phase, by seed. Setups that are newer than it are left out."""
+def played(release, setups, *, whole=False):
+    """What a release shows at the end of each phase, by seed. Setups that are newer than it are left out.
+
+    A `whole` node has the watcher and the history, which needs 0.6.0 or a later release.
+    """
     known = [one for one in setups if release.name != FOURTH or not one["has_classes"]]
-    return dict(zip((one["seed"] for one in known), release.probe("played", known, timeout_s=600), strict=True))
+    runs = release.probe("played", [known, whole], timeout_s=600)
+    return dict(zip((one["seed"] for one in known), runs, strict=True))
 
 
 def _workload(number, cpu):

@@ -16,6 +16,14 @@ class Workload:
     server: dict
     needs: list = field(default_factory=list)
     """The millicores that it needs in each phase."""
+    memory: int = 256
+    uses: list = field(default_factory=lambda: [64] * 5)
+    """The MiB that it uses in each phase. They grow by `mib_s`, and drop at once."""
+    mib_s: int = 0
+    events: dict = field(default_factory=dict)
+    """By phase, what is done to it at the beginning: "restart", "re-creation", "stop" or "remove"."""
+    pod: dict = field(default_factory=dict)
+    """The limits of its pod. A setup has at most one pod."""
     labels: dict = field(default_factory=dict)
     publishes: str = ""
     """What it publishes itself: "samples", or the name of a JSON key on a topic of its own."""
