@@ -9,7 +9,7 @@ from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl
-from tests.integration.marks import both_ways, without_instant
+from tests.integration.marks import both_ways, only_without_instant
 from tests.integration.vehicle import NODE
 
 APP = {"latency_ms": "300"}
@@ -218,7 +218,7 @@ def test_the_bound_on_memory_can_be_set(node, policy, most):
     assert leak(node(policy=[policy]), 20).memory("job") == most
 
 
-@without_instant
+@only_without_instant("Usage below seven eighths of the limit gets no raise, and a raise has no trial.")
 def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
     vehicle = node()
     vehicle.add("app", 200, 100, needs=10, **APP)
@@ -232,16 +232,20 @@ def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
     assert [one.helped for one in vehicle.all(PerfEffect)] == [False]
 
 
-@without_instant
-def test_memory_never_falls_below_what_a_start_took(node):
-    vehicle = node(policy=[{"restore_after_s": 5}])
+@pytest.mark.parametrize(
+    ("policy", "kept"),
+    [({}, 64), ({"restore_after_s": "never"}, 256), ({"instant": False}, 183 + 32)],
+    ids=["the watcher follows the next peak", "never", "without instant raises"],
+)
+def test_what_stays_of_the_memory_that_a_start_took(node, policy, kept):
+    vehicle = node(policy=[{"restore_after_s": 5} | policy])
     vehicle.add("job", 100, 64, needs=10)
     vehicle.wait(2)
     for _ in vehicle.run(10):
         vehicle.need("job", memory=min(vehicle.needs["job"].memory + 1, 183))
     vehicle.need("job", memory=20)
     vehicle.wait(200)
-    assert vehicle.memory("job") == 183 + 32
+    assert vehicle.memory("job") == kept
 
 
 def test_a_job_that_was_killed_for_lack_of_memory_has_more_at_its_next_run(node):
@@ -278,14 +282,14 @@ def test_memory_does_not_return_to_a_limit_that_killed(node):
     assert vehicle.changes("job", "memory_limit") == [128, 64 + 32]
 
 
-@without_instant
-def test_a_slow_leak_gets_one_trial_and_is_then_told_as_a_leak(node):
+@both_ways
+def test_a_slow_leak_gets_at_most_one_trial_and_is_then_told_as_a_leak(node, instant):
     vehicle = node()
     vehicle.add("app", 200, 256, needs=10, **APP)
     began = vehicle.seconds
     for _ in vehicle.run(420, 0.5):
         vehicle.need("app", memory=190 + int(vehicle.seconds - began))
-    assert sum("needless" in one.cause.message for one in vehicle.all(ScalingAction)) == 1
+    assert sum("needless" in one.cause.message for one in vehicle.all(ScalingAction)) == (not instant)
     assert "likely a memory leak" in vehicle.plan("app").attention
 
 
@@ -301,15 +305,15 @@ def test_a_new_container_does_not_get_the_cpu_that_its_predecessor_waited_for(no
     assert vehicle.cpu("app") == 200
 
 
-@without_instant
-def test_a_needless_memory_raise_ends_no_boost_and_neither_is_recommended_as_a_cure(node):
+@both_ways
+def test_a_needless_memory_raise_ends_no_boost_and_neither_is_recommended_as_a_cure(node, instant):
     vehicle = node(policy=[{"startup": {"cpu": "1500m", "for_s": 30}}])
     vehicle.add("job", 100, 100, needs=10)
     vehicle.wait(2)
     for _ in vehicle.run(2):
         vehicle.need("job", memory=min(vehicle.needs["job"].memory + 2, 85))
     vehicle.wait(15)
-    assert (vehicle.changes("job", "memory_limit"), vehicle.cpu("job")) == ([200, 100], 1500)
+    assert (vehicle.changes("job", "memory_limit"), vehicle.cpu("job")) == ([] if instant else [200, 100], 1500)
     vehicle.wait(60)
     assert "cured" not in vehicle.retained[f"scaling/recommendation/{NODE}/job"].message
 

@@ -7,7 +7,7 @@ import pytest
 
 from schemas.limits import Limits
 from schemas.node import Parent
-from schemas.scaling import ScalingStatus
+from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.test_next_start import SERVICE, Node
 
 JOB = {"piriscale.class": "background"}
@@ -116,12 +116,27 @@ def beside_a_preallocation(node, labels):
 )
 def test_a_preallocation_is_back_soon_after_a_neighbours_peak(boot, labels, sections):
     node = beside_a_preallocation(boot(memory=320, **sections), labels)
-    for _ in range(3):
+    for within_s in (3, 6):
         assert node.fill("app", 170)
         assert min(node.memory("app") for _ in node.run(8)) > 170, "memory in use stays"
         node.fill("app", 10)
-        node.until(lambda: node.memory("ready") == 256, 3)
+        node.until(lambda: node.memory("ready") == 256, within_s)
         node.wait(10)
+
+
+def test_a_neighbour_whose_peaks_keep_coming_soon_keeps_its_raise(boot):
+    """During each call to Podman for the preallocation, a peak would find no memory."""
+    node = beside_a_preallocation(boot(memory=320), SERVICE)
+    for number in range(8):
+        calls = len(node.all(ScalingAction))
+        assert node.fill("app", 170)
+        node.fill("app", 10)
+        node.wait(6)
+        assert (len(node.all(ScalingAction)) > calls) == (number < 2)
+    node.idle(700)
+    assert node.fill("app", 170)
+    node.fill("app", 10)
+    node.until(lambda: node.memory("ready") == 256, 3)
 
 
 def test_also_where_the_limit_of_their_pod_is_the_bound(boot):

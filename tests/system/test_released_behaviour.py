@@ -84,6 +84,7 @@ def test_a_job_that_ends_soon_after_its_raise_has_one_counted_final_status(syste
 def test_a_preallocation_is_back_soon_after_a_neighbours_peak(system, start):
     neighbour, ready = start("neighbour", 170), start("ready", 1, {"piriscale.preallocate": "memory"})
     eventually(lambda: ready.memory == 256 << 20, "it has its preallocation")
+    eventually(lambda: finals(system, ready.name), "the call to Podman has ended, so it can give")
     began = time.monotonic()
     peak(system, neighbour)
     eventually(lambda: ready.memory < 200 << 20, "the neighbour has taken it")

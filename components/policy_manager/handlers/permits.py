@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from operator import is_
 from typing import Final
 
+from components.policy_manager.allocation import displacement
 from components.policy_manager.allocation.claims import comes_second
-from components.policy_manager.allocation.displacement import displacing
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
@@ -35,9 +35,9 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
         one for one, cpus in pinned.items() if any(cpus & pinned[other] for other in pinned if other is not one)
     }
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
-    early = displacing(plans)
+    early = displacement.return_times(node.workloads.values(), plans, at)
     found = (
-        (one, instant.returning_early(bounds) if one in early else bounds)
+        (one, displacement.returning_after(bounds, early.get(one)))
         for one in watched
         if (bounds := _bounds(state, node, one, at, shares_cpus=one in sharing))
     )

@@ -38,6 +38,17 @@ class Permitted(NamedTuple):
     bounds: InstantBounds | None
 
 
+class Displacement(NamedTuple):
+    """When a workload's memory raise last held what a preallocation lacked."""
+
+    at: float
+    limit: int
+    """Its memory limit at the last look; 0: it has given the memory back since."""
+    has_returned: bool = False
+    relapses: int = 0
+    """How often it has needed that memory again after returning it."""
+
+
 @dataclass(eq=False)
 class Workload:
     """One workload: its stored record and open actions, and what other components report about it."""
@@ -52,6 +63,7 @@ class Workload:
     watches_memory: bool = False
     """Whether memory that grows towards the limit causes an event."""
     permitted: Permitted | None = None
+    displacement: Displacement | None = None
     judged_by_throttling: bool = False
     """Whether it has the class `service`, and no threshold on a metric of its own."""
     declared_service: bool = False
