@@ -18,9 +18,6 @@ from schemas.instant import CpuBounds, InstantBounds, MemoryBounds
 from schemas.limits import KINDS, Limits
 from schemas.units import LARGEST_QUANTITY
 
-EARLY_RETURN_S: Final = 0.5
-"""An unused raise steps back after this long while a preallocation lacks its memory."""
-
 _WHY: Final = {
     CPU_LIMIT: "it was throttled, and was raised instantly",
     MEMORY_LIMIT: "its memory grew, and was raised instantly",
@@ -100,13 +97,6 @@ def _memory_bounds(facts: Facts) -> MemoryBounds:
         floor=min(memory_floor(facts), LARGEST_QUANTITY) if facts.policy.reclaim else None,
         restore_after_s=None if stays else facts.policy.restore_after_s,
     )
-
-
-def returning_early(usual: InstantBounds) -> InstantBounds:
-    """The bounds of a workload whose memory raise must step back as soon as it is unused."""
-    if usual.memory is None:
-        return usual
-    return usual.model_copy(update={"memory": usual.memory.model_copy(update={"restore_after_s": EARLY_RETURN_S})})
 
 
 def _may_move_cpu(facts: Facts) -> bool:
