@@ -1,5 +1,8 @@
 """A fleet at work in a real browser: storms, a broker that is killed, and nothing that jumps while it is read."""
 
+import re
+import time
+
 import pytest
 from playwright.sync_api import Browser, expect
 
@@ -15,7 +18,7 @@ from schemas.limits import Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics
 from schemas.operations import ComponentStatus
-from schemas.performance import Indicator, PerfDegraded, PerfState
+from schemas.performance import Indicator, OomKill, PerfDegraded, PerfState, WorkloadHealth
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from schemas.topics import Role
 from tests.cli.fleet import use
@@ -149,6 +152,26 @@ def test_stopped_and_node_lost_have_words_of_their_own(browser: Browser) -> None
             expect(one.page.locator("#workload-list .pill")).to_have_text("stopped")
             site.say(agent("hpc-1").model_copy(update={"state": ConnectionState.LOST}))
             expect(one.page.locator("#workload-list .pill")).to_have_text("node lost", timeout=3000)
+
+
+def test_each_kill_is_a_mark_in_the_chart(browser: Browser) -> None:
+    with serving() as site:
+        site.say(agent("hpc-1"), state("cam"))
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
+            while not one.page.locator("#chart canvas").count():
+                site.say(use("hpc-1", cam=1500))
+                one.page.wait_for_timeout(200)
+            one.page.evaluate(
+                """() => { const draw = CanvasRenderingContext2D.prototype.fillText; window.drawn = [];
+                CanvasRenderingContext2D.prototype.fillText = function (...all) {
+                    window.drawn.push(all[0]); draw.apply(this, all); }; }"""
+            )
+            kills = (OomKill(at=(now_ms := time.time_ns() // 10**6), limit=256),)
+            site.say(WorkloadHealth(node="hpc-1", workload_id="cam", oom_kills=1, killed_at=now_ms, kills=kills))
+            expect(one.page.locator("#chart")).to_have_attribute("aria-label", re.compile("killed at 256 MiB"))
+            while "killed at 256 MiB" not in one.page.evaluate("window.drawn"):
+                assert time.time() * 1000 < now_ms + 30_000, "the mark is not drawn"
+                one.page.wait_for_timeout(200)
 
 
 def test_without_samples_of_latency_there_is_no_empty_axis(browser: Browser) -> None:

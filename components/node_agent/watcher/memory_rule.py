@@ -15,6 +15,7 @@ The permit has each container's floor and maximum. `Pool` carries out rule 3, an
 
 import math
 from collections import deque
+from itertools import pairwise
 from typing import Final
 
 from components.node_agent.watcher.plan import Growth, Memory, Need
@@ -28,6 +29,7 @@ RECENT_S: Final = 0.1
 """The margin follows the fastest growth within this time. A throttled program pauses for up to one CPU period."""
 GROWN_SHARE, GROWN_MIB = 0.02, 4
 """Usage has grown when it exceeds an earlier level by this share of the limit, or by this amount."""
+STEPS_MAX: Final = 16
 HIGHEST_S: Final = 5.0
 """The highest usage is remembered for this long. Usage that drops and returns to it cannot outgrow the limit."""
 STEADY_S: Final = 0.5
@@ -57,6 +59,8 @@ class MemoryRule:
         """The lowest usage since the limit last decreased."""
         self._rates: deque[tuple[float, float]] = deque()
         """The time and the growth in MiB/s of each recent reading that showed any."""
+        self._steps: deque[tuple[float, float]] = deque(maxlen=STEPS_MAX)
+        """The time and the usage of the readings that show its last `GROWN_MIB` of growth."""
         self._highs: deque[tuple[float, float]] = deque()
         """The time and the usage of the recent new highs. The first is the level from which they rose."""
         self._needed_at = -math.inf
@@ -78,7 +82,9 @@ class MemoryRule:
             return None
         needed = math.ceil(self.used + 2 * self._margin) if self.used + self._margin > self.limit else self.limit
         return Need(
-            wanted, min(needed, wanted), {"used_memory": math.ceil(self.used), "growth_mib_s": round(rate)}
+            wanted,
+            min(needed, wanted),
+            {"used_memory": math.ceil(self.used), "growth_mib_s": round(self._sustained_rate)},
         )
 
     def step_back(self, floor: int, factor: float, after_s: float) -> int | None:
@@ -125,6 +131,7 @@ class MemoryRule:
             self._rates.popleft()
         if used > before[1]:
             self._rates.append((now, (used - before[1]) / (now - before[0])))
+            self._note_step(used, used - before[1], now)
         if not self._highs or now - self._highs[-1][0] > HIGHEST_S:
             self._highs = deque([before])
         if not self._has_grown(self._highs[-1][1]):
@@ -145,6 +152,21 @@ class MemoryRule:
     @property
     def _rate(self) -> float:
         return max((rate for at, rate in self._rates if self._at - at <= RECENT_S), default=0.0)
+
+    def _note_step(self, used: float, step: float, now: float) -> None:
+        while self._steps and (step >= GROWN_MIB or self._steps[-1][1] >= used):
+            self._steps.pop()
+        self._steps.append((now, used))
+        while len(self._steps) > 2 and used - self._steps[1][1] >= GROWN_MIB:
+            self._steps.popleft()
+
+    @property
+    def _sustained_rate(self) -> float:
+        """The growth that is reported. A leak of 1 MiB a second takes that MiB within a single reading."""
+        rates = [
+            (used - before) / (at - then) for (then, before), (at, used) in pairwise(self._steps) if at > then
+        ]
+        return min(self._rate, sorted(rates)[(len(rates) - 1) // 2]) if rates else self._rate
 
     def _has_grown(self, level: float) -> bool:
         return self.used >= level + min(GROWN_SHARE * self.limit, GROWN_MIB)

@@ -27,6 +27,14 @@ def test_slow_growth_is_raised_only_within_an_eighth_of_the_limit():
     ]
 
 
+def test_a_leak_in_small_steps_is_reported_with_its_sustained_rate():
+    node = Node()
+    cgroup = node.add("app")
+    for cgroup.used in range(45, 59):
+        node.run(1)
+    assert [one["growth_mib_s"] for one in node.reports] == [1]
+
+
 def test_a_leak_ends_at_its_maximum():
     node = Node()
     node.add("leak")
