@@ -7,14 +7,10 @@ from tests.requirements import require
 from tests.vm.board import booted
 from tests.vm.fleet import can_build
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
-ROWS = [
-    ("run", "root"),
-    *((name, "root") for name, way in WAYS.items() if way.needs_systemd),
-    *((name, "rootless") for name in ("limited-pod", "scale-unit")),
-]
-"""The rootless rows must stay last, because the user's piriscale replaces that of root."""
+AS_ROOT = ["run", *(name for name, way in WAYS.items() if way.needs_systemd)]
+ROOTLESS = ["limited-pod", "scale-unit"]
 
 
 @pytest.fixture(scope="module")
@@ -25,13 +21,20 @@ def board(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
+def root(board):
+    return board.play("deployments.deploy", ways=AS_ROOT, rootless=False)
+
+
+@pytest.fixture(scope="module")
 def rootless(board):
+    """It must come last, because the user's piriscale replaces that of root."""
     board.play("deployments.hand_over_to_user")
+    return board.play("deployments.deploy", ways=ROOTLESS, rootless=True)
 
 
-@pytest.mark.parametrize(("way", "user"), ROWS)
-def test_a_peak_that_fits_is_served_and_any_other_is_explained_by_its_bound(board, request, way, user):
-    if user == "rootless":
-        request.getfixturevalue("rootless")
-    played = board.play("deployments.deploy", way=way, rootless=user == "rootless")
-    assert played["found"] == expected(way), played["log"]
+@pytest.mark.parametrize(
+    ("user", "way"), [*(("root", way) for way in AS_ROOT), *(("rootless", way) for way in ROOTLESS)]
+)
+def test_a_peak_that_fits_is_served_and_any_other_is_explained_by_its_bound(request, user, way):
+    played = request.getfixturevalue(user)
+    assert played["found"][way] == expected(way), played["log"]

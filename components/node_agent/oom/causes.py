@@ -9,6 +9,7 @@ import os
 import re
 import select
 import time
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from itertools import islice
 from pathlib import Path
@@ -227,10 +228,17 @@ class Machine:
         self.kills = next((int(value) for name, value in counters if name == "oom_kill"), None)
         return self.kills
 
-    def witness(self, container: Container) -> Witness | None:
-        """A witness of the container's present run; None: it is over, or has no cgroup."""
+    def witness(
+        self, container: Container, has_scaled_unit: Callable[[Container], bool] = lambda _container: False
+    ) -> Witness | None:
+        """A witness of the container's present run; None: it is over, or has no cgroup.
+
+        The limit of a scaled unit is the workload's own, like that of a scope.
+        """
         with suppress(ContainerRuntimeError, OSError, ValueError):
             if (levels := self._cgroups.of(container).levels["memory"]).own:
+                if has_scaled_unit(container):
+                    levels = Levels((*levels.own, levels.above[0]), levels.above[1:])
                 return Witness(self, levels, self._cgroups.version)
         return None
 

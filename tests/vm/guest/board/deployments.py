@@ -1,29 +1,67 @@
 """The table of ways to deploy a service, as root with the package's units, or as an ordinary user."""
 
+import importlib
+import os
+import subprocess
+import sys
+import tempfile
 from pathlib import Path
 
 from tests.fixtures.deployments import Site, play
-from tests.vm.guest.board.stage import IMAGE
-from tests.vm.guest.board.system import run, until
+from tests.vm.guest.board.stage import IMAGE, PERMIT_STATUS
+from tests.vm.guest.board.system import run
 
 USER, UID = "driver", 1000
 HOME = Path("/home") / USER
+OF_USER = {"HOME": str(HOME), "XDG_RUNTIME_DIR": f"/run/user/{UID}"}
 AS_USER = ("runuser", "-u", USER, "--", "env", f"--chdir={HOME}", f"XDG_RUNTIME_DIR=/run/user/{UID}")
 
 
-def deploy(stage, way, rootless):
+def _command_line(rootless):
+    """Runs the installed command in a copy of this process. Importing it for each call would take minutes here."""
+    sys.path.insert(0, "/usr/lib/piriscale")
+    main = importlib.import_module("components.tools.cli.main").main
+    importlib.import_module("components.tools.cli.commands.why")
+
+    def piriscale(*words):
+        with tempfile.TemporaryFile("w+") as output:
+            if not (child := os.fork()):
+                try:
+                    os.dup2(output.fileno(), 1)
+                    os.environ |= OF_USER if rootless else {"PIRISCALE_CONFIG": "/etc/piriscale/piriscale.toml"}
+                    os.chdir("/")
+                    os.setuid(UID if rootless else 0)
+                    sys.argv = ["piriscale", *words]
+                    main()
+                finally:
+                    sys.stdout.flush()
+                    os._exit(0)
+            os.waitpid(child, 0)
+            output.seek(0)
+            return output.read()
+
+    return piriscale
+
+
+def deploy(stage, ways, rootless):
     prefix = AS_USER if rootless else ()
-    configuration = () if rootless else ("--config", "/etc/piriscale/piriscale.toml")
     site = Site(
         podman=(*prefix, "podman"),
         image=IMAGE,
         folder=stage.folder,
-        piriscale=lambda *words: run(*prefix, "piriscale", *configuration, *words, check=False),
+        piriscale=_command_line(rootless),
         last=lambda topic: stage.last(topic.format("piriscale")),
         systemctl=(*prefix, "systemctl", "--user") if rootless else ("systemctl",),
         etc=HOME / ".config" if rootless else Path("/etc"),
     )
-    return {"found": play(site, way)}
+    found = {}
+    for way in ways:
+        try:
+            found[way] = play(site, way)
+        except (AssertionError, subprocess.TimeoutExpired) as error:
+            found[way] = repr(error)
+        Path("/dev/console").write_text(f"{way}: {found[way]}\n", encoding="utf-8")
+    return {"found": found}
 
 
 def hand_over_to_user(stage):
@@ -37,6 +75,6 @@ def hand_over_to_user(stage):
     run(*AS_USER, "mkdir", "-p", ".config/containers/systemd")
     run(*AS_USER, "systemctl", "--user", "start", "podman.socket")
     run(*AS_USER, "systemd-run", "--user", "--unit=piriscale", "piriscale", "up")
-    until(lambda: "all is well" in run(*AS_USER, "piriscale", "status", check=False), "piriscale runs", 120)
-    stage.note("the user's piriscale runs")
+    subscribe = ("mosquitto_sub", "-t", PERMIT_STATUS, "-C", "1", "-W", "120", "-F", "%t")
+    stage.note(f"the user's agent has published {run(*subscribe)}")
     return {}
