@@ -33,7 +33,7 @@ from schemas.scaling import OURS, ScalingAction, ScalingStatus, SignedAction, pr
 from schemas.topics import Role
 
 SUPERSEDED: Final = Refusal(Reason.SUPERSEDED, "a newer action for this workload took its place")
-RUN_ENDED: Final = "the agent made this change instantly, and the run has ended since"
+CHANGE_ENDED: Final = "the agent made this change instantly; it has ended since, or its run has"
 STORE_AGAIN_S: Final = 1.0
 """How often a final status that could not be stored is tried."""
 PUBLISHED_AFTER_S: Final = 5.0
@@ -295,16 +295,16 @@ class ActionController(Durable):
 
     def _on_snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
         self._nodes[snapshot.node].aliases.learn(snapshot)
-        self._nodes[snapshot.node].runs.learn(snapshot)
-        return self._report_ended_runs(snapshot.node, now)
+        self._nodes[snapshot.node].unreported.learn(snapshot)
+        return self._report_ended_changes(snapshot.node, now)
 
-    def _report_ended_runs(self, node: str, now: Instant) -> list[Output]:
+    def _report_ended_changes(self, node: str, now: Instant) -> list[Output]:
         """Give a final status to the instant changes that no reconcile will report. They were in force."""
         out: list[Output] = []
-        for action in self._nodes[node].runs.take(node, self._reconciling):
+        for action in self._nodes[node].unreported.take(node, self._reconciling):
             if action.action_id not in self._tasks and self._journal.final_of(action.action_id) is None:
                 task = self._tasks[action.action_id] = Task(action, now, actual=action.target)
-                out += self._finish_task(task, task.final(ActionOutcome.COMPLETED, None, RUN_ENDED, None), now)
+                out += self._finish_task(task, task.final(ActionOutcome.COMPLETED, None, CHANGE_ENDED, None), now)
         return out
 
     def _on_cleared(self, item: Cleared, _now: Instant) -> list[Output]:
@@ -347,8 +347,8 @@ class ActionController(Durable):
         ended: list[Output] = []
         if node := self._nodes.get(final.node):
             if final.outcome is ActionOutcome.COMPLETED and final.actual and not final.dry_run:
-                node.runs.note_reported(final.workload_id, final.actual)
-            ended = self._report_ended_runs(final.node, now)
+                node.unreported.note_reported(final.workload_id, final.actual)
+            ended = self._report_ended_changes(final.node, now)
         return [final, *ended, *self._begin_next(task.key, now)]
 
     def _leave_lane(self, task: Task) -> None:

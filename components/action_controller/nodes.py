@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from components.action_controller.ended_runs import EndedRuns
+from components.action_controller.unreported import Unreported
 from components.common.component import Refusal
 from components.common.messaging.aliases import Aliases
 from schemas.enums import Reason
@@ -16,7 +16,7 @@ class Node:
     """One node. Until a node has reported, ResourceManager alone judges requests for it."""
 
     aliases: Aliases = field(default_factory=Aliases)
-    runs: EndedRuns = field(default_factory=EndedRuns)
+    unreported: Unreported = field(default_factory=Unreported)
     available: Amount = field(default_factory=Amount)
     term: str | None = None
     """ResourceManager's term in its latest capacity message."""

@@ -92,6 +92,15 @@ def test_a_run_that_ends_while_podman_is_told_has_one_completed_too(boot):
     assert [one.actual.memory_limit for one in finals(node) if one.outcome == "COMPLETED"] == [128]
 
 
+def test_a_raise_that_steps_back_before_podman_is_told_has_a_final_status_too(boot):
+    node = raised(boot(policy=[{"restore_after_s": 2}]))
+    node.wait(20)
+    assert [(one.outcome, one.actual.memory_limit) for one in finals(node)] == [
+        ("COMPLETED", 128),
+        ("COMPLETED", 64),
+    ]
+
+
 def test_a_run_without_an_instant_change_has_no_status(boot):
     node = boot()
     node.create("app", 64)
