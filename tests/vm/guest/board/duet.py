@@ -7,9 +7,9 @@ from pathlib import Path
 from tests.vm.guest.board import system
 from tests.vm.guest.board.system import CGROUPS, OURS, run, until
 
-NEEDS = {"first": (4, 0.33), "second": (8, 0.26)}
-"""The second at which each peak begins, and its CPUs."""
-ENDS_S = 19
+NEEDS = {"first": (1, 0.29), "second": (5, 0.23)}
+"""The second at which each peak begins, and its CPUs. Together they fill two thirds of what the job leaves."""
+ENDS_S = 15
 PROGRAM = """
 import os, time
 while not os.path.exists("/srv/begin"):
@@ -46,11 +46,11 @@ def play(stage):
     (stage.folder / "soon").write_text(str(time.time()))
     (stage.folder / "soon").rename(stage.folder / "begin")
     before = system.cpu_s()
-    time.sleep(ENDS_S / 2 + 3)
-    run("systemctl", "daemon-reload")  # systemd must undo neither the raises nor the job's decrease
-    time.sleep(ENDS_S / 2 - 4)
+    time.sleep(ENDS_S)
     in_force = {name: _millicores(file) for name, file in limits.items()}
     own_s = sum(system.cpu_s_since(before).values())
+    run("systemctl", "daemon-reload")
+    reloaded = {name: _millicores(file) for name, file in limits.items()}
     late = [float(until(lambda name=name: run("podman", "logs", name), "its result")) for name in names]
     until(lambda: _in_podman(job) < 600, "Podman knows the job's limit")
     actions = [line for line in stage.log().splitlines() if " scaling/action" in line]
@@ -59,7 +59,8 @@ def play(stage):
             {"needs": round(1000 * cpus), "cpu_limit": in_force[name], "late_s": late_s}
             for name, (_, cpus), late_s in zip(names, NEEDS.values(), late, strict=True)
         ],
-        "job_limit": in_force[job],
+        "job_limits": [in_force[job], reloaded[job]],
+        "sum_after_reload": sum(reloaded.values()),
         "lowered_by_the_chain": sum(f"for_workload: {name}" in line for line in actions for name in names),
         "own_cpu_s": round(own_s, 2),
     }
