@@ -2,7 +2,7 @@
 
 import pytest
 
-from schemas.codec import MESSAGE_BYTES_MAX, encode
+from schemas.codec import MESSAGE_BYTES_MAX, decode, encode, unpack
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits
 from schemas.message import Wire
@@ -71,7 +71,9 @@ class TestStatus:
         driver.start()
         said = [*driver.handle(StatusRequest(id="s", node="hpc-1", wire=Wire.JSON)), *driver.run()]
         (reply,) = of_type(said, StatusReply)
-        assert "fit into one message" in reply.message
+        frame = encode(reply)
+        assert "fit into one message" in unpack(frame.payload)[0]["message"], "for a reader of an earlier release"
+        assert decode(frame.topic, frame.payload).containers == reply.containers
         assert MESSAGE_BYTES_MAX / 2 < len(encode(reply).payload) <= MESSAGE_BYTES_MAX
 
     def test_more_than_can_be_answered_at_once_is_overloaded(self, driver: AgentDriver) -> None:
