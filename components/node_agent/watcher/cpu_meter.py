@@ -27,6 +27,7 @@ QUEUE_PERIODS: Final = 2.5
 """A container that is short twice within this many periods has a queue."""
 LASTS_S: Final = 0.5
 """By then, a container whose limit is enough has usually worked off the queue that grew before its raise."""
+WHOLE_CPU: Final = 1000
 NEVER_IDLE: Final = 900
 """From this sum of usage and time in the run queue on, a container's usage hides its load.
 
@@ -104,7 +105,10 @@ class CpuMeter:
             return self._suspicion is not None
         since = max(now - self._period_s, self._held_at)  # one period's throttling can be reported in parts
         earlier = next((one.counters for one in self._readings if since <= one.at < now), before)
-        if (held_us := counters.throttled_us - earlier.throttled_us) >= HELD_BACK_SHARE * self._period_s * 1e6:
+        held_us, used = counters.throttled_us - earlier.throttled_us, self._mean(self._period_s)
+        held_share = held_us / 1e6 / self._period_s
+        # Just below a whole CPU, one thread is hardly throttled, however long its queue is.
+        if held_share >= HELD_BACK_SHARE or NEVER_IDLE - WHOLE_CPU * held_share <= used < WHOLE_CPU:
             self._note_held_back(now)
             if now >= self._deaf_until:
                 used_us = (self._suspicion or before).used_us
@@ -116,6 +120,8 @@ class CpuMeter:
         suspicion, (now, (used_us, _), _) = self._suspicion, self._readings[-1]
         if suspicion is None or used_us - suspicion.used_us < QUOTA_SHARE * limit * self._period_s * 1000:
             return None
+        if limit >= WHOLE_CPU and suspicion.throttled_ms < HELD_BACK_SHARE * self._period_s * 1000:
+            return None  # it is one thread, and has all that it can use
         has_queue, self._short_at = now - self._short_at <= QUEUE_PERIODS * self._period_s, now
         self._suspicion, usage = None, self._mean(min(WINDOW_S, now - self._raised_at))
         if usage >= limit:  # only the fresh quota of its last raise has let it run

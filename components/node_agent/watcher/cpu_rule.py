@@ -20,10 +20,9 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import STEP, WORTH, rounded_up
-from components.node_agent.watcher.cpu_meter import Shortage, Usage
+from components.node_agent.watcher.cpu_meter import WHOLE_CPU, Shortage, Usage
 from components.node_agent.watcher.plan import CPU, CpuRole, Transfer
 
-WHOLE_CPU: Final = 1000
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
 BURST_MARGIN: Final = 2.0
@@ -78,7 +77,9 @@ def transfer(
 def next_limit(short: Shortage, factor: float) -> int:
     """A queue skips the last small step. Just below a whole CPU it would drain slowly, but be hardly throttled."""
     wanted = math.ceil(short.limit * factor)
-    reaches_whole_cpu = is_below_whole_cpu(short.limit) and wanted * (factor if short.has_queue else 1) > WHOLE_CPU
+    reaches_whole_cpu = (
+        short.limit + SMALLEST_CHANGE <= WHOLE_CPU and wanted * (factor if short.has_queue else 1) > WHOLE_CPU
+    )
     return WHOLE_CPU if reaches_whole_cpu else rounded_up(CPU, wanted)
 
 

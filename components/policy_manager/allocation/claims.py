@@ -1,14 +1,16 @@
 """What a workload claims of its node: its demand, divided into the tiers of `allocate.py`. Pure."""
 
 import math
+from collections.abc import Collection
 from dataclasses import replace
+from enum import Enum, auto
 from typing import Final
 
 from components.policy_manager.allocation import unwatched_cpu
 from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation
@@ -38,17 +40,28 @@ def comes_second(workload: Workload) -> bool:
     return account is not None and account.need > account.baseline
 
 
-def is_left_to_watcher(node: Node, service: Workload) -> bool:
-    """Whether the watcher raises a service's CPU limit, and can lower each service that would have to give."""
+class Watch(Enum):
+    """Whether the watcher divides the CPU for a service."""
 
-    def only_chain_takes(other: Workload) -> bool:
+    NONE = auto()
+    MOVING = auto()
+    """It does, and some service of the node is short, or was moved within the last seconds."""
+    CALM = auto()
+
+
+def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Workload, Watch]:
+    """The services that the watcher raises, unless one would need CPU that only the chain can take."""
+
+    def only_chain_lowers(other: Workload) -> bool:
         account, bounds = other.record.accounts.get(CPU_LIMIT), node.confirmed(other)
         has_extra = account is not None and account.given > account.baseline and not other.stopped
-        gives = other.is_service and other.policy.reclaim and other.priority <= service.priority
-        return has_extra and gives and not (bounds and bounds.cpu)
+        return has_extra and other.is_service and other.policy.reclaim and not (bounds and bounds.cpu)
 
-    needs_chain = service.record.search is not None and any(map(only_chain_takes, node.workloads.values()))
-    return node.moves_cpu(service) and not needs_chain
+    raised = [one for one in involved if node.moves_cpu(one)]
+    lowest = min((one.priority for one in involved if only_chain_lowers(one)), default=math.inf)
+    is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
+    watch = Watch.MOVING if is_moving else Watch.CALM
+    return {one: watch for one in raised if one.record.search is None or one.priority < lowest}
 
 
 def claim(
@@ -59,13 +72,12 @@ def claim(
     peak: Amount | None,
     owed: int,
     second: bool = False,
-    watched: bool = False,
+    watch: Watch = Watch.NONE,
 ) -> Claim:
     """The claim on one resource, for the demand `wanted`.
 
     `peak` is the workload's highest usage in the last minute, if its agent has just reported that. `owed` is the
     amount that other workloads lack of their baselines. A workload that comes `second` claims CPU as a job.
-    A service is `watched` if `is_left_to_watcher`.
     """
     limit, policy = facts.limits[name], facts.policy
     baseline = min(wanted, baseline_in_mode(facts, name))
@@ -89,7 +101,7 @@ def claim(
     )
     if not lends:
         found = replace(found, baseline=baseline, kept=kept, need=wanted if facts.boosted else need)
-    return _on_cpu(facts, found, need, lends=lends, second=second, watched=watched) if name == CPU_LIMIT else found
+    return _on_cpu(facts, found, need, lends=lends, second=second, watch=watch) if name == CPU_LIMIT else found
 
 
 def _need(facts: Facts, name: str) -> int:
@@ -98,12 +110,13 @@ def _need(facts: Facts, name: str) -> int:
     return max(facts.account(name).need, protected_preallocation(facts, name), cache_need)
 
 
-def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool, watched: bool) -> Claim:
+def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool, watch: Watch) -> Claim:
     """The claim on CPU, in which the need of a service is divided into tiers."""
     if facts.boosted:
         return replace(whole, use=whole.need)
     if second or not facts.service:
-        return replace(whole.at_most(whole.spare) if _has_just_moved(facts) else whole, service=False)
+        has_just_given = _has_just_moved(facts.record, facts.now)
+        return replace(whole.at_most(whole.spare) if has_just_given else whole, service=False)
     if lends:
         return replace(whole, service=True, peak=need if need > whole.idle else 0)
     limit, present = facts.limits[CPU_LIMIT], facts.cpu_need
@@ -117,28 +130,28 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool,
         need=min(need, limit, limit if present is None else present),
         peak=need,
     )
-    return _left_to_watcher(facts, found) if watched else unwatched_cpu.by_tiers(facts, found)
+    return unwatched_cpu.by_tiers(facts, found) if watch is Watch.NONE else _left_to_watcher(facts, found, watch)
 
 
-def _left_to_watcher(facts: Facts, claim: Claim) -> Claim:
+def _left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
     """The watcher divides the CPU that services use. So this one asks only for what nobody needs at present.
 
-    It gives unused CPU to baselines, manual actions and first raises. Others get none until it has been calm.
+    It gives unused CPU to baselines, manual actions and first raises. Others get none until the services are calm.
     """
     limit, newest = claim.spare, facts.cpu_use(tuning.SATURATED_S)
     used = limit if newest is None or facts.cpu_short else max(newest.used, facts.usage.cpu.use) * tuning.MARGIN
-    is_calm = facts.record.search is None and not _has_just_moved(facts)
     return replace(
         claim,
         watched=True,
         use=min(limit, round(used)),
         search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
-        need=claim.need if is_calm else limit,
+        need=claim.need if watch is Watch.CALM else limit,
     )
 
 
-def _has_just_moved(facts: Facts) -> bool:
-    return facts.now - (facts.account(CPU_LIMIT).instant_at or LONG_AGO) < tuning.CALM_S
+def _has_just_moved(record: Record, now: float) -> bool:
+    account = record.accounts.get(CPU_LIMIT)
+    return account is not None and account.instant_at is not None and now - account.instant_at < tuning.CALM_S
 
 
 def _lender_keeps(facts: Facts, name: str, peak: Amount | None) -> int:

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from components.policy_manager.allocation import background, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
-from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender, is_left_to_watcher
+from components.policy_manager.allocation.claims import Watch, claim, comes_second, is_idle_lender, watches
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.inputs.facts import Facts
@@ -285,14 +285,12 @@ def _claims(node: Node, name: str, capacity: int, wanted: Mapping[Plan, int], no
     )
     # If the baselines alone exceed the node, nobody lends: ResourceManager would refuse to return the capacity.
     returnable = sum(baseline.values()) <= capacity
+    watched = watches(node, [plan.workload for plan in wanted], now) if name == CPU_LIMIT else {}
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None
-        second, watched = (
-            comes_second(plan.workload),
-            name == CPU_LIMIT and is_left_to_watcher(node, plan.workload),
-        )
-        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=second, watched=watched)
+        second, watch = comes_second(plan.workload), watched.get(plan.workload, Watch.NONE)
+        found = claim(plan.facts, name, wanted[plan], peak=peak, owed=owed, second=second, watch=watch)
         found = replace(found, kept=max(found.kept, plan.workload.waits_for(name)))
         yield (
             replace(found, use=0, search=0, need=0, peak=0)

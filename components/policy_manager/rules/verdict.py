@@ -94,7 +94,13 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
     A hung service spins at that limit. It may never get a raise whose verdict would expose it.
     """
     record, episode, reading = facts.record, facts.episode, facts.episode.reading
-    if not facts.is_raised_ahead(CPU_LIMIT) or reading is None or not reading.is_app_metric:
+    if reading is None or not reading.is_app_metric:
+        return record
+    # An event can be quicker than the state that reports the watcher's raise.
+    is_just_raised = (
+        facts.node_moves_cpu and reading.used.cpu > facts.limits.get(CPU_LIMIT, 0) * tuning.SHORT_MARGIN
+    )
+    if not (facts.is_raised_ahead(CPU_LIMIT) or is_just_raised):
         return record
     spins = CPU_LIMIT in episode.short or uses_whole_processors(reading.used.cpu)
     if not spins or CPU_LIMIT in episode.given_up:

@@ -165,3 +165,11 @@ def test_demands_that_fit_are_all_met_and_the_limits_come_to_rest(seed):
     assert rests(node)
     assert sum(node.limits(CPU).values()) <= 1600
     assert all(one.limits[CPU] >= one.load and wait_ms(one) < 100 for one in services)
+
+
+@pytest.mark.parametrize("limit", [890, 920, 940])
+def test_one_thread_with_a_queue_just_below_a_whole_cpu_gets_that_cpu(limit):
+    node = Node()
+    serve(node, "web", limit, load=990)
+    node.run(3)
+    assert node.limits(CPU) == {"web": 1000}
