@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
 from components.node_agent.cgroup.processes import PROCESSES_MAX, processes
-from components.node_agent.runtime import Container, ContainerRuntimeError
+from components.node_agent.runtime import Container, ContainerRuntimeError, Enforced
 from schemas.metrics import OtherLimit, Reached
 from schemas.units import BYTES_PER_MIB
 
@@ -45,6 +45,8 @@ class _Run:
     shm_peak: int = 0
     """The most bytes in it at the creation of a file, since the last look."""
     due_at: float = 0.0
+    cpu_time_us: int | None = None
+    """At the last look."""
     reached: dict[str, tuple[Reached, float]] = field(default_factory=dict)
 
 
@@ -58,8 +60,8 @@ class OtherLimits:
         self._closed = False
         self._lock = threading.Lock()
 
-    def reached(self, container: Container, cgroups: Cgroups, pids_limit: int | None) -> tuple[Reached, ...]:
-        """The limits that the container's present run has lately reached."""
+    def reached(self, container: Container, cgroups: Cgroups, reading: Enforced) -> tuple[Reached, ...]:
+        """The limits that the container's present run has lately reached. One that rests reaches none."""
         now = time.monotonic()
         with self._lock:
             run = self._runs.get(container.id)
@@ -68,10 +70,10 @@ class OtherLimits:
                 self._forget(container.id)
                 run = self._runs[container.id] = _Run(container.pid, self._shm(container), 0 if is_young else None)
                 run.watch = self._watch(run.shm) if run.shm else None
-            if now >= run.due_at:
-                run.due_at = now + LOOK_S
+            if now >= run.due_at and reading.cpu_time_us != run.cpu_time_us:
+                run.due_at, run.cpu_time_us = now + LOOK_S, reading.cpu_time_us
                 with suppress(OSError, ValueError, ContainerRuntimeError):  # it has ended
-                    for one in self._look(run, cgroups.of(container), pids_limit):
+                    for one in self._look(run, cgroups.of(container), reading.limits.pids_limit):
                         run.reached[one.limit] = (one, now)
             return tuple(one for one, at in run.reached.values() if now - at < SHOWN_S)
 

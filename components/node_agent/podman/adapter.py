@@ -341,7 +341,7 @@ class PodmanRuntime(ContainerRuntime):
         """The same, without reading what is known to be unchanged."""
         reading = self._pods.read_back(container, self._kernel.read(container, exact=False))
         self._deaths.read(container, reading)
-        reached = self._other_limits.reached(container, self._kernel.cgroups, reading.limits.pids_limit)
+        reached = self._other_limits.reached(container, self._kernel.cgroups, reading)
         return replace(reading, reached=reached) if reached else reading
 
     def read_quickly(self, container: Container, *, memory: bool = False) -> QuickReading:

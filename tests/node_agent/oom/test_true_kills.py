@@ -3,13 +3,16 @@
 import os
 import signal
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
 
+from components.node_agent.oom.causes import TOGETHER_S
 from components.node_agent.oom.kills import KILLED
 from components.node_agent.podman.api.catalog import from_inspect
+from schemas.metrics import ContainerMetrics
 from tests.node_agent.oom.test_oom_kills import GROW, causes, kills, settled, watched
 from tests.node_agent.oom.test_oom_kills import live as live
 from tests.node_agent.oom.test_oom_kills import machine as machine
@@ -67,8 +70,8 @@ def test_the_flag_of_a_container_that_was_stopped_before_the_agent_began_is_igno
 def test_a_real_container_that_lost_a_worker_and_is_later_stopped_by_sigkill_was_stopped(live, box):
     lives = box(None, "sh", "-c", f"{GROW}; exec /bin/busybox sleep 100", memory_mib=32)
     settled(live, lives.name, 1)
-    for _ in range(7):
-        settled(live, lives.name, 1)
+    later = time.monotonic() + TOGETHER_S + 2  # systemd stops a unit right after a kill, and that stop counts
+    live.wait(ContainerMetrics, lambda _: time.monotonic() > later, 30)
     lives.podman.command("stop", "--time", "1", lives.name)
     snapshot = live.wait_for_report(lives.name, lambda report: report.exit_code == KILLED)
     assert not any(one.oom_killed for one in snapshot.containers if one.workload_id == lives.name)
