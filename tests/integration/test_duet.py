@@ -85,3 +85,29 @@ def test_the_chain_takes_from_a_service_that_the_watcher_may_not_lower():
     car.until(lambda: car.cpu("low") == 1600, 10)
     high.load = 0.8
     car.until(lambda: car.cpu("high") > 800, 15)
+
+
+def test_a_service_whose_bursts_are_throttled_gets_the_headroom_of_an_idle_neighbour():
+    car = Services()
+    idle = car.serve("idle", labels=SERVICE, threshold_ms=None, threads=2, load=0.02)
+    bursts = car.serve("bursts", labels=SERVICE, threshold_ms=None, load=0.0, cost_s=0.03)
+    car.wait(3)
+    idle.load = 1.5
+    car.wait(3)
+    idle.load = 0.02
+    car.wait(8)
+    assert car.cpu("idle") == 1600
+    bursts.load = 0.07
+    car.until(lambda: car.cpu("bursts") > 200, 10)
+    assert car.changes("bursts") == [400]
+
+
+def test_a_job_gets_the_spare_of_the_services_when_they_have_been_calm():
+    car, _ = duet(loads=(0.4, 0.1))
+    before = len(car.all(ScalingAction))
+    car.wait(6)
+    given_back = [one for one in car.all(ScalingAction) if one.cause.for_workload == "job"]
+    assert given_back and car.cpu("job") > 600, car.history()
+    last_move_at = max(at for at, one in car.said if isinstance(one, InstantChange))
+    assert all(at > last_move_at + 4 for at, one in car.said if one in given_back)
+    assert len(car.all(ScalingAction)) - before <= 4

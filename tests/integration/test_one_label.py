@@ -23,7 +23,8 @@ def test_the_one_label_makes_a_service_ready_for_its_next_peak_beside_a_job(queu
     assert vehicle.plan("camera").headroom > 400
     camera.load, throttled = 0.6, camera.throttled
     vehicle.wait(5)
-    assert camera.throttled - throttled <= 2
+    # The watcher leaves no queue to measure, so the peak need can be a tenth lower. Late is from five periods on.
+    assert camera.throttled - throttled <= (4 if instant else 2)
     verdicts = {one.is_app_metric for one in vehicle.all(PerfEffect, "camera")}
     # The watcher takes the job's extra before the service counts as late, so there is nothing to judge.
     assert (verdicts, bool(vehicle.all(PerfDegraded, "camera"))) == (
@@ -42,11 +43,12 @@ def test_a_service_that_waits_for_a_processor_gets_weight_and_keeps_it(queues):
     assert camera.queued_at < vehicle.seconds - 70
 
 
+@both_ways
 def test_a_service_whose_need_does_not_fit_keeps_what_it_got(queues):
     vehicle = queues()
     vehicle.serve("camera", load=3, threads=4, **SERVICE)
-    vehicle.wait(70)
-    assert vehicle.cpu("camera") == max(vehicle.changes("camera")) == 1800
+    limits = [vehicle.cpu("camera") for _ in vehicle.run(70)]
+    assert limits == sorted(limits) and limits[-1] == 1800
 
 
 @pytest.mark.parametrize(("then", "least", "most"), [(0.01, 100, 100), (0.3, 330, 500)])

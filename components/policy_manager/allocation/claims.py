@@ -136,16 +136,20 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool,
 def _left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
     """The watcher divides the CPU that services use. So this one asks only for what nobody needs at present.
 
-    It gives unused CPU to baselines, manual actions and first raises. Others get none until the services are calm.
+    While its limit moves, it gives unused CPU only to baselines, manual actions and first raises. Jobs get its
+    spare when all services are calm, and if that is worth a scaling.
     """
     limit, newest = claim.spare, facts.cpu_use(tuning.SATURATED_S)
     used = limit if newest is None or facts.cpu_short else max(newest.used, facts.usage.cpu.use) * tuning.MARGIN
+    is_moving = facts.record.search is not None or _has_just_moved(facts.record, facts.now)
+    has_spare = watch is Watch.CALM and claim.peak <= limit * (1 - tuning.DEADBAND)
     return replace(
         claim,
         watched=True,
         use=min(limit, round(used)),
         search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
-        need=claim.need if watch is Watch.CALM else limit,
+        need=limit if is_moving else claim.need,
+        peak=claim.peak if has_spare else max(claim.peak, limit),
     )
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from components.common.measurement.signs import exhausts_limit
 from components.policy_manager.inputs.effect import Step, limit_at_kill, reading_of, symptom_of
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import (
@@ -128,10 +129,23 @@ def _why_cpu_stays(facts: Facts, event: PerfEvent, found: Finding) -> tuple[Reas
         return Reason.COOLDOWN, "it has just started, and has more for a while"
     if facts.has_loan:
         return Reason.AT_MAXIMUM, BORROWS
-    sampled = event.limits.cpu_limit if event.limits else None
-    if facts.node_moves_cpu and sampled and not KINDS[CPU_LIMIT].same(sampled, facts.limits.get(CPU_LIMIT, 0)):
+    if facts.node_moves_cpu and _is_left_to_watcher(facts, event):
         return Reason.COOLDOWN, f"{found.text}; its agent is moving that limit"
     return None
+
+
+def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the watcher has moved the limit since the event, or has not yet refused what the event reports.
+
+    It follows a service that uses up its quotas. It does not know an application's metric, and ignores a start.
+    """
+    limit, sampled = facts.limits.get(CPU_LIMIT, 0), event.limits.cpu_limit if event.limits else None
+    if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
+        return True
+    by_kernel = event.indicators and not any(one.is_app_metric for one in event.indicators)
+    throttled = bool(event.strain and event.strain.cpu_throttled_percent)
+    saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
+    return bool(by_kernel and saturated and not facts.starting and not facts.refusal(CPU_LIMIT))
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
