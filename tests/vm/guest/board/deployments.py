@@ -13,7 +13,8 @@ from tests.vm.guest.board.system import run
 
 USER, UID = "driver", 1000
 HOME = Path("/home") / USER
-OF_USER = {"HOME": str(HOME), "XDG_RUNTIME_DIR": f"/run/user/{UID}"}
+CONFIGURATION = HOME / "piriscale.toml"
+OF_USER = {"HOME": str(HOME), "PIRISCALE_CONFIG": str(CONFIGURATION), "XDG_RUNTIME_DIR": f"/run/user/{UID}"}
 AS_USER = ("runuser", "-u", USER, "--", "env", f"--chdir={HOME}", f"XDG_RUNTIME_DIR=/run/user/{UID}")
 
 
@@ -74,7 +75,8 @@ def hand_over_to_user(stage):
     run(*AS_USER, "sh", "-c", f"tar -C / -c ./bin/busybox | podman import - {IMAGE}")
     run(*AS_USER, "mkdir", "-p", ".config/containers/systemd")
     run(*AS_USER, "systemctl", "--user", "start", "podman.socket")
-    run(*AS_USER, "systemd-run", "--user", "--unit=piriscale", "piriscale", "up")
+    CONFIGURATION.write_text('[broker]\nurl = "mqtt://127.0.0.1:1883"\n')
+    run(*AS_USER, "systemd-run", "--user", "--collect", "piriscale", "up", "--config", CONFIGURATION)
     subscribe = ("mosquitto_sub", "-t", PERMIT_STATUS, "-C", "1", "-W", "120", "-F", "%t")
     stage.note(f"the user's agent has published {run(*subscribe)}")
     return {}
