@@ -4828,11 +4828,11 @@ components:
           type: string
           description: full container id
         limit:
+          description: the limit that could not be raised
           enum:
           - cpu_limit
           - memory_limit
           type: string
-          description: ''
         attainable:
           description: the highest limit that it can get, in millicores or MiB
           maximum: 9007199254740992

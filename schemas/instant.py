@@ -122,7 +122,7 @@ class InstantRefusal(Frozen):
 
     workload_id: Name
     runtime_id: str = Field(max_length=256)
-    limit: Literal["cpu_limit", "memory_limit"]
+    limit: Literal["cpu_limit", "memory_limit"] = Field(description="the limit that could not be raised")
     attainable: Count = Field(description="the highest limit that it can get, in millicores or MiB")
     needed: Count | None = Field(None, description="set if it needs more than `attainable` already")
     bound: Name = Field(description="MAXIMUM, PARENT, NODE, or HOST (real memory); later releases may add others")

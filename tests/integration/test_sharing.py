@@ -17,15 +17,16 @@ def held_by_a_job(vehicle, **labels):
     return vehicle
 
 
-def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_back(node):
+@both_ways
+def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_back(node, instant):
     vehicle = held_by_a_job(node(policy=[{"workload": "camera", "restore_after_s": 20}]))
     vehicle.need("camera", 600)
     assert vehicle.until(lambda: vehicle.cpu("camera") == 400, 5) <= 1
     vehicle.until(lambda: vehicle.cpu("camera") == 800, 3)
     taken = vehicle.all(ScalingAction, "job")[-1]
     assert (taken.cause.type, taken.cause.for_workload) == (CauseType.RESTORE, "camera")
-    vehicle.wait(100)
-    assert vehicle.changes("camera") == [400, 800], "nothing swings while it is in use"
+    assert {vehicle.cpu("camera") for _ in vehicle.run(100, 0.25)} == {800}, "nothing swings while it is in use"
+    assert vehicle.changes("camera") == ([400] if instant else [400, 800])
     plan = vehicle.plan("job")
     assert (plan.baseline.cpu_limit, plan.extra.cpu, plan.demand.cpu_limit) == (200, 800, 1800)
     assert "Held by camera 800m" in plan.message

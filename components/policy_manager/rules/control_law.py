@@ -125,11 +125,23 @@ def remember_peaks(facts: Facts) -> Record:
     need = (
         load.millicores if counts_as_peak and load and load.since > record.useless_until and facts.sampled else 0
     )
+    if counts_as_peak and facts.node_moves_cpu and facts.now > record.useless_until:
+        need = max(need, _need_beyond_peak(facts))
     need = min(need, ceiling(facts, CPU_LIMIT).limit) if need else 0
     if headroom := facts.headroom:
         headroom = headroom.with_need(need, facts.running_s, facts.headroom_s)
     headroom = headroom if headroom and headroom.peaks else None
     return record if headroom == record.headroom else replace(record, headroom=headroom)
+
+
+def _need_beyond_peak(facts: Facts) -> int:
+    """The peak need of a service that its earlier peak need has held back; 0: that has not happened.
+
+    If it returned to that limit, the watcher would raise it again at the next burst, and so on for ever.
+    """
+    search = facts.record.search
+    was_enough = search is None or not 0 < search.peak_need <= search.from_limit * tuning.MARGIN
+    return 0 if search is None or was_enough else round(search.from_limit * facts.policy.factor)
 
 
 def step(facts: Facts, name: str, evidence: str, too_low: int = 0) -> Record:

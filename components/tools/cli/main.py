@@ -55,7 +55,7 @@ COMMANDS: Final = {
     "doctor": ("doctor", "Find what is wrong here, and say how to mend it."),
     "schema": ("commands.generated", "Print every topic and message, as AsyncAPI 3.0."),
     "systemd-units": ("commands.generated", "Write piriscale's services for systemd. Starts nothing."),
-    "demo": ("demo.story", "Watch one service get more CPU, and two others survive their memory peaks."),
+    "demo": ("demo.story", "Watch services get more CPU, and survive their memory peaks."),
     "certs": ("commands.certs", "Make certificates for a bench."),
     "broker-config": ("commands.certs", "Write mosquitto.conf and the access rules."),
 }
