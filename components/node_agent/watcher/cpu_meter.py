@@ -7,6 +7,7 @@ After a raise, it is short again if it uses up the new quota. A queue does so at
 
 import math
 from collections import deque
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.plan import CpuCounters
@@ -17,10 +18,14 @@ SUSPECT_PERIOD_S: Final = 0.01
 """The time between two readings of a container that has just been held back."""
 QUOTA_SHARE: Final = 0.8
 """A quota counts as used up from this share on, as under the default `cpu_percent` of ordinary raises."""
+SPENT_SHARE: Final = 0.95
+"""A container that has used this share of its limit for `WINDOW_S` is held back by any throttling."""
 START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 WINDOW_S: Final = 0.3
 """Usage is a mean over this time. A container that was not held back for this long has had enough."""
+USUAL_S: Final = 2.0
+"""The usual usage is a mean over this time. A neighbour that asks again and again would find every short dip."""
 BURSTS_S: Final = 60.0
 """A container's busiest period is remembered for this long."""
 QUEUE_PERIODS: Final = 2.5
@@ -80,6 +85,7 @@ class CpuMeter:
         self._suspicion: _Suspicion | None = None
         self._busiest = (0.0, -math.inf)
         """The usage in the busiest recent period, and when that was."""
+        self._usual = 0.0
         self._run_queue: tuple[float, int | None, int] = (-math.inf, None, 0)
         """The time of the last reading of the run queue, its counter, and the CPU time by then."""
         self._hidden = 0.0
@@ -95,7 +101,7 @@ class CpuMeter:
         if self._readings and now > self._readings[-1].at:
             self._add(self._readings[-1].counters, now)
 
-    def may_be_short(self, counters: CpuCounters, now: float) -> bool:
+    def may_be_short(self, counters: CpuCounters, now: float, read_limit: Callable[[], int | None]) -> bool:
         """Add a reading. Returns whether the limit has held the container back within the last period."""
         before = self._readings[-1].counters if self._readings else counters
         self._add(counters, now)
@@ -105,10 +111,8 @@ class CpuMeter:
             return self._suspicion is not None
         since = max(now - self._period_s, self._held_at)  # one period's throttling can be reported in parts
         earlier = next((one.counters for one in self._readings if since <= one.at < now), before)
-        held_us, used = counters.throttled_us - earlier.throttled_us, self._mean(self._period_s)
-        held_share = held_us / 1e6 / self._period_s
-        # Just below a whole CPU, one thread is hardly throttled, however long its queue is.
-        if held_share >= HELD_BACK_SHARE or NEVER_IDLE - WHOLE_CPU * held_share <= used < WHOLE_CPU:
+        held_us = counters.throttled_us - earlier.throttled_us
+        if held_us >= HELD_BACK_SHARE * self._period_s * 1e6 or self._spends_quota(read_limit()):
             self._note_held_back(now)
             if now >= self._deaf_until:
                 used_us = (self._suspicion or before).used_us
@@ -120,8 +124,6 @@ class CpuMeter:
         suspicion, (now, (used_us, _), _) = self._suspicion, self._readings[-1]
         if suspicion is None or used_us - suspicion.used_us < QUOTA_SHARE * limit * self._period_s * 1000:
             return None
-        if limit >= WHOLE_CPU and suspicion.throttled_ms < HELD_BACK_SHARE * self._period_s * 1000:
-            return None  # it is one thread, and has all that it can use
         has_queue, self._short_at = now - self._short_at <= QUEUE_PERIODS * self._period_s, now
         self._suspicion, usage = None, self._mean(min(WINDOW_S, now - self._raised_at))
         if usage >= limit:  # only the fresh quota of its last raise has let it run
@@ -165,7 +167,16 @@ class CpuMeter:
         hidden = self._hidden if now - self._run_queue[0] < 2 * WINDOW_S else 0.0
         busiest = max((one.period for one in readings if now - one.at < WINDOW_S - self._period_s), default=0.0)
         of_minute, at = self._busiest
-        return Usage(self._mean(WINDOW_S) + hidden, busiest, of_minute if now - at <= BURSTS_S else 0)
+        mean = self._mean(WINDOW_S)
+        mean = max(mean, self._usual) if 2 * mean > self._usual else mean  # less than half is no dip
+        return Usage(mean + hidden, busiest, of_minute if now - at <= BURSTS_S else 0)
+
+    def _spends_quota(self, limit: int | None) -> bool:
+        """One thread that needs most of the period for its quota is hardly throttled, however long its queue is.
+
+        That is so just below a whole CPU, and while it also waits for a processor.
+        """
+        return limit is not None and limit < WHOLE_CPU and self._mean(WINDOW_S) >= SPENT_SHARE * limit
 
     def _note_held_back(self, now: float) -> None:
         self._held_since = self._held_since if now - self._held_at <= max(WINDOW_S, 2 * self._period_s) else now
@@ -174,6 +185,9 @@ class CpuMeter:
     def _add(self, counters: CpuCounters, now: float) -> None:
         readings = self._readings
         moved = bool(readings) and counters.used_us != readings[-1].counters.used_us
+        if readings and now > readings[-1].at and now - self._held_at > self._period_s:  # a queue is not usual
+            seconds, work_us = now - readings[-1].at, counters.used_us - readings[-1].counters.used_us
+            self._usual += (work_us / 1000 / seconds - self._usual) * -math.expm1(-seconds / USUAL_S)
         readings.append(_Reading(now, counters, 0.0))
         while len(readings) > 2 and now - readings[1].at >= max(WINDOW_S, self._period_s):
             readings.popleft()

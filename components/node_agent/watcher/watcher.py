@@ -220,9 +220,10 @@ class Watcher:
     # CPU.
 
     def _cpu_shortage(self, one: _Watched, now: float) -> Shortage | None:
-        limit = one.cgroup.limit(CPU) if one.cpu.may_be_short(one.cgroup.cpu(), now) else None
+        read_limit = partial(one.cgroup.limit, CPU)
+        limit = read_limit() if one.cpu.may_be_short(one.cgroup.cpu(), now, read_limit) else None
         if one.cpu.is_run_queue_due(now):
-            has_extra = (one.cgroup.limit(CPU) or 0) > one.member["least"].get(CPU, math.inf)
+            has_extra = (read_limit() or 0) > one.member["least"].get(CPU, math.inf)
             one.cpu.add_run_queue(one.cgroup.waited_us(now) if has_extra else None, now)
         raisable = limit is not None and limit < one.member["most"].get(CPU, 0)
         one.due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)

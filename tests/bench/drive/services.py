@@ -75,7 +75,7 @@ def postgres(podman: PrivatePodman, name: str, port: int, page_kb: int, **how: A
         f"{folder}/initdb --no-sync --no-locale -A trust -U test /tmp/data && "
         f"exec {folder}/postgres -D /tmp/data -k /tmp -h 127.0.0.1 -p {port} -c jit=off"
     )
-    options = ["--user=65534", *how.pop("options", ())]
+    options = ["--user=65534", "--volume=/bin/sh:/bin/sh:ro", *how.pop("options", ())]
     box = programs.program(podman, name, "/bin/busybox", "sh", "-c", script, options=options, **how)
     programs.await_listening(box, port)
     return box

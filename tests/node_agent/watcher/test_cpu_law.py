@@ -173,3 +173,22 @@ def test_one_thread_with_a_queue_just_below_a_whole_cpu_gets_that_cpu(limit):
     serve(node, "web", limit, load=990)
     node.run(3)
     assert node.limits(CPU) == {"web": 1000}
+
+
+def test_a_queue_is_seen_while_the_service_also_waits_for_a_processor():
+    node = Node()
+    serve(node, "web", 650, load=680).processor = 0.7
+    node.run(3)
+    assert node.limits(CPU)["web"] > 650
+
+
+def test_a_short_dip_in_a_neighbours_usage_frees_nothing():
+    node = Node(cpu=1000)
+    web = serve(node, "web", 660, load=600, priority=100)
+    node.run(8)
+    serve(node, "other", 340, load=1000)
+    node.run(1)
+    web.load = 480
+    node.run(0.4)
+    web.load = 600
+    assert node.limits(CPU)["web"] >= 620
