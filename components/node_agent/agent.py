@@ -163,7 +163,6 @@ class NodeAgent(Component):
         if self._permits is not None:
             self.handlers[Permit] = self._permits.on_permit
             self._sampler.watched = self._permits.moves_memory
-            self._sampler.has_raised_cpu = self._permits.has_raised_cpu
             self._reporter.carries_over = self._permits.carries_over
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change

@@ -122,8 +122,6 @@ class Sampler:
         self._observed = observed
         self.watched: Callable[[str], bool] = lambda _container_id: False
         """Whether the watcher alone moves a container's memory limit. Fast samples would then decide nothing."""
-        self.has_raised_cpu: Callable[[str, int | None], bool] = lambda _container_id, _limit: False
-        """The same for a CPU limit above the floor. Fast samples would take CPU just when the services need it."""
         self._node, self._interval_s = settings.node, settings.metrics_interval_s
         self._observer = observer
         self._reporter = reporter
@@ -153,10 +151,7 @@ class Sampler:
 
     @property
     def _fast(self) -> tuple[Container, ...]:
-        limits = ((key, self._limits.get(key, NO_LIMITS).cpu_limit) for key in self._for_cpu.running)
-        keys = {
-            key: None for key, limit in limits if not self.has_raised_cpu(key, limit)
-        } | self._for_memory.running
+        keys = self._for_cpu.running | self._for_memory.running
         return tuple(self._running[key] for key in keys if key in self._running)
 
     @property

@@ -59,7 +59,6 @@ class Permits:
         self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
         self._expired = False
         self._moved: set[str] = set()
-        self._cpu_floors: dict[str, int] = {}
         self._seen: tuple[Observation, int] | None = None
         """The newest snapshot's observation, and its wall time."""
         self._installed: tuple[Permit, Planned] | None = None
@@ -98,10 +97,6 @@ class Permits:
         """
         bounds = None if self.problem else self._standing.bounds(container, seen)
         return bool(bounds and bounds.memory and bounds.memory.restore_after_s)
-
-    def has_raised_cpu(self, container_id: str, limit: int | None) -> bool:
-        """Whether a service has more CPU than its floor, and the watcher alone divides the CPU for it."""
-        return (limit or 0) > self._cpu_floors.get(container_id, math.inf) and not self.problem
 
     def moves_memory(self, container_id: str) -> bool:
         """Whether the watcher alone moves a container's memory limit."""
@@ -220,8 +215,6 @@ class Permits:
     def _done(self, permit: Permit, planned: Planned, now: Instant) -> list[Output]:
         before = {one.runtime_id for one in self._installed[1].watched} if self._installed else set()
         self._installed, self._install_problem = (permit, planned), None
-        raised = (one for one in planned.watched if one.cpu and one.most.cpu_limit)
-        self._cpu_floors = {one.runtime_id: one.least_cpu for one in raised if one.least_cpu}
         self._moved = {one.runtime_id for one in planned.watched if one.memory and one.most.memory_limit}
         withdrawn = self._withdrawn(now) if before - self._pool.most.keys() else ()
         # An earlier agent may have died between a raise and its protection.

@@ -142,7 +142,7 @@ def _left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
     limit, newest = claim.spare, facts.cpu_use(tuning.SATURATED_S)
     used = limit if newest is None or facts.cpu_short else max(newest.used, facts.usage.cpu.use) * tuning.MARGIN
     is_moving = facts.record.search is not None or _has_just_moved(facts.record, facts.now)
-    has_spare = watch is Watch.CALM and claim.peak <= limit * (1 - tuning.DEADBAND)
+    has_spare = watch is Watch.CALM and claim.peak * tuning.MARGIN <= limit
     return replace(
         claim,
         watched=True,

@@ -185,8 +185,9 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         most = threads * MILLICORES_PER_CPU
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"
         # A remembered peak proves that the program can use more, even if its start has a single thread.
-        # The watcher's raise stays too. It saw the limit hold the service back, and would repeat that raise.
-        least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need, limit if facts.node_moves_cpu else 0)
+        least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
+        # The watcher would repeat a raise that has kept the service in time, at the next burst.
+        least = max(least, limit) if facts.node_moves_cpu and not facts.late else least
         bounds.append(Ceiling(max(most, least), why, Bottleneck.THREADS))
     return min(bounds, key=lambda bound: bound.limit)
 
