@@ -27,7 +27,8 @@ def in_force(node: Node, workload: Workload, now: float, name: str) -> InstantRe
     said = (
         one for one in (*node.permit.refusals, *(node.permit.blocked or ())) if (one.runtime_id, one.limit) == own
     )
-    limit = workload.limits(now).get(name, 0)
+    if (limit := workload.limits(now).get(name)) is None:  # after a start, a refusal can arrive before the state
+        return None
     return next((one for one in said if one.bound != Bound.MAXIMUM and limit <= one.attainable), None)
 
 
