@@ -230,6 +230,14 @@ def test_the_server_behind_a_late_proxy_is_raised_for_it(system, podman, linked_
         labels["piriscale.depends-on"] = tiles
     proxy = programs.program(podman, front, "/bin/busybox", "sleep", "1000", cpus=0.1, labels=labels, **how)
     server = programs.nginx(podman, tiles, port := free_port(), cpus=0.05, memory_mib=64, **how)
+    # The proxy's start can be throttled. While its newest sample shows that, it would rightly be raised too.
+    system.client.await_message(
+        f"metrics/{NODE}/containers",
+        lambda body: any(
+            one["workload_id"] == front and one.get("cpu_throttled_percent") == 0 == one["usage"]["cpu"]
+            for one in body["containers"]
+        ),
+    )
     with Users(port, lambda _: 15) as users, system.another_client() as ecu:
         until(lambda: len(users.answers) >= 3, lambda: users.answers)
         with reporting(ecu, front, lambda: 1000 * users.lately(3)):
