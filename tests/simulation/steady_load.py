@@ -26,6 +26,7 @@ def check_steady_load(system):
     began, begins = world.now, {name: world.now + rng.uniform(0, BEGIN_WITHIN_S) for name in loads}
     truths = {name: kernel.containers_by_name[name] for name in loads}
     limits = {name: truth.limits.cpu_limit for name, truth in truths.items()}
+    running, rests_from = _running(kernel), began + RESTS_AFTER_S
     world.note("steady loads on {}: {}", kernel.node, loads)
     while world.now < began + ENDS_S:
         used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
@@ -39,11 +40,19 @@ def check_steady_load(system):
         # A decrease that was decided just before a load began is no fault.
         if any(limits[name] < cpu and world.now > begins[name] + 1 for name, cpu in used.items()):
             raise Violation(NOT_LOWERED, text)
-        if world.now > began + RESTS_AFTER_S and (limits != before or any(limits[it] < loads[it] for it in loads)):
+        if (
+            _running(kernel) != running
+        ):  # a neighbour that starts late takes its baseline, so the limits move again
+            running, rests_from = _running(kernel), world.now + RESTS_AFTER_S
+        if world.now > rests_from and (limits != before or any(limits[it] < loads[it] for it in loads)):
             raise Violation(RESTS, text)
     for truth in truths.values():
         _use(kernel, truth, 10)
     return True
+
+
+def _running(kernel):
+    return {one.id for one in kernel.truths if one.running}
 
 
 def _use(kernel, truth, cpu):

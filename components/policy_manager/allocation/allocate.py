@@ -16,10 +16,11 @@ class Tier(IntEnum):
     """The order in which services get what is left after the baselines and the manual actions."""
 
     USE = 0
-    SEARCH = 1
-    NEED = 2
-    WATCHED_SEARCH = 3
-    HEADROOM = 4
+    MARGIN = 1
+    SEARCH = 2
+    NEED = 3
+    WATCHED_SEARCH = 4
+    HEADROOM = 5
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,6 +41,8 @@ class Claim:
     """The limit that it gives up only for another workload's baseline, as with `reclaim = false` or in a pause."""
     use: int = 0
     """The present usage of a service, with a margin."""
+    bare_use: int | None = None
+    """That usage without the margin, if the margin may go before another service loses what it uses."""
     search: int = 0
     """The limit that a service tries while its need is not known yet."""
     busy: int = 0
@@ -144,7 +147,8 @@ def _peak_needs(claim: Claim) -> _Levels:
 def _tiers(searching: Collection[int], claim: Claim) -> _Levels:
     """`searching` has the priorities of the services that search."""
     busy = min(claim.busy, claim.spare) if claim.priority in searching else 0
-    yield (Tier.USE, -claim.priority), claim.use
+    yield (Tier.USE, -claim.priority), claim.use if claim.bare_use is None else min(claim.use, claim.bare_use)
+    yield (Tier.MARGIN, -claim.priority), claim.use
     yield (Tier.WATCHED_SEARCH if claim.watched else Tier.SEARCH, -claim.priority), max(claim.search, busy)
     yield (Tier.NEED, -claim.priority), claim.need
     yield (Tier.HEADROOM,), claim.peak

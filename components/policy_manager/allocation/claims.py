@@ -140,13 +140,14 @@ def _left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
     spare when all services are calm, and if that is worth a scaling.
     """
     limit, newest = claim.spare, facts.cpu_use(tuning.SATURATED_S)
-    used = limit if newest is None or facts.cpu_short else max(newest.used, facts.usage.cpu.use) * tuning.MARGIN
+    used = limit if newest is None or facts.saturated else max(newest.used, facts.usage.cpu.use)
     is_moving = facts.record.search is not None or _has_just_moved(facts.record, facts.now)
     has_spare = watch is Watch.CALM and claim.peak * tuning.MARGIN <= limit
     return replace(
         claim,
         watched=True,
-        use=min(limit, round(used)),
+        use=limit if facts.cpu_short else min(limit, round(used * tuning.MARGIN)),
+        bare_use=math.ceil(used),
         search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
         need=limit if is_moving else claim.need,
         peak=claim.peak if has_spare else max(claim.peak, limit),

@@ -147,3 +147,14 @@ def test_the_order_of_ranks():
         "less important",
         "spare",
     ]
+
+
+def test_no_service_keeps_its_margin_while_another_loses_what_it_uses():
+    def watched(name, used, priority):
+        use = round(used * 1.1)
+        return Claim(name=name, priority=priority, service=True, watched=True, floor=500, use=use, bare_use=used)
+
+    assert allocate(2800, [watched("large", 1750, 50), watched("small", 1000, 100)]) == {
+        "large": 1750,
+        "small": 1050,
+    }
