@@ -11,7 +11,7 @@ from components.common.metrics import counter
 from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
 from components.common.settings.lookup import names_workload
-from components.monitoring_server.held_back import rivals_of
+from components.monitoring_server import rivals
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.rules import CPU, THROTTLED, Rules, rules_of
 from components.monitoring_server.workload import KILL_PENDING_S, Workload
@@ -60,9 +60,14 @@ class Node:
         self.groups: dict[str, str] = {}
         """The pod or model of each container that has one."""
 
-    def rivals_of(self, use: ContainerUse) -> float:
-        """The CPU usage, in millicores, of all processes that can keep this container waiting."""
-        return rivals_of(use, filter(None, (one.shown_use for one in self.workloads.values())), self.metrics)
+    def waiting_percent(self, use: ContainerUse) -> float:
+        """The percentage of time in which other processes kept this container waiting."""
+        neighbours = (
+            rivals.Neighbour(one.shown_use, one.rules.kernel_judges)
+            for one in self.workloads.values()
+            if one.shown_use and one.shown_use is not use
+        )
+        return rivals.waiting_percent(use, neighbours, self.metrics)
 
     def learn_id(self, workload: Workload) -> bool:
         """Make a workload's container id an alias.
@@ -117,7 +122,9 @@ class Fleet:
                 _log.warning(text, node.name, len(node.workloads))
             return None
         self.workloads += 1
-        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name), now, node.rivals_of)
+        found = node.workloads[name] = Workload(
+            node.name, name, self._rules(node, name), now, node.waiting_percent
+        )
         return found
 
     def _rules(self, node: Node, name: str) -> Rules:

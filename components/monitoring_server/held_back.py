@@ -4,47 +4,29 @@ A container is held back if its CPU limit throttles it, if it waits for a CPU th
 waits for its own files because they do not fit into its memory.
 """
 
-import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Final
 
 from components.common.measurement.signs import rereads_its_files
 from components.monitoring_server.confirmation import AFTER_S
+from components.monitoring_server.rivals import weight_of
 from components.monitoring_server.rules import Rules
 from components.monitoring_server.window import Window
 from schemas.limits import CPU_SHARES
-from schemas.metrics import ContainerUse, NodeMetrics
+from schemas.metrics import ContainerUse
 
 STARVED_PERCENT: Final = 50.0
 """A service whose weight is above the default is late only if it waits for this percentage of the time.
 
 Some waiting remains at any weight, so the usual threshold would report such a service for ever.
 """
-OUTWEIGHED: Final = 10
-"""A container whose weight is lower by this factor gives up its CPU almost at once, so it is no competitor."""
 SLOW_START_S: Final = 1.0
 """A start is slow if it uses the whole CPU limit for this long. Nearly every start does so for a moment."""
 PAGES_PER_MIB: Final = 256
 """With larger pages, rereading counts for less than it is."""
 
 Rivals = Callable[[ContainerUse], float]
-"""Returns the CPU usage, in millicores, of all processes that can keep a container waiting."""
-
-
-def rivals_of(use: ContainerUse, containers: Iterable[ContainerUse], node: NodeMetrics | None) -> float:
-    """The CPU usage of the host's own processes, plus that of the containers that `use` does not outweigh."""
-    if node is None:
-        return math.inf
-    of_host, of_containers = 10 * node.cpu_usage * node.cpu_count, 0
-    for one in containers:
-        of_host -= one.usage.cpu
-        if one is not use and _weight(one) * OUTWEIGHED > _weight(use):
-            of_containers += one.usage.cpu
-    return of_containers + max(0, of_host)
-
-
-def _weight(use: ContainerUse) -> int:
-    return use.limits.cpu_shares or use.default_shares
+"""Returns the percentage of time in which other processes kept a container waiting."""
 
 
 class HeldBack:
@@ -109,10 +91,8 @@ class HeldBack:
             return use.cpu_throttled_percent or 0.0
         if not (signs.waits and self._rules.kernel_judges):
             return 0.0
-        # The kernel's pressure includes the time that the container's threads wait for each other. It cannot have
-        # waited for competitors longer than those ran: if they use 300m, that is at most 30 % of the time.
-        waits = min(use.cpu_pressure_percent or 0.0, self._rivals(use) / 10)
-        raised = CPU_SHARES.exceeds(_weight(use), use.default_shares)
+        waits = self._rivals(use)
+        raised = CPU_SHARES.exceeds(weight_of(use), use.default_shares)
         return (
             round(waits, 2) if waits >= max(self._rules.signs.pressure_percent, raised * STARVED_PERCENT) else 0.0
         )

@@ -80,6 +80,28 @@ def test_a_service_that_waits_for_a_processor(waits, shares, neighbour, host, la
     assert bool(run(monitor, 5, 200, limit=None, shares=shares, cpu_pressure_percent=waits)) == late
 
 
+@pytest.mark.parametrize(
+    ("peer", "host", "cpuset", "late"),
+    [
+        pytest.param({}, 300, "0-1", False, id="both fit"),
+        pytest.param({}, 700, "0-1", True, id="the node is full"),
+        pytest.param({}, 0, "0", True, id="their cpuset is full"),
+        pytest.param({"cpu_shares": 4096}, 300, "0-1", True, id="the other weighs more"),
+        pytest.param({"cpu_limit": None}, 300, "0-1", True, id="the other has no limit"),
+    ],
+)
+def test_a_service_that_waits_for_another_busy_service(peer, host, cpuset, late):
+    monitor = labelled(**SERVICE)
+    monitor.report(report(**SERVICE), report("peer", **SERVICE))
+    monitor.hear(
+        NodeMetrics(node="hpc-1", cpu_usage=(1250 + host) / 20, cpu_count=2, used_memory=1, total_memory=2)
+    )
+    use = ContainerUse(workload_id="peer", usage=Amount(cpu=700), limits=Limits(**{"cpu_limit": 900} | peer))
+    monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
+    limits = Limits(cpu_limit=700, cpuset_cpus=cpuset)
+    assert any(monitor.use(550, limits=limits, after_s=0.1, cpu_pressure_percent=30) for _ in range(5)) == late
+
+
 @pytest.mark.parametrize(("shares", "late"), [(2598, True), (5587, False)])
 def test_a_weight_is_raised_only_if_it_is_above_the_default_of_its_node(shares, late):
     """With crun 1.21 an untouched container has 2598 shares. Waiting a third of the time must be noticed."""

@@ -1,0 +1,52 @@
+"""How much of the time that a service waits for a processor is the fault of its rivals. Pure.
+
+Busy services always wait for each other a little, although each gets all the CPU that it needs. If that made one
+of them late, it would get more weight, and the others would then really be late.
+"""
+
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from schemas.limits import parse_cpuset
+from schemas.metrics import ContainerUse, NodeMetrics
+from schemas.units import MILLICORES_PER_CPU
+
+OUTWEIGHED: Final = 10
+"""A container whose weight is lower by this factor gives up its CPU almost at once, so it is no rival."""
+FULL_SHARE: Final = 0.95
+"""Processors count as full from this usage on. An outweighed job still gets a little of them."""
+
+
+class Neighbour(NamedTuple):
+    """The newest sample of another container on the node."""
+
+    use: ContainerUse
+    is_service: bool
+
+
+def waiting_percent(use: ContainerUse, neighbours: Iterable[Neighbour], node: NodeMetrics | None) -> float:
+    """The percentage of time in which a service waited for its rivals.
+
+    The kernel's pressure includes the time that its threads wait for each other. But processes that use 300m can
+    keep it waiting for at most 30 % of the time. While the processors are not full, the time that its peers can
+    explain does not count. Those are the services with a CPU limit, unless they weigh more.
+    """
+    pressure = use.cpu_pressure_percent or 0.0
+    if node is None:
+        return pressure
+    of_host, of_containers, of_peers = 10 * node.cpu_usage * node.cpu_count - use.usage.cpu, 0, 0
+    for other, is_service in neighbours:
+        of_host -= other.usage.cpu
+        if weight_of(other) * OUTWEIGHED > weight_of(use):
+            is_peer = is_service and other.limits.cpu_limit and weight_of(other) <= weight_of(use)
+            of_containers += other.usage.cpu
+            of_peers += other.usage.cpu if is_peer else 0
+    of_rivals = of_containers + max(0, of_host)
+    cpus = len(parse_cpuset(use.limits.cpuset_cpus)) if use.limits.cpuset_cpus else node.cpu_count
+    is_full = use.usage.cpu + of_rivals >= FULL_SHARE * MILLICORES_PER_CPU * min(cpus, node.cpu_count)
+    return max(0.0, min(pressure, of_rivals / 10) - (0 if is_full else of_peers / 10))
+
+
+def weight_of(use: ContainerUse) -> int:
+    """A container's CPU shares."""
+    return use.limits.cpu_shares or use.default_shares
