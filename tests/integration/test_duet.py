@@ -69,8 +69,8 @@ def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller(ol
     if older_agent:
         monkeypatch.setattr(permit_rules, "CpuBounds", lambda **_: None)
     car, (_, high) = duet((50, 100), (0.95, 0.8))
-    car.wait(4)
-    assert car.cpu("b") > 800 and not high.late_s(car.seconds - 3), car.history()
+    limits = [car.cpu("b") for _ in car.run(4)]  # beside an older agent, the chain keeps moving the slack
+    assert (max if older_agent else min)(limits) > 800 and not high.late_s(car.seconds - 3), car.history()
     taken = [one for one in car.all(InstantChange, "a") if one.in_use]
     assert (bool(lowered_by_chain(car)), bool(taken)) == (older_agent, not older_agent)
     assert car.plan("a").diagnoses[0].workloads[0] == "b"

@@ -24,8 +24,8 @@ START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 WINDOW_S: Final = 0.3
 """Usage is a mean over this time. A container that was not held back for this long has had enough."""
-USUAL_S: Final = 2.0
-"""The usual usage is a mean over this time. A neighbour that asks again and again would find every short dip."""
+USUAL_WINDOWS: Final = 10
+"""The usual usage is the median of this many windows. A neighbour that keeps asking would find every short dip."""
 BURSTS_S: Final = 60.0
 """A container's busiest period is remembered for this long."""
 QUEUE_PERIODS: Final = 2.5
@@ -58,6 +58,8 @@ class Usage(NamedTuple):
     mean: float
     busiest: float
     busiest_of_minute: float
+    was_short_for_long: bool = False
+    """Whether its last raise came after a shortage that had lasted."""
 
 
 class _Suspicion(NamedTuple):
@@ -85,7 +87,9 @@ class CpuMeter:
         self._suspicion: _Suspicion | None = None
         self._busiest = (0.0, -math.inf)
         """The usage in the busiest recent period, and when that was."""
-        self._usual = 0.0
+        self._windows: deque[float] = deque(maxlen=USUAL_WINDOWS)
+        """The usage between the last readings of the run queue."""
+        self._was_short_for_long = False
         self._run_queue: tuple[float, int | None, int] = (-math.inf, None, 0)
         """The time of the last reading of the run queue, its counter, and the CPU time by then."""
         self._hidden = 0.0
@@ -139,7 +143,7 @@ class CpuMeter:
     def raised(self, short: Shortage, now: float, *, may_follow: bool) -> None:
         """Note a raise. If another one `may_follow`, using up the new quota is enough for that."""
         self.changed_limit(now)
-        self._raised_at = now
+        self._raised_at, self._was_short_for_long = now, short.lasts
         if may_follow:
             used_us = self._readings[-1].counters.used_us
             self._suspicion = _Suspicion(now + self._period_s, used_us, short.throttled_ms)
@@ -153,6 +157,8 @@ class CpuMeter:
         (at, before_us, used_before_us), used_us = self._run_queue, self._readings[-1].counters.used_us
         waited = 0.0 if waited_us is None or before_us is None else (waited_us - before_us) / 1000 / (now - at)
         used = (used_us - used_before_us) / 1000 / (now - at)
+        if now - self._raised_at > WINDOW_S:
+            self._windows.append(used)
         self._run_queue, self._hidden = (now, waited_us, used_us), waited if used + waited >= NEVER_IDLE else 0.0
 
     def recent_usage(self, now: float) -> float:
@@ -168,8 +174,9 @@ class CpuMeter:
         busiest = max((one.period for one in readings if now - one.at < WINDOW_S - self._period_s), default=0.0)
         of_minute, at = self._busiest
         mean = self._mean(WINDOW_S)
-        mean = max(mean, self._usual) if 2 * mean > self._usual else mean  # less than half is no dip
-        return Usage(mean + hidden, busiest, of_minute if now - at <= BURSTS_S else 0)
+        same_load = sorted(one for one in self._windows if mean / 2 < one < 2 * mean) or [mean]
+        mean = max(mean, same_load[len(same_load) // 2])
+        return Usage(mean + hidden, busiest, of_minute if now - at <= BURSTS_S else 0, self._was_short_for_long)
 
     def _spends_quota(self, limit: int | None) -> bool:
         """One thread that needs most of the period for its quota is hardly throttled, however long its queue is.
@@ -185,9 +192,6 @@ class CpuMeter:
     def _add(self, counters: CpuCounters, now: float) -> None:
         readings = self._readings
         moved = bool(readings) and counters.used_us != readings[-1].counters.used_us
-        if readings and now > readings[-1].at and now - self._held_at > self._period_s:  # a queue is not usual
-            seconds, work_us = now - readings[-1].at, counters.used_us - readings[-1].counters.used_us
-            self._usual += (work_us / 1000 / seconds - self._usual) * -math.expm1(-seconds / USUAL_S)
         readings.append(_Reading(now, counters, 0.0))
         while len(readings) > 2 and now - readings[1].at >= max(WINDOW_S, self._period_s):
             readings.popleft()

@@ -7,7 +7,8 @@
    recent period. One that waits for a processor whenever it does not run has nothing unused.
 3. Then jobs of the same or a lower priority give what they have above their baselines.
 4. If it is still held back after half a second, services of a lower priority give what they use, a tenth of its
-   limit at a time, down to their baselines. Equals share evenly.
+   limit at a time, down to their baselines. Equals share evenly. The winner gives back only when
+   another tenth is unused, or every dip in its usage would move both limits.
 5. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give. `cpu_meter.py` finds out who is
@@ -19,7 +20,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import STEP, WORTH, rounded_up
+from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_up
 from components.node_agent.watcher.cpu_meter import WHOLE_CPU, Shortage, Usage
 from components.node_agent.watcher.plan import CPU, CpuRole, Transfer
 
@@ -57,7 +58,9 @@ def transfer(
             return other.limit
         bursts = 0 if short.has_queue else min(BURST_MARGIN * other.usage.busiest_of_minute, wanted)
         slack = max(WORTH * other.usage.mean, target - short.usage)
-        return math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
+        keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
+        has_won = other.usage.was_short_for_long and other.priority > taker.priority
+        return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else keeps
 
     def of_jobs(other: Party, _target: int) -> int:  # rule 3
         gives = taker.role == "service" and other.role == "job" and other.priority <= taker.priority

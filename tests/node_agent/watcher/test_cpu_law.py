@@ -127,7 +127,8 @@ def test_the_lowest_priority_gives_first_and_keeps_its_baseline():
     node.run(1)
     high.load = 750
     node.run(4)
-    assert node.limits(CPU) == pytest.approx({"low": 200, "middle": 470, "high": 830}, abs=20)
+    assert 1.1 * 750 <= high.limits[CPU] < 1.1 * 1.1 * 750
+    assert node.limits(CPU)["middle"] == 1300 - high.limits[CPU]
     assert node.limits(CPU)["low"] == 200
 
 
@@ -192,3 +193,21 @@ def test_a_short_dip_in_a_neighbours_usage_frees_nothing():
     node.run(0.4)
     web.load = 600
     assert node.limits(CPU)["web"] >= 620
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_demands_that_do_not_fit_rest_although_the_winners_load_wavers(seed):
+    chance, node = Random(seed), Node(cpu=1000)
+    serve(node, "low", load=900)
+    high = serve(node, "high", priority=100)
+    node.run(2)
+    high.load, limits = 600, set()
+    node.run(3)
+    for _ in range(40):
+        high.load = chance.randint(500, 620)
+        node.run(0.5)
+        limits.add(high.limits[CPU])
+    assert len(limits) <= 3
+    high.load = 400
+    node.run(3)
+    assert high.limits[CPU] <= 490
