@@ -16,7 +16,10 @@ SHARED_QUIET_S: Final = 10.0
 APART_S: Final = 1.0
 """A change waits this much longer for each older one. On one processor, six calls at once take far longer."""
 LATEST_S: Final = 30.0
-"""On a node that never rests or is always busy, a change is reported when it has stood for this long."""
+"""On a node that never rests or is always busy, a change is reported when it has stood for this long.
+
+It still waits up to `QUIET_S` for its turn, because a transfer changes several limits at the same moment.
+"""
 
 
 def due_at(state: State, key: str, names: Collection[str]) -> float:
@@ -31,9 +34,6 @@ def due_at(state: State, key: str, names: Collection[str]) -> float:
         (note["at"], one) for one, _, note in others if not note["recorded"] or own_at - note["at"] < QUIET_S
     )
     older = {one for at, one in in_turn if (at, one) < (own_at, key)}
-    return min(
-        max(node_at, state.get("busy_at", node_at))
-        + (SHARED_QUIET_S if is_shared else QUIET_S)
-        + len(older) * APART_S,
-        own_at + LATEST_S,
-    )
+    quiet_at = max(node_at, state.get("busy_at", node_at)) + (SHARED_QUIET_S if is_shared else QUIET_S)
+    turn_s = len(older) * APART_S
+    return min(quiet_at + turn_s, own_at + LATEST_S + min(turn_s, QUIET_S))

@@ -41,3 +41,11 @@ def test_nothing_is_recorded_while_the_services_need_most_of_the_cpu(loads, wait
     assert waits_s(node).expected["a"] == pytest.approx(waits, abs=1.5)
     node.run(21)
     assert waits_s(node).expected["a"] == 0
+
+
+def test_the_calls_for_services_that_stay_busy_are_kept_apart_too():
+    node = Node()
+    for name in "ab":
+        node.add(name).load = 700
+    node.run(29)
+    assert waits_s(node) == {"a": 1.2, "b": 2.2}
