@@ -18,7 +18,7 @@ from components.policy_manager.measurement.tuning import CFS_PERIOD_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.ownership import guessing
 from components.policy_manager.ownership.accounts import valid_record
-from components.policy_manager.rules import starvation
+from components.policy_manager.rules import refusals, starvation
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
@@ -103,9 +103,22 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
                 workload.usage = usage = workload.usage or Usage()
                 late = workload.record.episode is not None
                 usage.add(sample, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
-                news = usage.cpu.saturated or usage.cpu.measured or workload.uses_preallocation
-                if news and workload.involved:
+                news = usage.cpu.measured or workload.uses_preallocation
+                if (
+                    news or (usage.cpu.saturated and _chain_raises(state, workload, work.at))
+                ) and workload.involved:
                     state.mark_changed(workload)
+
+
+def _chain_raises(state: State, workload: Workload, now: float) -> bool:
+    """Whether a saturation can lead to an action now. Otherwise a pass would only take CPU that is short.
+
+    A borrowing job follows the idle CPU, and a watched service is left to the watcher until that refuses a raise.
+    """
+    node = state.nodes[workload.node]
+    if node.moves_cpu(workload):
+        return refusals.in_force(node, workload, now, CPU_LIMIT) is not None
+    return not (CPU_LIMIT in workload.record.accounts and workload.record.accounts[CPU_LIMIT].borrowing)
 
 
 def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:

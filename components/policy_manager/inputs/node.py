@@ -265,7 +265,11 @@ class Node:
 
 
 def _has_raised_weight(workload: Workload) -> bool:
-    return WEIGHT in workload.record.accounts and workload.record.accounts[WEIGHT].raised
+    """An open action counts, or a higher priority would weigh less until that action and its own have ended."""
+    if (account := workload.record.accounts.get(WEIGHT)) is None:
+        return False
+    targets = (action.target.cpu_shares or 0 for action in workload.actions.values() if not action.dry_run)
+    return account.raised or max(targets, default=0) > account.baseline
 
 
 def _unborrowed(workload: Workload, used: int) -> int:

@@ -129,6 +129,16 @@ def test_the_weight_follows_the_priority_in_one_step(tmp_path, priority, weight)
     assert driver.outcome(degraded("e-2", limits=raised, **waits)).reason is Reason.AT_MAXIMUM
 
 
+def test_a_higher_priority_gets_its_weight_before_the_action_of_a_lower_one_has_ended(tmp_path):
+    driver = PolicyDriver(tmp_path, PolicySettings())
+    driver.deliver(state(actual=LIMITS))
+    driver.deliver(
+        state(actual=LIMITS, workload="camera", policy=OwnPolicy(workload_class="service", priority=100))
+    )
+    driver.action(degraded("e-1", usage=IDLE, limits=LIMITS, indicators=[SLOW], strain=WAITS))
+    assert [(one.workload_id, one.target.cpu_shares) for one in driver.tick()] == [("camera", 8192)]
+
+
 def test_a_throttled_service_gets_weight_too_once_a_neighbour_has_got_it(tmp_path):
     driver = PolicyDriver(tmp_path, PolicySettings())
     for name in ("nav", "radio"):
