@@ -17,6 +17,7 @@ from schemas.enums import SyncState
 from schemas.instant import InstantChange, PermitStatus
 from schemas.limits import Limits
 from schemas.metrics import OomCause
+from schemas.node import NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.performance import PerfDegraded, WorkloadHealth
 from schemas.resources import ResourceState
@@ -196,6 +197,39 @@ def test_a_node_is_not_called_full_beside_an_unused_raise(drive, other_uses, ful
     car.wait(4)
     assert car.peak("app", 100, 200) != full
     assert ("the node was full: other held 192 MiB" in killed(drive, car, 64)) == full
+
+
+def test_a_kill_that_is_reported_after_its_refusal_has_ended_is_not_blamed_on_fast_growth(drive):
+    car = SmallNode(memory=192)
+    car.serve("other", "app")
+    car.wait(3)
+    assert not car.peak("app", 400)
+    car.need("app", memory=10)
+    car.wait(25)
+    car.publish(car.all(PermitStatus)[-1])
+    record(drive, car)
+    now_ms = drive.now.epoch_ms
+    kill = {"oom_kills": 1, "killed_at": now_ms - 25_000, "oom_cause": OomCause.CONTAINER, "oom_limit": 128}
+    drive.say(WorkloadHealth(**about("app"), **kill, ts=now_ms))
+    drive.advance(2)
+    text = "\n".join(drive.text("why", "app"))
+    assert "OOM-killed" in text and "no raise came" not in text and "preallocate" not in text
+
+
+def test_a_kill_while_the_agent_was_away_is_not_explained_by_the_permit_that_it_got_later(drive):
+    car = SmallNode()
+    car.serve("app")
+    car.wait(10)
+    record(drive, car)
+    drive.advance(5)
+    for last in (car.all(NodeSnapshot)[-1], car.all(PermitStatus)[-1]):
+        drive.say(last.model_copy(update={"boot_id": last.boot_id + 1}))
+    now_ms = drive.now.epoch_ms
+    kill = {"oom_kills": 1, "killed_at": now_ms - 3000, "oom_cause": OomCause.CONTAINER, "oom_limit": 64}
+    drive.say(WorkloadHealth(**about("app"), **kill, ts=now_ms))
+    drive.advance(2)
+    text = "\n".join(drive.text("why", "app"))
+    assert "OOM-killed" in text and "permit" not in text
 
 
 def test_why_names_a_failed_watcher(drive):

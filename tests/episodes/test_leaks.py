@@ -151,3 +151,15 @@ def test_why_does_not_advise_more_memory_for_a_leak_that_a_raise_has_saved_so_fa
     found = answer((NODE, "app"), seen(car), None, memory=Memory(peak=peak))
     assert "will reach its maximum of 256 MiB in about" in dict(found.lines)["cause"]
     assert (found.cause, found.remedy.paste) == ("MEMORY_LIMIT", "podman top app pid vsz comm")
+
+
+@pytest.mark.parametrize("seconds", [3, 6, 12])
+def test_a_short_ramp_that_is_killed_at_its_maximum_is_a_peak_that_did_not_fit(car, drive, seconds):
+    play(car, 20, app=lambda _: 10)
+    play(car, seconds, 0.05, app=lambda s: 10 + 246 * s / seconds)
+    kill(car)
+    assert leak_of(car) is None
+    assert car.retained[f"scaling/recommendation/{NODE}/app"].recommended.memory_limit > 256
+    found = why(car, drive)
+    assert found["cause"] == "MAXIMUM" and "likely a memory leak" not in str(found["text"])
+    assert "memory-max=512" in found["remedy"]["paste"]

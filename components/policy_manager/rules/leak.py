@@ -7,6 +7,7 @@ its floor must have risen. The verdict changes no limit.
 from dataclasses import replace
 from typing import Final
 
+from components.common.measurement._ramps import is_short_ramp
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import MEMORY_LIMIT, Growth, Record
 from components.policy_manager.measurement.memory_floor import LONG_S, Rise
@@ -46,6 +47,8 @@ def _growth(facts: Facts, known: Growth | None) -> Growth | None:
         recent = (one for one in floor.last_rises if kill.at - one.end.at <= REPORTED_S)
         leaks = (one for one in recent if one.seconds >= UNTIL_KILL_S or _is_leak(facts, one, kill.mib))
         if ended := known if known and not known.killed else _of(next(leaks, None)):
+            if is_short_ramp(kill.mib - ended.first_mib, ended.mib_per_s):
+                return None
             return replace(ended, last_at=kill.at, last_mib=kill.mib, goes_on=False, killed=True)
     present = (one for one in floor.rises if facts.running_since < now <= one.end.at + STALE_S)
     leaks = (one for one in present if _is_leak(facts, one, one.end.mib))

@@ -24,8 +24,7 @@ from components.tools.cli.screen import console, show_table
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import describe_cause, how_long, raises_of, sparkline, utc, verdict_of
-from components.tools.episodes.kills import describe_kills
-from components.tools.episodes.missed_raises import MissedRaise
+from components.tools.episodes.kills import MissedRaise, describe_kills
 from components.tools.episodes.peaks import describe_peak, duration_of
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
 from components.tools.overview.instant import is_instant

@@ -10,9 +10,9 @@ from typing import Final
 from components.common import _refusals
 from components.common.measurement._collector import Collector, suspect_collector
 from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement._ramps import is_short_ramp
 from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.kills import KILL_SLACK_MS, MEMORY_LIMIT
-from components.tools.episodes.missed_raises import Obstacle
+from components.tools.episodes.kills import KILL_SLACK_MS, MEMORY_LIMIT, Obstacle
 from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.heaps import HeapCrash
@@ -133,8 +133,7 @@ def cause_of(episode: Episode) -> Cause:
     if episode.killed:
         longest_first = sorted(episode.findings.values(), key=lambda one: -one.late_ms)
         others = (*decisive, *(one for finding in longest_first for one in finding.diagnoses))
-        leak = episode.leak
-        leak = leak if leak and (episode.killed_under_mib or leak.to_mib) >= LEAK_SHARE * leak.to_mib else None
+        leak = _fatal_leak(episode)
         diagnoses, beside = _with_kill_first(episode, decisive), next(filter(_is_about_cpu, others), None)
         return Cause(Subject.EPISODE, _kind_of_kill(episode, leak), episode, diagnoses, beside, leak)
     fills_memory = any(map(_is_about_usage, decisive[:1]))
@@ -146,6 +145,14 @@ def cause_of(episode: Episode) -> Cause:
     )
     kind = _kind_of_lateness(episode, decisive, leak, collector)
     return Cause(Subject.EPISODE, kind, episode, decisive, leak=leak, collector=collector)
+
+
+def _fatal_leak(episode: Episode) -> Leak | None:
+    """The leak that was reported at the time of a kill, if it explains that kill."""
+    if (leak := episode.leak) is None:
+        return None
+    reached = (episode.killed_under_mib or leak.to_mib) >= LEAK_SHARE * leak.to_mib
+    return leak if reached and not is_short_ramp(leak.to_mib - leak.from_mib, leak.mib_per_s) else None
 
 
 def _kind_of_kill(episode: Episode, leak: Leak | None) -> Kind:

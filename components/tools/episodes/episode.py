@@ -8,9 +8,10 @@ from pydantic import BaseModel, Field
 from components.tools.episodes.deployed import BY_HAND
 from components.tools.episodes.kills import (
     KILL_SLACK_MS,
+    MissedRaise,
+    Obstacle,
     describe_kills,
 )
-from components.tools.episodes.missed_raises import MissedRaise, Obstacle
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.measures import Measures
 from schemas.allocation import Leak, WorkloadDemand

@@ -1,7 +1,10 @@
-"""OOM kills in words."""
+"""OOM kills in words, and the obstacles to the raises that would have prevented them."""
 
 from collections.abc import Sequence
+from enum import StrEnum
 from typing import Final
+
+from pydantic import BaseModel
 
 from components.common._kill_limits import earlier_limits
 from schemas.limits import MEMORY
@@ -10,6 +13,32 @@ from schemas.metrics import OomCause
 MEMORY_LIMIT: Final = "memory_limit"
 KILL_SLACK_MS: Final = 2000
 """A kill this close to an episode belongs to it. The agent reports kills with its next sample, once a second."""
+
+
+class Obstacle(StrEnum):
+    """What kept the agent from raising the limit in time."""
+
+    NO_PERMIT = "NO_PERMIT"
+    WATCHER_DOWN = "WATCHER_DOWN"
+    MAXIMUM = "MAXIMUM"
+    POOL_EMPTY = "POOL_EMPTY"
+    """The node had nothing left, or the workload's pod, unit or slice."""
+    TOO_FAST = "TOO_FAST"
+    """The watcher refused nothing. A watcher that stalled for a moment looks the same as very fast growth."""
+    UNKNOWN = "UNKNOWN"
+
+
+class MissedRaise(BaseModel):
+    """The obstacle to an instant raise, as a code and in words."""
+
+    obstacle: Obstacle
+    text: str
+    holders: dict[str, int] | None = None
+    """With POOL_EMPTY: the memory that the neighbours held, MiB. Those that were raised most come first."""
+    parent: str | None = None
+    """With POOL_EMPTY: the cgroup of the pod, unit or slice that was full; None: the node was."""
+    at_start: bool | None = None
+    """True if its run had only just begun."""
 
 
 def describe_kills(

@@ -1,204 +1,127 @@
-"""Why no instant raise prevented an OOM kill, as the agent has published it in the status of its permit."""
+"""Pairs each OOM kill with the watcher's refusal, which the agent publishes in the status of its permit."""
 
 import math
 from collections import deque
-from collections.abc import Sequence
 from dataclasses import dataclass, field
-from enum import StrEnum
-from typing import Final, NamedTuple
-
-from pydantic import BaseModel
+from typing import Final
 
 from components.common._refusals import describe
+from components.tools.episodes.kills import MEMORY_LIMIT, MissedRaise, Obstacle
+from components.tools.episodes.unrefused_kills import without_refusal
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
 from schemas._room import Bound
 from schemas.codec import Cleared, Decoded
-from schemas.instant import InstantRefusal, PermitStatus
-from schemas.limits import MEMORY
+from schemas.instant import PermitStatus
 from schemas.metrics import OomCause
 from schemas.node import NodeSnapshot
 from schemas.performance import WorkloadHealth
 
-KEPT_S: Final = 6.0
-"""A kill is reported within this time, and so is a watcher that hangs."""
+REPORTED_S: Final = 6.0
+"""A kill is usually reported within this time, and so is a watcher that hangs."""
 SLACK_S: Final = 1.0
 """The time of a kill is known this exactly."""
+KEPT_S: Final = REPORTED_S + SLACK_S
 START_MS: Final = 2000
 """A kill this soon after a start comes before any raise through the chain, including a preallocation."""
 STATUSES_MAX: Final = 200
 
 
-class Obstacle(StrEnum):
-    """What kept the agent from raising the limit in time."""
-
-    NO_PERMIT = "NO_PERMIT"
-    WATCHER_DOWN = "WATCHER_DOWN"
-    MAXIMUM = "MAXIMUM"
-    POOL_EMPTY = "POOL_EMPTY"
-    """The node had nothing left, or the workload's pod, unit or slice."""
-    TOO_FAST = "TOO_FAST"
-    """The watcher refused nothing. A watcher that stalled for a moment looks the same as very fast growth."""
-    UNKNOWN = "UNKNOWN"
-
-
-class MissedRaise(BaseModel):
-    """The obstacle to an instant raise, as a code and in words."""
-
-    obstacle: Obstacle
-    text: str
-    holders: dict[str, int] | None = None
-    """With POOL_EMPTY: the memory that the neighbours held, MiB. Those that were raised most come first."""
-    parent: str | None = None
-    """With POOL_EMPTY: the cgroup of the pod, unit or slice that was full; None: the node was."""
-    at_start: bool | None = None
-    """True if its run had only just begun."""
-
-
-class Explained(NamedTuple):
-    """The report of a kill, and the obstacle."""
-
-    kill: WorkloadHealth
-    missed: MissedRaise
-
-
 @dataclass
-class _Node:
+class _Agent:
+    """What one agent has said during the last seconds. Times are monotonic."""
+
     boot_id: int | None = None
+    heard_since: float = math.inf
     runs: dict[tuple[str, int], float] = field(default_factory=dict)
-    """By workload and start, the monotonic time at which a run left the snapshots; infinite: it has not."""
+    """By workload and start, when a run left the snapshots; infinite: it has not."""
     statuses: deque[tuple[float, PermitStatus]] = field(default_factory=lambda: deque(maxlen=STATUSES_MAX))
 
-    def follow(self, snapshot: NodeSnapshot, now: float) -> None:
+    def hear(self, message: NodeSnapshot | PermitStatus, now: float) -> None:
+        if isinstance(message, PermitStatus):
+            self.statuses.append((now, message))
+            while len(self.statuses) > 1 and self.statuses[1][0] <= now - KEPT_S:
+                self.statuses.popleft()
+            return
         earlier = {run: min(left_at, now) for run, left_at in self.runs.items() if now - left_at < KEPT_S}
-        self.runs = earlier | {(one.workload_id, one.started_at): math.inf for one in snapshot.containers}
-        self.boot_id = snapshot.boot_id
+        self.runs = earlier | {(one.workload_id, one.started_at): math.inf for one in message.containers}
+        if message.boot_id != self.boot_id:
+            self.boot_id, self.heard_since = message.boot_id, now
 
-    def statuses_since(self, at: float) -> list[PermitStatus]:
-        """Those of the agent's present boot that were in force from the monotonic time `at` on."""
-        first = max((place for place, (since, _) in enumerate(self.statuses) if since <= at), default=0)
-        return [status for _, status in list(self.statuses)[first:] if status.boot_id == self.boot_id]
+    def answer(self, kill: WorkloadHealth, at: float, now: float) -> MissedRaise | None:
+        """The obstacle for a kill at the time `at`; None: it is not known, or no raise could have helped."""
+        name, limit = kill.workload_id, kill.oom_limit
+        if not limit or kill.oom_cause is OomCause.NODE:
+            return None
+        first = max((place for place, one in enumerate(self.statuses) if one[0] <= at - SLACK_S), default=0)
+        statuses = [status for _, status in list(self.statuses)[first:] if status.boot_id == self.boot_id]
+        starts = [start for workload, start in self.runs if workload == name]
+        at_start = any(0 <= (kill.killed_at or 0) - start < START_MS for start in starts)
+        witnessed = bool(starts) and at >= max(self.heard_since, now - REPORTED_S)
+        missed = _refused(name, limit, statuses)
+        if kill.oom_cause is OomCause.PARENT and not (missed and missed.parent):
+            return None
+        missed = missed or without_refusal(name, limit, statuses, at_start=at_start, witnessed=witnessed)
+        return missed and missed.model_copy(update={"at_start": at_start or None})
+
+
+def _refused(name: str, limit: int, statuses: list[PermitStatus]) -> MissedRaise | None:
+    """The watcher's newest answer that a workload can get no more memory than `limit`."""
+    for status in reversed(statuses):
+        for one in (*(status.refusals or ()), *(status.blocked or ())):
+            if (one.workload_id, one.limit, one.attainable) == (name, MEMORY_LIMIT, limit):
+                obstacle = Obstacle.MAXIMUM if one.bound == Bound.MAXIMUM else Obstacle.POOL_EMPTY
+                text = describe(one, past=True)
+                return MissedRaise(obstacle=obstacle, text=text, holders=one.holders or None, parent=one.parent)
+    return None
 
 
 class MissedRaises:
-    """What the agent of each node has said during the last seconds, and each workload's newest obstacle."""
+    """The obstacle of each workload's newest kill."""
 
     def __init__(self) -> None:
-        self._nodes: dict[str, _Node] = {}
+        self._agents: dict[str, _Agent] = {}
         self._kills: dict[Key, tuple[float, WorkloadHealth]] = {}
-        """The newest kill of each workload, with its monotonic time."""
         self.newest: dict[Key, MissedRaise] = {}
 
     def interrupt(self) -> None:
         """Forget the last seconds, because messages will be missed."""
-        self._nodes.clear()
+        self._agents.clear()
 
-    def update(self, message: Decoded, now: float, *, retained: bool = False) -> list[Explained]:
+    def update(
+        self, message: Decoded, now: float, *, retained: bool = False
+    ) -> list[tuple[WorkloadHealth, MissedRaise]]:
         """Take one message in. Returns the kills that it explains, or explains better than before."""
+        keys = []
         match message:
-            case NodeSnapshot() if node := self._node(message.node):
-                node.follow(message, now)
-            case PermitStatus() if node := self._node(message.node):
-                node.statuses.append((now, message))
-                while len(node.statuses) > 1 and node.statuses[1][0] <= now - KEPT_S:
-                    node.statuses.popleft()
-                return self._explain_again(message.node, now)
+            case NodeSnapshot(node=node) | PermitStatus(node=node):
+                if node in self._agents or len(self._agents) < NODES_MAX:
+                    self._agents.setdefault(node, _Agent()).hear(message, now)
+                # A refusal can arrive after its kill, and the agent notices a hung watcher only after seconds.
+                keys = [key for key, (at, _) in self._kills.items() if key[0] == node and now - at <= REPORTED_S]
             case WorkloadHealth():
-                return self._on_health(message, now, retained=retained)
+                key = (message.node, message.workload_id)
+                if key in self._kills and self._kills[key][1].killed_at == message.killed_at:
+                    return []
+                self._forget(key)
+                if message.killed_at and len(self._kills) < WORKLOADS_MAX:
+                    age_s = math.inf if retained else max(0, (message.ts or 0) - message.killed_at) / 1000
+                    self._kills[key], keys = (now - age_s, message), [] if retained else [key]
             case Cleared() if message.message is WorkloadHealth:
                 self._forget((message.values["node"], message.values["workload_id"]))
             case Cleared() if message.message is NodeSnapshot:
-                self._nodes.pop(message.values["node"], None)
-        return []
-
-    def _node(self, name: str) -> _Node | None:
-        has_room = name in self._nodes or len(self._nodes) < NODES_MAX
-        return self._nodes.setdefault(name, _Node()) if has_room else None
+                self._agents.pop(message.values["node"], None)
+        return [(self._kills[key][1], missed) for key in keys if (missed := self._explain(key, now))]
 
     def _forget(self, key: Key) -> None:
         self._kills.pop(key, None)
         self.newest.pop(key, None)
 
-    def _on_health(self, health: WorkloadHealth, now: float, *, retained: bool) -> list[Explained]:
-        key = (health.node, health.workload_id)
-        if key in self._kills and self._kills[key][1].killed_at == health.killed_at:
-            return []
-        self._forget(key)
-        if not health.killed_at or len(self._kills) >= WORKLOADS_MAX:
-            return []
-        self._kills[key] = (now - max(0, (health.ts or 0) - health.killed_at) / 1000, health)
-        return [] if retained else self._explain(key)
-
-    def _explain_again(self, node: str, now: float) -> list[Explained]:
-        """A refusal can arrive after its kill, and the agent notices a hung watcher only after seconds."""
-        unexplained = [
-            key
-            for key, missed in self.newest.items()
-            if key[0] == node and missed.obstacle in (Obstacle.TOO_FAST, Obstacle.UNKNOWN)
-            if now - self._kills[key][0] <= KEPT_S
-        ]
-        return [one for key in unexplained for one in self._explain(key)]
-
-    def _explain(self, key: Key) -> list[Explained]:
-        at, kill = self._kills[key]
-        missed = _obstacle(kill, at, self._nodes[key[0]]) if key[0] in self._nodes else None
-        if missed is None or missed == self.newest.get(key):
-            return []
+    def _explain(self, key: Key, now: float) -> MissedRaise | None:
+        """Store the obstacle of a kill that has no definite one yet. Returns it if it is new."""
+        (at, kill), known = self._kills[key], self.newest.get(key)
+        is_open = known is None or known.obstacle in (Obstacle.TOO_FAST, Obstacle.UNKNOWN)
+        missed = self._agents[key[0]].answer(kill, at, now) if is_open and key[0] in self._agents else None
+        if missed is None or missed == known:
+            return None
         self.newest[key] = missed
-        return [Explained(kill, missed)]
-
-
-def _obstacle(kill: WorkloadHealth, at: float, node: _Node) -> MissedRaise | None:
-    """The obstacle for a kill at the monotonic time `at`; None: no raise could have prevented that kill."""
-    name, limit, statuses = kill.workload_id, kill.oom_limit, node.statuses_since(at - SLACK_S)
-    if not limit or kill.oom_cause is OomCause.NODE:
-        return None
-    refusal = _refusal_at(statuses, name, limit)
-    if kill.oom_cause is OomCause.PARENT and not (refusal and refusal.parent):
-        return None
-    starts = [start for workload, start in node.runs if workload == name]
-    at_start = any(0 <= (kill.killed_at or 0) - start < START_MS for start in starts)
-    permitted = (one for status in statuses for one in status.workloads if one.workload_id == name)
-    if most := next(filter(None, (one.most.memory_limit for one in permitted)), None):
-        missed = _despite_permit(statuses, refusal, limit, most)
-    elif at_start:
-        missed = MissedRaise(obstacle=Obstacle.NO_PERMIT, text="it was killed just after its start")
-    elif starts:
-        missed = _without_permit(statuses[0] if statuses else None, name)
-    else:
-        text = "its run was not being recorded at the time of the kill"
-        missed = MissedRaise(obstacle=Obstacle.UNKNOWN, text=text)
-    return missed.model_copy(update={"at_start": at_start or None})
-
-
-def _refusal_at(statuses: Sequence[PermitStatus], name: str, limit: int) -> InstantRefusal | None:
-    """The newest answer that a workload can get no more memory than `limit`."""
-    said = (one for status in reversed(statuses) for one in (*(status.refusals or ()), *(status.blocked or ())))
-    own = (one for one in said if (one.workload_id, one.limit) == (name, "memory_limit"))
-    return next((one for one in own if one.attainable == limit), None)
-
-
-def _without_permit(status: PermitStatus | None, name: str) -> MissedRaise:
-    text = "it had no permit for instant raises of its memory"
-    if status is not None and status.expired:
-        text = "the permit for instant raises had expired"
-    elif status is not None and (why := status.unwatched.get(name) or status.problem):
-        text = f"the agent could not raise its memory instantly: {why}"
-    return MissedRaise(obstacle=Obstacle.NO_PERMIT, text=text)
-
-
-def _despite_permit(
-    statuses: Sequence[PermitStatus], refusal: InstantRefusal | None, limit: int, most: int
-) -> MissedRaise:
-    permit = f"it had a permit for up to {MEMORY.words(most)}"
-    if limit >= most or (refusal and refusal.bound == Bound.MAXIMUM):
-        text = f"instant raises end at its maximum of {MEMORY.words(min(limit, most))}"
-        return MissedRaise(obstacle=Obstacle.MAXIMUM, text=text)
-    if refusal:
-        text, holders = describe(refusal, past=True), refusal.holders or None
-        return MissedRaise(obstacle=Obstacle.POOL_EMPTY, text=text, holders=holders, parent=refusal.parent)
-    if problem := next(filter(None, (status.problem for status in statuses)), None):
-        return MissedRaise(obstacle=Obstacle.WATCHER_DOWN, text=f"it could not be raised instantly: {problem}")
-    if statuses[-1].refusals is None:
-        text = f"{permit}; its agent is of an earlier release, which does not say why it refuses a raise"
-        return MissedRaise(obstacle=Obstacle.UNKNOWN, text=text)
-    return MissedRaise(obstacle=Obstacle.TOO_FAST, text=f"no raise came in time, although {permit}")
+        return missed

@@ -3,8 +3,7 @@
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy
 from components.tools.episodes.episode import Episode
-from components.tools.episodes.kills import MEMORY_LIMIT
-from components.tools.episodes.missed_raises import Obstacle
+from components.tools.episodes.kills import MEMORY_LIMIT, Obstacle
 from components.tools.episodes.remedies import label_for
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from schemas.limits import ROOMS

@@ -16,7 +16,8 @@ from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
 from components.common.settings import Settings
 from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.missed_raises import MissedRaise, MissedRaises
+from components.tools.episodes.kills import MissedRaise
+from components.tools.episodes.missed_raises import MissedRaises
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.episodes.tracker import Tracker
 from components.tools.overview.instant import OF_INSTANT, as_status, is_instant, only_records, writes_of

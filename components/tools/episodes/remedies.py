@@ -194,4 +194,5 @@ def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if not twice:
         return Remedy("raise its `max` to what it needs", _recommend(episode, episode.workload_id))
     remedy = label_for(episode, f"{kind.option}-max", kind.show(twice))
-    return remedy.after("raise `max` where a [[policy]] sets it, or else")
+    doubt = "if that was a peak and no leak, " if killed_under else ""
+    return remedy.after(f"{doubt}raise `max` where a [[policy]] sets it, or else")

@@ -8,7 +8,7 @@ from typing import Final
 from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
 from components.tools.episodes.episode import Change, Chart, Episode, EpisodeState
-from components.tools.episodes.missed_raises import MissedRaise
+from components.tools.episodes.kills import MissedRaise
 from components.tools.overview.decisions import BY_PEOPLE, refusal_of
 from components.tools.overview.instant import is_instant
 from components.tools.overview.measures import Measures
