@@ -111,7 +111,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The next start of {{ $labels.workload }} on {{ $labels.node }} depends on piriscale"
+          summary: "The next start of {{ $labels.workload }} on {{ $labels.node }} may depend on piriscale"
           description: >-
             For more than 1 minute {{ $labels.workload }} has used more than the {{ $value | humanize1024 }}B that it was
             created with. Create it with more memory, or give its unit After=piriscale-agent.service.

@@ -14,7 +14,7 @@ from tests.integration.status import needs
 from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import NODE
 
-NEXT_START = "its next start depends on piriscale"
+NEXT_START = "its next start may depend on piriscale"
 
 
 def metric(car, name):

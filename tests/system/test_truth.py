@@ -263,7 +263,7 @@ def test_a_service_that_stays_above_its_created_limit_was_saved_and_depends_on_p
         web = Program(own_podman, "web")
         await_permit(system, "web")
         with web.order(85, 40, 300):
-            text = printed(system, "next start depends on piriscale", "why", "web")
+            text = printed(system, "next start may depend on piriscale", "why", "web")
             assert "raised in time" in text and not any(words in text for words in DENIALS)
             assert "`piriscale status`" not in printed(system, "After=piriscale-agent.service", "status")
             assert cli(system, "status").exit_code == 0

@@ -43,7 +43,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
     if text := describe_next_start(overview, key):
-        yield Note(text, "its next start depends on piriscale")
+        yield Note(text, "its next start may depend on piriscale")
     yield from (Note(*one) for one in reached_limits(use))
     if overview.is_service(key) and state.actual is not None and ROOMS.keys().isdisjoint(state.actual.numbers):
         text = (
@@ -78,7 +78,7 @@ def describe_next_start(overview: Overview, key: Key) -> str:
         return ""
     return (
         f"it steadily uses more than the {MEMORY.words(created)} that it was created with, so its next start "
-        "depends on piriscale. Create it with more memory, or start it from a unit with "
+        "may depend on piriscale. Create it with more memory, or start it from a unit with "
         "After=piriscale-agent.service"
     )
 

@@ -664,7 +664,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: a, workload: redis}
             exp_annotations:
-              summary: The next start of redis on a depends on piriscale
+              summary: The next start of redis on a may depend on piriscale
               description: >-
                 For more than 1 minute redis has used more than the 32MiB that it was created with. Create it with
                 more memory, or give its unit After=piriscale-agent.service.
