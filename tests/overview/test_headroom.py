@@ -31,7 +31,7 @@ def test_status_keeps_the_control_law_for_wide_and_says_why_a_job_does_not_borro
     assert [word in text.lower() for word in ("headroom 1.8", "extra", "demand")] == [wide] * 3
     refused = demand("indexer", 400, 0, 400, not_borrowing="camera depends on it")
     text = status([*between_peaks(), refused], wide)
-    assert "does not borrow" in text and ("camera depends on it" in text) == wide
+    assert "does not borrow" in text and "camera depends on it" in text
 
 
 def test_watch_shows_the_baseline_and_one_sentence():

@@ -212,7 +212,7 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
         note = dotted(
             baselines and f"baseline {baselines}",
             _unmet_need(overview, key),
-            row.share.cpu_note,
+            ": ".join(filter(None, (row.share.cpu_note, row.share.not_borrowing))),
             row.share.preallocated,
             note,
         )
