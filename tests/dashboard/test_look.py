@@ -290,6 +290,40 @@ def test_a_chart_that_has_not_followed_the_screen_yet_does_not_push_the_page(see
     assert seen.overflow <= 0
 
 
+LABELS = """(() => {
+  const pen = CanvasRenderingContext2D.prototype, { fillText, moveTo, clearRect } = pen;
+  pen.clearRect = function (...all) { this.canvas.drawn = { labels: [], tops: [] }; clearRect.apply(this, all); };
+  pen.moveTo = function (x, y) { this.canvas.drawn.tops.push(y); moveTo.call(this, x, y); };
+  pen.fillText = function (text, x, y) {
+    const { width, actualBoundingBoxDescent: below } = this.measureText(text);
+    if (/→|killed/.test(text)) this.canvas.drawn.labels.push({ text, x, end: x + width, bottom: y + below });
+    fillText.call(this, text, x, y);
+  };
+})()"""
+"""Notes on each canvas the labels of the marks, and where the lines begin."""
+
+
+def test_the_labels_of_a_chart_cross_no_line_and_a_kill_is_not_hidden_by_the_raises_before_it(seen, tmp_path):
+    def crowded(route):
+        series = route.fetch().json()
+        first, last = series["used"]["at"][0], series["used"]["at"][-1]
+        steps = {0.1: "CPU 0.2 → 0.4", 0.15: "CPU 0.4 → 1", 0.8: "memory 64 MiB → 128 MiB"}
+        marks = [{"began": first + at * (last - first), "change": steps[at], "level": "good"} for at in steps]
+        kills = [{"at": first + 0.85 * (last - first), "text": "killed at 128 MiB"}]
+        route.fulfill(json=series | {"marks": marks, "kills": kills})
+
+    expect(seen.page.locator("#chart canvas").first).to_be_visible()
+    seen.page.add_init_script(LABELS)
+    seen.page.route("**/api/series?*", lambda route: crowded(route) if "after=0" in route.request.url else None)
+    seen.page.reload()
+    expect(seen.page.locator("#chart canvas").first).to_be_visible()
+    seen.page.locator("#chart").screenshot(path=tmp_path / "chart.png")
+    drawn = seen.page.locator("#chart canvas").first.evaluate("(canvas) => canvas.drawn")
+    left, right = sorted(drawn["labels"], key=lambda label: label["x"])
+    assert (left["text"], right["text"]) == ("CPU 0.4 → 1", "killed at 128 MiB")
+    assert left["end"] < right["x"] and max(left["bottom"], right["bottom"]) < min(drawn["tops"])
+
+
 def test_the_filter_and_the_order_find_a_workload(seen: Watched) -> None:
     rows = seen.page.locator("#workload-list tr")
     assert "app-failed" in rows.all_text_contents()[0], "what is in trouble comes first"

@@ -8,6 +8,7 @@ const POINTS_MAX = 600;
 const EVERY_MS = 1000;
 const HEIGHTS = [130, 124];
 const AXIS_WIDTH = 76; // for the longest label, such as "0.025 CPU"
+const LABELS_HEIGHT = 22; // above the plot, where no line runs
 const AXIS_FONT = '12px system-ui, "DejaVu Sans", sans-serif';
 const MEASURES = [['latency_ms', 'latency', ' ms'], ['throughput', 'throughput', '/s'], ['fps', 'frames', '/s']];
 
@@ -162,6 +163,7 @@ function options(at, [, label, unit], alone) {
   return {
     width: widthOf(),
     height: alone ? HEIGHTS[0] + HEIGHTS[1] : HEIGHTS[at],
+    padding: [alone || at === 0 ? LABELS_HEIGHT : null, null, null, null],
     legend: { show: false },
     cursor: { drag: { x: false, y: false }, y: false, sync: { key: 'moment' } },
     scales: { x: { time: true }, y: { range: (_plot, _min, max) => [0, max > 0 ? max * 1.3 : 1] } },
@@ -181,16 +183,19 @@ function options(at, [, label, unit], alone) {
 function drawMarks(plot, colour, labelled) {
   const { ctx, bbox } = plot;
   const unit = devicePixelRatio;
-  let free = bbox.left;
+  const labels = [];
   ctx.save();
   ctx.textAlign = 'left';
+  ctx.textBaseline = 'bottom';
   ctx.font = `${11 * unit}px system-ui, "DejaVu Sans", sans-serif`;
   ctx.lineWidth = Math.max(1, unit);
   ctx.setLineDash([2 * unit, 3 * unit]);
   const timeOf = (mark) => (mark.in_force ?? mark.began) / 1000;
   // The last sample of a killed container is older than its kill.
   const kills = (data?.kills ?? []).map(({ at, text }) => ({ began: Math.min(at, plot.scales.x.max * 1000), level: 'bad', change: text }));
-  for (const mark of [...(data?.marks ?? []), ...kills].sort((one, other) => timeOf(one) - timeOf(other))) {
+  const newestFirst = (marks) => [...marks].sort((one, other) => timeOf(other) - timeOf(one));
+  // Where labels would cover each other, a kill wins over the raises before it, and else the limit that stayed.
+  for (const mark of [...newestFirst(kills), ...newestFirst(data?.marks ?? [])]) {
     const x = Math.round(plot.valToPos(timeOf(mark), 'x', true));
     if (x < bbox.left || x > bbox.left + bbox.width) continue;
     ctx.strokeStyle = ctx.fillStyle = colour(mark.level);
@@ -200,10 +205,12 @@ function drawMarks(plot, colour, labelled) {
     ctx.stroke();
     const text = mark.change || mark.ended || 'under way';
     const width = ctx.measureText(text).width;
-    const start = Math.min(x + 4 * unit, bbox.left + bbox.width - width);
-    if (!labelled || start < free) continue; // the line alone, where names would cover each other
-    ctx.fillText(text, start, bbox.top + 11 * unit);
-    free = start + width + 6 * unit;
+    const start = Math.max(0, Math.min(x - width / 2, ctx.canvas.width - width));
+    const end = start + width + 8 * unit;
+    if (!labelled || labels.some((other) => start < other.end && other.start < end)) continue;
+    labels.push({ start, end });
+    ctx.fillText(text, start, bbox.top - 7 * unit);
+    ctx.fillRect(x - unit, bbox.top - 6 * unit, 2 * unit, 6 * unit); // shows which line the label belongs to
   }
   ctx.restore();
 }
