@@ -57,6 +57,6 @@ def test_the_shell_example_is_one_line_without_a_complaint() -> None:
 
 
 def test_the_headers_that_the_manual_asks_for_are_those_that_are_needed() -> None:
-    readme = (EXAMPLES.parents[1] / "components" / "docs" / "metrics.md").read_text(encoding="utf-8")
+    readme = (EXAMPLES / "README.md").read_text(encoding="utf-8")
     assert "libmosquitto-dev" in readme
     require(headers_of_mosquitto(), "libmosquitto-dev (apt-get install libmosquitto-dev)")
