@@ -14,6 +14,7 @@ import pytest
 from tests.cli.system import Configuration
 from tests.fixtures import programs
 from tests.fixtures.podman import Box
+from tests.fixtures.shortages import LEAKS, OPENS, RAMP, SLOW_READERS, THREADS, WRITES
 from tests.fixtures.vehicle_programs import installed
 from tests.fixtures.waiting import eventually
 from tests.fixtures.workshop import NOBODY
@@ -74,24 +75,6 @@ def sample(system, name):
 
 def state(system, name):
     return system.client.heard(f"resources/state/{NODE}/{name}")[-1]
-
-
-SLOW_READERS = """
-import socket, time
-time.sleep(3)
-pairs, sent = [], 0
-while sent < 100 << 20:
-    pairs.append(pair := socket.socketpair())
-    pair[0].setblocking(False)
-    try:
-        while True:
-            sent += pair[0].send(bytes(32 << 10))
-    except BlockingIOError:
-        pair[0].close()
-        time.sleep(0.01)
-print("all are full")
-time.sleep(1000)
-"""
 
 
 def test_unix_sockets_to_slow_readers_get_memory(system, podman):
@@ -208,33 +191,6 @@ def test_a_dev_shm_that_refuses_postgresql_a_query_is_named(system, podman):
         assert "of the 62 MiB of its /dev/shm" in printed(system, "--shm-size", *command, within_s=15)
 
 
-OPENS = """
-import resource, time
-resource.setrlimit(resource.RLIMIT_NOFILE, (100, 100))
-files = []
-try:
-    while True:
-        files.append(open("/dev/null"))
-except OSError:
-    time.sleep(1000)
-"""
-THREADS = """
-import threading, time
-try:
-    while True:
-        threading.Thread(target=time.sleep, args=(1000,)).start()
-except RuntimeError:
-    time.sleep(1000)
-"""
-WRITES = """
-import time
-try:
-    open("/dev/shm/frames", "wb").write(bytes(20 << 20))
-except OSError:
-    time.sleep(1000)
-"""
-
-
 @pytest.mark.parametrize(
     ("script", "options", "advised"),
     [
@@ -290,15 +246,6 @@ def test_a_go_service_at_its_soft_limit_is_told_that_its_collector_may_be_the_ca
     assert "collector" in printed(system, "GOMEMLIMIT", "recommend", name)
 
 
-LEAKS = """
-import time
-kept = []
-while True:
-    kept.append(b"x" * (1 << 20))
-    time.sleep(0.1)
-"""
-
-
 def test_a_leak_is_forecast_and_after_its_kill_nobody_advises_feeding_it(system, podman):
     box = programs.python(podman, "leak", LEAKS, memory_mib=64, labels=SERVICE)
     assert re.search(
@@ -310,6 +257,30 @@ def test_a_leak_is_forecast_and_after_its_kill_nobody_advises_feeding_it(system,
     assert "cause: likely a memory leak" in answer["text"] and "memory-max" not in str(answer)
     printed(system, "likely a memory leak", "recommend", "leak")
     assert "--memory=64m" in printed(system, "--memory", "recommend", "leak", "--format", "podman")
+
+
+def test_a_short_ramp_that_is_killed_at_its_maximum_is_not_called_a_leak(system, podman):
+    box = programs.python(podman, "ramp", RAMP, memory_mib=64, labels=SERVICE)
+    eventually(lambda: not runs(box), "it is killed")
+    assert "likely a memory leak" not in str(why(system, "ramp", "memory-max=512"))
+    assert "leak" not in printed(system, "OOM-killed", "status", "ramp")
+
+
+SPINS = "while true; do :; done"
+
+
+def test_a_service_that_waits_longer_after_its_raise_was_not_helped(system, podman):
+    """It waits behind a neighbour on one processor. Just as its weight is raised, it starts eight more workers."""
+    crowd = f"trap 'for one in 1 2 3 4 5 6 7 8; do {SPINS} & done' USR1; {SPINS}"
+    how = {"options": ["--cpuset-cpus=0"], "memory_mib": 64}
+    programs.program(podman, "rival", "/bin/busybox", "sh", "-c", SPINS, **how)
+    box = programs.program(podman, "waits", "/bin/busybox", "sh", "-c", crowd, cpus=1, labels=SERVICE, **how)
+    system.client.await_message("scaling/action", lambda body: body["workload_id"] == "waits", timeout_s=60)
+    os.kill(box.pid, signal.SIGUSR1)
+    effect = system.client.await_message("perf/effect", lambda body: body["workload_id"] == "waits", timeout_s=90)
+    assert effect["after"] > effect["before"], effect
+    assert (effect["helped"], effect["verdict"]) == (False, "CANNOT_TELL")
+    assert "helped" not in printed(system, "% of the time before", "why", "waits", within_s=15)
 
 
 def test_kills_at_two_limits_are_told_apart(system, podman):
