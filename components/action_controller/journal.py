@@ -96,8 +96,8 @@ class Journal:
         return [_final(body, wire) for body, wire in rows]
 
     def mark_published(self, action_ids: Iterable[str]) -> None:
-        """Note that these final statuses were published."""
-        with self.database.transaction() as connection:
+        """Note that these final statuses were published. If a power cut undoes that, they are published again."""
+        with self.database.transaction(needs_sync=False) as connection:
             connection.executemany("UPDATE actions SET said = 1 WHERE action_id = ?", [(i,) for i in action_ids])
 
     def prune(self, now_ms: int, keep: int = FINALS_MAX) -> None:

@@ -230,10 +230,10 @@ class System:
         """Have a database fail while the disk is full."""
         transaction = database.transaction
 
-        def guarded() -> Any:
+        def guarded(**how: bool) -> Any:
             if self.storage_broken:
                 raise database._failed("no space left on device")
-            return transaction()
+            return transaction(**how)
 
         vars(database)["transaction"] = guarded
 

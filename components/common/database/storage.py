@@ -20,9 +20,9 @@ _log = logging.getLogger(__name__)
 BUSY_TIMEOUT_S: Final = 5.0
 CACHE_KIB: Final = 256
 """SQLite's own cache would grow with the file, up to 2 MB. The kernel caches the same pages, and can free them."""
-PAGE_BYTES: Final = 1024
-"""Of a new file. Each commit writes whole pages, for each table and index, and most rows are smaller than this."""
-LOG_PAGES: Final = 256
+PAGE_BYTES: Final = 512
+"""Of a new file; SQLite has no smaller pages. Each commit writes whole pages, for each table and index."""
+LOG_PAGES: Final = 512
 """The log is reused at this size. While it grows, each sync also writes the file system's journal."""
 PRIVATE: Final = 0o600
 _REFUSALS: Final = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
@@ -161,8 +161,11 @@ class Database:
         _log.error("%s: %s; set aside as %s, the state is rebuilt from what runs", self.path, why, self.set_aside)
 
     @contextlib.contextmanager
-    def transaction(self) -> Iterator[sqlite3.Connection]:
-        """All or nothing. Raises StorageError when it cannot be written."""
+    def transaction(self, *, needs_sync: bool = True) -> Iterator[sqlite3.Connection]:
+        """All or nothing. Raises StorageError when it cannot be written.
+
+        Unless it `needs_sync`, it reaches the disk with the next one that does, or in the kernel's own time.
+        """
         try:
             changes = self._connection.total_changes
             self._connection.execute("BEGIN IMMEDIATE")
@@ -170,7 +173,7 @@ class Database:
                 yield self._connection
         except sqlite3.Error as error:
             raise self._failed(error, _REMEDY) from error
-        self.unsynced = True
+        self.unsynced |= needs_sync
         if self._connection.total_changes > changes:  # a transaction without changes succeeds on a full disk, too
             self.problem = None
 

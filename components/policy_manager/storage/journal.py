@@ -10,6 +10,7 @@ from typing import Final, cast
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from components.common.component import Instant
+from components.common.database._bodies import body_of
 from components.common.database.storage import Database
 from components.common.messaging.pauses import Pause
 from components.policy_manager.inputs.record import Record
@@ -92,6 +93,7 @@ _MIGRATIONS: Final = (
     # Records note a CPU raise that has not proved its use. Earlier raises count as proved.
     "",
     # A record's growth is now always a likely leak, and has its rate. Other growth is measured anew.
+    # From the same version on, records leave out their nulls.
     """
     UPDATE record SET body = CASE
         WHEN json_array_length(body, '$.growth.limits') >= 3
@@ -258,11 +260,7 @@ class Journal:
                 ("lender", change.converted),
             ):
                 run(f"DELETE FROM {table} WHERE node = ? AND workload = ?", keys)  # noqa: S608
-            kept = [
-                (*key, _RECORD.dump_json(record, by_alias=True).decode())
-                for key, record in change.records.items()
-                if record
-            ]
+            kept = [(*key, body_of(_RECORD, record)) for key, record in change.records.items() if record]
             # An update in place writes one page. Deleting and inserting would also write the index.
             run(
                 "INSERT INTO record VALUES (?, ?, ?)"

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from pydantic import TypeAdapter
 
+from components.common.database._bodies import body_of
 from components.common.database.storage import Database
 from components.common.messaging.repeater import request_id
 from components.resource_manager.capacity import Share, share, together, without_outranked_use
@@ -45,6 +46,8 @@ _MIGRATIONS: Final = (
     # has no known baseline until its owner sets it again.
     "SELECT 1",
     # Nodes may have the memory of their host.
+    "SELECT 1",
+    # The bodies of workloads and actions leave out their nulls. Earlier bodies are read as they are.
     "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
@@ -336,12 +339,12 @@ class Ledger:
         )
         put(f"{new} nodes VALUES (?, ?)", [(name, _NODE.dump_json(node).decode()) for name, node in nodes if node])
         put(
-            f"{new} workloads VALUES (?, ?, ?)",
-            [(*key, _WORKLOAD.dump_json(record).decode()) for key, record in records if record],
+            "INSERT INTO workloads VALUES (?, ?, ?) ON CONFLICT (node, name) DO UPDATE SET body = excluded.body",
+            [(*key, body_of(_WORKLOAD, record)) for key, record in records if record],
         )
         put(
             f"{new} actions VALUES (?, ?, ?)",
-            [(row.action_id, row.closed_ms, _ACTION.dump_json(row).decode()) for row in rows],
+            [(row.action_id, row.closed_ms, _ACTION.dump_json(row, exclude_none=True).decode()) for row in rows],
         )
         if self._flags.before:
             flags = [(flag.value, "yes" if value else "no") for flag, value in self._flags.items()]

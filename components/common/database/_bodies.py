@@ -1,0 +1,19 @@
+"""The text of a record that is stored again and again, in the form that wears the flash least."""
+
+from typing import Final, TypeVar
+
+from pydantic import TypeAdapter
+
+STEP_BYTES: Final = 1024
+
+T = TypeVar("T")
+
+
+def body_of(kind: TypeAdapter[T], record: T) -> str:
+    """JSON without nulls, so each field that can be None must have that default.
+
+    It is padded with spaces. If an UPDATE keeps the size of a row, SQLite writes only the pages that differ.
+    Otherwise it writes all pages of the row, and its list of free pages too.
+    """
+    body = kind.dump_json(record, by_alias=True, exclude_none=True)
+    return (body + b" " * (-len(body) % STEP_BYTES)).decode()

@@ -1,0 +1,48 @@
+"""Records that change at every peak cost the flash little, and are read back whole."""
+
+from contextlib import closing
+from dataclasses import replace
+
+import pytest
+from pydantic import TypeAdapter
+
+from components.common.database.storage import Database
+from components.policy_manager.inputs.record import Record
+from components.resource_manager.records import ActionRow, WorkloadRecord
+from components.resource_manager.store.ledger import Ledger
+
+
+@pytest.mark.parametrize("kind", [WorkloadRecord, ActionRow, Record])
+def test_a_null_that_was_left_out_is_read_as_none(kind):
+    schema = TypeAdapter(kind).json_schema()
+    defaults = {
+        f"{model['title']}.{name}": field.get("default", "required")
+        for model in (schema, *schema["$defs"].values())
+        for name, field in model.get("properties", {}).items()
+        if {"type": "null"} in field.get("anyOf", ())
+    }
+    assert defaults
+    assert {name: default for name, default in defaults.items() if default is not None} == {}
+
+
+def test_a_small_change_of_a_workload_writes_only_a_part_of_its_row(tmp_path):
+    file, log = tmp_path / "ledger", tmp_path / "ledger-wal"
+    record = WorkloadRecord("node", "app", options={"long": "ä" * 1000}, revision=9)
+    with closing((ledger := Ledger(file, 0)).database):
+        for one in (record, changed := replace(record, revision=10)):
+            before = log.stat().st_size
+            ledger.save(one)
+            ledger.commit()
+        assert 0 < log.stat().st_size - before < 1200
+    with closing((ledger := Ledger(file, 0)).database):
+        assert ledger.workloads[record.key] == changed
+
+
+@pytest.mark.parametrize(("needs", "is_due"), [((False,), False), ((True, False), True), ((False, True), True)])
+def test_a_transaction_that_needs_no_sync_neither_causes_nor_cancels_one(needs, is_due):
+    with closing(Database(None, ("CREATE TABLE t (x)",))) as database:
+        database.sync()
+        for needs_sync in needs:
+            with database.transaction(needs_sync=needs_sync) as connection:
+                connection.execute("INSERT INTO t VALUES (1)")
+        assert database.unsynced is is_due
