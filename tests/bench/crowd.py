@@ -14,7 +14,7 @@ from tests.fixtures.plain import PlainClient
 from tests.fixtures.waiting import eventually
 from tests.vm.guest.bench import Bench, resource_limits
 
-PEAKS = 5
+PEAKS = 20
 START_WITHIN_S = 270
 
 
@@ -53,7 +53,7 @@ def run(scale: Scale, _progress: Progress) -> Report:
         began = time.monotonic()
         eventually(lambda: statuses and statuses[-1][0] == count, lambda: f"{statuses[-3:]} {node.log}", 90)
         report.add("from the last start until all are permitted", time.monotonic() - began, "s")
-        names = (f"service-{count - 1 - number}" for number in range(PEAKS))
+        names = (f"service-{count - 1 - number}" for number in range(scale.of(PEAKS, short=5)))
         report.add(
             "kills", sum(not survives_its_peak(node.podman, name) for name in names), "", most=0, absolute=True
         )

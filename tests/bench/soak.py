@@ -1,7 +1,7 @@
 """What a node writes to its flash, and what a churn of one-off containers leaves behind.
 
 The broker is the supplied local.conf with spare-flash.conf. Idle writes are the same few things again and again,
-so a phase must last for several of the broker's saves. The whole run takes about 50 minutes.
+so a phase must last for several of the broker's saves. The whole run takes about an hour.
 """
 
 import contextlib
@@ -43,9 +43,9 @@ class Phase(NamedTuple):
 
 
 class Node(contextlib.ExitStack):
-    def __init__(self, **resource_manager):
+    def __init__(self, cpus=0.1, **resource_manager):
         super().__init__()
-        self._resource_manager = resource_manager
+        self._cpus, self._resource_manager = cpus, resource_manager
 
     @property
     def log(self):
@@ -75,7 +75,7 @@ class Node(contextlib.ExitStack):
 
     def start(self, name, *options):
         self.podman.run(
-            name, "sh", "-c", SCRIPT, cpus=0.1, memory_mib=CREATED_MIB, options=("--label", LABEL, *options)
+            name, "sh", "-c", SCRIPT, cpus=self._cpus, memory_mib=CREATED_MIB, options=("--label", LABEL, *options)
         )
 
     def retained(self):
@@ -103,7 +103,9 @@ class Node(contextlib.ExitStack):
         """The services take turns, so each raise has begun to step back before the next. Returns the kills."""
         kills, began = 0, time.monotonic()
         for number in range(round(seconds / PEAK_EVERY_S)):
-            kills += not survives_its_peak(self.podman, f"service-{number % PEAKING}")
+            if not survives_its_peak(self.podman, name := f"service-{number % PEAKING}"):
+                kills += 1
+                self.podman.command("start", name)
             time.sleep(max(0, began + (number + 1) * PEAK_EVERY_S - time.monotonic()))
         return kills
 
@@ -119,21 +121,29 @@ class Node(contextlib.ExitStack):
 
 def run(scale: Scale, _progress: Progress) -> Report:
     report, seconds, kills = Report("soak"), scale.of(600, short=9), []
+
+    def with_peaks(node):
+        for number in range(SERVICES, PEAKING):
+            node.start(f"service-{number}")
+        time.sleep(scale.of(10, short=3))
+        return node.measure(lambda: kills.append(node.peaks(seconds)))
+
     with Node() as node:
         time.sleep(scale.of(300, short=3))
         before = node.measure(lambda: time.sleep(seconds))
         node.churn(scale.of(415, short=5))
         time.sleep(seconds)
         after = node.measure(lambda: time.sleep(seconds))
-        for number in range(SERVICES, PEAKING):
-            node.start(f"service-{number}")
-        busy = node.measure(lambda: kills.append(node.peaks(seconds)))
+        throttled = with_peaks(node)
+    with Node(cpus=None) as node:
+        busy = with_peaks(node)
     report.add("idle: written a day", before.mib, "MiB", most=100, absolute=True)
     report.add("after the churn: written a day", after.mib, "MiB", baseline=before.mib, most=1.2)
     report.add("after the churn: CPU", after.cpu_percent, "%", baseline=before.cpu_percent, most=1.2)
     report.add("after the churn: retained messages", after.retained, "", baseline=before.retained, most=1)
     report.add("seven peaks a minute: written a day", busy.mib, "MiB", most=1024, absolute=True)
+    report.add("the same if they need CPU raises too", throttled.mib, "MiB", most=1024, absolute=True)
     report.add("seven peaks a minute: kills", sum(kills), "", most=0, absolute=True)
-    shares = ", ".join(f"{one.broker_mib:.0f}" for one in (before, after, busy))
-    report.remarks.append(f"the broker's MiB a day in the three phases: {shares}")
+    shares = ", ".join(f"{one.broker_mib:.0f}" for one in (before, after, busy, throttled))
+    report.remarks.append(f"the broker's MiB a day in the four phases: {shares}")
     return report
