@@ -6,10 +6,13 @@ from dataclasses import replace
 import pytest
 from pydantic import TypeAdapter
 
+from components.action_controller.journal import Journal
 from components.common.database.storage import Database
 from components.policy_manager.inputs.record import Record
-from components.resource_manager.records import ActionRow, WorkloadRecord
+from components.resource_manager.records import ActionRow, Stage, WorkloadRecord
 from components.resource_manager.store.ledger import Ledger
+from schemas.limits import Limits
+from schemas.scaling import ScalingAction
 
 
 @pytest.mark.parametrize("kind", [WorkloadRecord, ActionRow, Record])
@@ -46,3 +49,13 @@ def test_a_transaction_that_needs_no_sync_neither_causes_nor_cancels_one(needs, 
             with database.transaction(needs_sync=needs_sync) as connection:
                 connection.execute("INSERT INTO t VALUES (1)")
         assert database.unsynced is is_due
+
+
+def test_an_action_cannot_begin_in_the_last_block_of_a_full_disk(tmp_path):
+    ledger, journal = Ledger(tmp_path / "ledger", 0), Journal(tmp_path / "journal")
+    with closing(ledger.database), closing(journal.database):
+        before = {log: log.stat().st_size for log in tmp_path.glob("*-wal")}
+        journal.accept(ScalingAction(action_id="a", node="n", workload_id="w", target=Limits(cpu_limit=100)), 1)
+        ledger.save_row(ActionRow("a", "n", "w", Stage.RESERVED))
+        ledger.commit()
+        assert [log.stat().st_size - size > 4096 for log, size in before.items()] == [True, True]

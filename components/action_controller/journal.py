@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from components.common.database._bodies import filling_a_block
 from components.common.database.storage import Database, read_rows
 from schemas.message import Wire
 from schemas.scaling import ScalingAction, ScalingStatus, read_action
@@ -50,7 +51,12 @@ class Journal:
 
     def accept(self, action: ScalingAction, now_ms: int) -> None:
         """Keep an action; it will be carried to its end whatever happens."""
-        values = (action.action_id, action.model_dump_json(exclude_none=True), action.wire, now_ms)
+        values = (
+            action.action_id,
+            filling_a_block(action.model_dump_json(exclude_none=True)),
+            action.wire,
+            now_ms,
+        )
         with self.database.transaction() as connection:
             connection.execute(
                 "INSERT INTO actions (action_id, action, wire, accepted_ms) VALUES (?, ?, ?, ?) "
@@ -69,7 +75,7 @@ class Journal:
             connection.execute(
                 "INSERT INTO actions (action_id, action, wire, accepted_ms, final, final_ms) "
                 "VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (action_id) "
-                "DO UPDATE SET final = excluded.final, final_ms = excluded.final_ms, "
+                "DO UPDATE SET action = rtrim(action), final = excluded.final, final_ms = excluded.final_ms, "
                 "seq = (SELECT max(seq) + 1 FROM actions) WHERE final IS NULL",
                 (final.action_id, asked, action.wire, accepted_ms, body, now_ms),
             )

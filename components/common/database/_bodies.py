@@ -1,10 +1,11 @@
-"""The text of a record that is stored again and again, in the form that wears the flash least."""
+"""The JSON of stored records, in the sizes that suit the disk."""
 
 from typing import Final, TypeVar
 
 from pydantic import TypeAdapter
 
 STEP_BYTES: Final = 1024
+BLOCK_BYTES: Final = 4096
 
 T = TypeVar("T")
 
@@ -17,3 +18,11 @@ def body_of(kind: TypeAdapter[T], record: T) -> str:
     """
     body = kind.dump_json(record, by_alias=True, exclude_none=True)
     return (body + b" " * (-len(body) % STEP_BYTES)).decode()
+
+
+def filling_a_block(body: str) -> str:
+    """Pad the first row of an action, so that a full disk refuses it.
+
+    A smaller row may still fit into the log's last block. The action would begin, and then could not end.
+    """
+    return body.ljust(BLOCK_BYTES)

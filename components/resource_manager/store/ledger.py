@@ -14,11 +14,11 @@ from typing import Final, NamedTuple, TypeVar
 
 from pydantic import TypeAdapter
 
-from components.common.database._bodies import body_of
+from components.common.database._bodies import body_of, filling_a_block
 from components.common.database.storage import Database
 from components.common.messaging.repeater import request_id
 from components.resource_manager.capacity import Share, share, together, without_outranked_use
-from components.resource_manager.records import ActionRow, Key, NodeRecord, WorkloadRecord
+from components.resource_manager.records import ActionRow, Key, NodeRecord, Stage, WorkloadRecord
 from schemas.limits import Amount
 
 _MIGRATIONS: Final = (
@@ -124,6 +124,11 @@ class Tally(Table[K, int]):
 def tables_of(owner: object) -> list[Table[object, object]]:
     """The tables that an object has as attributes."""
     return [table for table in vars(owner).values() if isinstance(table, Table)]
+
+
+def _body_of_action(row: ActionRow) -> str:
+    body = _ACTION.dump_json(row, exclude_none=True).decode()
+    return filling_a_block(body) if row.stage is Stage.RESERVED else body
 
 
 class Ledger:
@@ -344,7 +349,7 @@ class Ledger:
         )
         put(
             f"{new} actions VALUES (?, ?, ?)",
-            [(row.action_id, row.closed_ms, _ACTION.dump_json(row, exclude_none=True).decode()) for row in rows],
+            [(row.action_id, row.closed_ms, _body_of_action(row)) for row in rows],
         )
         if self._flags.before:
             flags = [(flag.value, "yes" if value else "no") for flag, value in self._flags.items()]
