@@ -25,7 +25,13 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
 from components.node_agent.permit.store import PermitStore
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherMeasured, WatcherRefused
+from components.node_agent.permit.supervisor import (
+    WatcherChanged,
+    WatcherHealth,
+    WatcherHeld,
+    WatcherMeasured,
+    WatcherRefused,
+)
 from components.node_agent.permit.validity import RENEWERS
 from components.node_agent.runtime import (
     Container,
@@ -168,6 +174,7 @@ class NodeAgent(Component):
             self.handlers[WatcherChanged] = self._permits.on_change
             self.handlers[WatcherRefused] = self._permits.on_refusal
             self.handlers[WatcherMeasured] = self._measured
+            self.handlers[WatcherHeld] = self._held
             self.handlers[WatcherHealth] = self._permits.on_health
 
     def subscriptions(self) -> Sequence[Subscription]:
@@ -319,6 +326,10 @@ class NodeAgent(Component):
         if self._permits is not None:
             self._permits.measured(news.highest)
         return self._sampler.add_highest(news.highest)
+
+    def _held(self, news: WatcherHeld, _now: Instant) -> list[Output]:
+        self._metrics.count_holds(news.seconds)
+        return []
 
     def _settled(self, now: Instant) -> list[Output]:
         """A call that lost its caller has ended. A fresh snapshot also shows whether the runtime answers."""

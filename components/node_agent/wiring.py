@@ -33,7 +33,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     store = FileStore(state_dir)
     kills = KillStore(state_dir, is_first_agent=not store.has_booted)
     runtime, node_use = _runtime(with_model_labels(settings), state_dir, kills.counted)
-    pool = permit.build(state_dir, post) if mine.runtime != "simulated" else None
+    pool = permit.build(state_dir, post, brake=mine.brake) if mine.runtime != "simulated" else None
 
     def release() -> None:
         if pool is not None:

@@ -3,6 +3,7 @@
 from enum import StrEnum
 
 from schemas.limits import ROOMS, Limits
+from tests.fixtures.memory_high import MemoryHigh
 
 INNER, SCOPE = "container", "scope"
 
@@ -30,6 +31,8 @@ class Cgroups:
         self.properties = limits.only(ROOMS)
         """What systemd was last told."""
         self.enforced = limits
+        self.high = MemoryHigh()
+        """Of the innermost cgroup."""
 
     def write(self, limits, levels=(INNER, SCOPE)):
         """Write to the files directly. systemd does not learn of it."""
@@ -54,6 +57,8 @@ class Cgroups:
         """Systemd writes all limits of a scope whenever one of them is set."""
         self.properties = self.properties.merged(limits.only(ROOMS))
         self.write(self.properties, [SCOPE])
+        if INNER not in self.files:
+            self.high.set(None)
 
     def lift(self, names):
         """Remove limits."""

@@ -3,7 +3,7 @@
 from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.limits import Amount
 from tests.fixtures.instant import THROTTLED_US
-from tests.simulation import pods
+from tests.simulation import brakes, pods
 
 STEP_S = 0.35
 """The time between two steps of a peak. It is long enough for the watcher to find the neighbours idle."""
@@ -60,11 +60,19 @@ class Load:
             truth.growth_mib_s = mib_s
             self._world.after(GROWTH_STEP_S, self._step, truth, truth.used_since, mib, lasts_s, 0)
 
-    def _step(self, truth, began_at, mib, lasts_s, owed_looks):
-        """`owed_looks`: for how many looks in a row the node has had room for this growth."""
+    def _step(self, truth, began_at, mib, lasts_s, owed_looks, lost_mib=0, held_s=0.0):
+        """`owed_looks`: for how many looks in a row the node has had room for this growth.
+
+        Brakes have cost it `lost_mib` of growth, and the present one has held it for `held_s`.
+        """
         if not (truth.running and truth.growth_mib_s and truth.used_since == began_at):
             return
-        used = min(mib, truth.used_before + int(truth.growth_mib_s * (self._world.now - began_at)))
+        unbraked = truth.used_before + int(truth.growth_mib_s * (self._world.now - began_at))
+        wanted, high = min(mib, unbraked - lost_mib), truth.cgroups.high
+        trips, used = high.trips(), high.charge(truth.usage.memory, wanted, self._world.now)
+        lost_mib, held_s = (unbraked - used, held_s + GROWTH_STEP_S) if used < wanted else (lost_mib, 0.0)
+        in_call = self._survival.is_in_call(self._kernel, truth, brakes.REACTION_S)
+        brakes.must_be_brief(truth, held_s, in_call=in_call)
         truth.usage = Amount(cpu=truth.usage.cpu, memory=used)
         if truth.exceeds_its_limit:
             seen_at = truth.changed_at + (UNANNOUNCED_S if MEMORY in truth.by_hand else 0)
@@ -80,9 +88,13 @@ class Load:
                 return
         is_near = used + (LOOKS + 1) * GROWTH_STEP_S * truth.growth_mib_s > (truth.limits.memory_limit or 0)
         owed_looks = owed_looks + 1 if is_near and self._survival.is_owed_room(self._kernel, truth) else 0
+        if high.trips() > trips:
+            self._watcher.alarm()
         self._watcher.look()
         if used < mib:
-            self._world.after(GROWTH_STEP_S, self._step, truth, began_at, mib, lasts_s, owed_looks)
+            self._world.after(
+                GROWTH_STEP_S, self._step, truth, began_at, mib, lasts_s, owed_looks, lost_mib, held_s
+            )
         else:
             self._kernel.use(truth, truth.usage)
             self._world.after(lasts_s, self._calm, truth, truth.used_since)

@@ -53,7 +53,7 @@ class Survival:
         agent, now = kernel.process, self._world.now
         changed_at = max(at for _, at in truth.instant.values())
         is_able = not agent.paused and agent.runs_since < now - PROTECTED_S and kernel.away_at < changed_at
-        if not (is_able and self._is_watched(kernel, truth)) or self._is_in_call(kernel, truth, PROTECTED_S):
+        if not (is_able and self._is_watched(kernel, truth)) or self.is_in_call(kernel, truth, PROTECTED_S):
             return
         text = f"{truth.id}: systemd ({kernel.layout}) wrote {truth.limits} over {before}"
         if truth.exceeds_its_limit and changed_at < now - PROTECTED_S:
@@ -88,7 +88,7 @@ class Survival:
         # A limit that the watcher has not set may be a new baseline, until a permit has taken it into account.
         is_known = max(truth.changed_at, kernel.process.runs_since) + SEEN_S < self._permits.known_until(kernel)
         limit = truth.limits.memory_limit or 0
-        if self._is_in_call(kernel, truth) or not is_known:
+        if self.is_in_call(kernel, truth) or not is_known:
             limit = max(limit, truth.highest_limit)
         elif not truth.running:
             return 0
@@ -107,7 +107,7 @@ class Survival:
         is_recent = self._world.now - truth.used_since < NOTICED_S
         return truth.growth_mib_s <= FOLLOWS_MIB_S and not (has_jumped and is_recent)
 
-    def _is_in_call(self, kernel, truth, lately_s=0.0):
+    def is_in_call(self, kernel, truth, lately_s=0.0):
         """Whether Podman or systemd may still write its limits, for all that the agent knows."""
         now, agent = self._world.now, kernel.process
         if truth.calls or now <= truth.called_at + lately_s:

@@ -1,11 +1,14 @@
 """A node's real watcher and pool on the simulated kernel."""
 
+from random import Random
+
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
-from components.node_agent.watcher.plan import CpuCounters, Memory
+from components.node_agent.watcher.plan import MEMORY, CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
 from tests.fixtures.instant import SharedMemory
+from tests.simulation import brakes
 from tests.simulation.watched import Killed
 
 RESTART_AFTER_S = 1.0
@@ -63,6 +66,7 @@ class WatcherProcess:
         self._kernel, self._world, self._instant = kernel, kernel.world, instant
         self._files = SharedMemory()
         self._watcher, self._own_pool, self._is_wanted = None, None, False
+        self._has_brakes = Random(f"brakes {kernel.node} {kernel.world.seed}").random() < 0.5
         self.dies = None
         """Whether it is killed "before" or "after" its next write to a cgroup; None: it is not."""
 
@@ -88,9 +92,23 @@ class WatcherProcess:
     def _start(self):
         if self._is_wanted and not self.runs:
             self._own_pool = self._pool(self._write)
-            self._watcher = Watcher(self._own_pool)
+            self._watcher = Watcher(self._own_pool, self._lever if self._has_brakes else None)
             self._world.after(IDLE_LOOK_S, self._idle, self._watcher)
             self.wake()
+
+    def _lever(self, key, _member):
+        return brakes.Lever(self._kernel, Cgroup(self._kernel, key, None)._truth)
+
+    def alarm(self):
+        if self.runs:
+            self._watcher.alarm(self._now())
+
+    def _end(self):
+        """The agent or its unit removes the brakes."""
+        self._watcher = None
+        for truth in self._kernel.truths:
+            truth.cgroups.high.set(None)
+            truth.cgroups.high.thaw()
 
     def _idle(self, watcher):
         if watcher is self._watcher:
@@ -108,10 +126,13 @@ class WatcherProcess:
             self.look()
 
     def close(self):
-        self._watcher, self._is_wanted = None, False
+        self._is_wanted = False
+        self._end()
 
     def _write(self, truth, name, value):
         dies, self.dies = self.dies, None
+        if name == MEMORY:
+            brakes.must_stand_still(self._kernel, truth)
         self._instant.noted(self._kernel, truth, name, value)
         if dies != "before":
             self._instant.written(self._kernel, truth, name, value)
@@ -126,7 +147,7 @@ class WatcherProcess:
         try:
             reports = self._watcher.look(self._now())
         except Killed:
-            self._watcher = None
+            self._end()
             self._post(WatcherHealth("the watcher was killed"))
             self._world.after(RESTART_AFTER_S, self._restart)
             return

@@ -6,6 +6,7 @@ hold, and programs grow at realistic rates. Only the waits for the disk are not 
 
 import contextlib
 import json
+import os
 import signal
 import subprocess
 
@@ -22,12 +23,15 @@ class Board(Machine):
 
     slowness = 10
 
-    def __init__(self, scratch):
+    def __init__(self, scratch, programs=(), *, cpus=1, kernel_arguments=""):
+        """`programs` are further Debian packages."""
         subprocess.run([checkout.ROOT / "compose" / "deb", scratch], check=True, timeout=600)
         build = [HERE / "build_board.sh", build_image(DEBIAN_13.suite), *scratch.glob("*.deb"), scratch / "image"]
-        subprocess.run(build, check=True, stdout=subprocess.DEVNULL, timeout=1200)
+        environment = os.environ | {"PROGRAMS": " ".join(programs)}
+        subprocess.run(build, check=True, stdout=subprocess.DEVNULL, timeout=1200, env=environment)
         disk = checkout.disk(DEBIAN_13.python, scratch)
-        super().__init__(scratch / "image", disk, scratch, DEBIAN_13.kernel_arguments, reboots=True, cpus=1)
+        arguments = f"{DEBIAN_13.kernel_arguments} {kernel_arguments}"
+        super().__init__(scratch / "image", disk, scratch, arguments, reboots=True, cpus=cpus)
 
     def _command_line(self):
         return [*super()._command_line(), "-icount", "shift=0,sleep=off", "-rtc", "clock=vm"]
@@ -58,7 +62,7 @@ class Board(Machine):
 
 
 @contextlib.contextmanager
-def booted(scratch):
-    with Board(scratch) as board:
+def booted(scratch, programs=(), **how):
+    with Board(scratch, programs, **how) as board:
         board.set_up()
         yield board

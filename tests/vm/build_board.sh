@@ -1,12 +1,13 @@
 #!/bin/bash
 # Copies a machine of build_image.sh, and installs Redis, runc and our package in the copy:
 #
-#   build_board.sh IMAGE PACKAGE COPY     IMAGE and COPY are folders
+#   build_board.sh IMAGE PACKAGE COPY     IMAGE and COPY are folders; $PROGRAMS names further Debian packages
 #
 # In a chroot this takes seconds, and on the emulated board many minutes. piriscale is not enabled. Needs root.
 set -euo pipefail
 [ "${4:-}" = in-own-namespace ] || exec unshare --mount "$BASH" "${BASH_SOURCE[0]}" "$@" in-own-namespace
 readonly image=$1 package=$2 copy=$3 root=$3/root
+read -ra programs <<<"${PROGRAMS:-}"
 
 in_root() { DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 chroot "$root" "$@"; }
 
@@ -26,8 +27,8 @@ printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
 chmod 755 "$root/usr/sbin/policy-rc.d"
 
 in_root apt-get -q update
-in_root apt-get -q -y --no-install-recommends install /tmp/piriscale.deb redis-server runc
-in_root systemctl mask redis-server
+in_root apt-get -q -y --no-install-recommends install /tmp/piriscale.deb redis-server runc "${programs[@]}"
+in_root systemctl mask redis-server nginx postgresql postgresql@.service caddy
 in_root systemctl unmask mosquitto
 in_root systemctl enable mosquitto # as Debian does
 

@@ -64,6 +64,8 @@ class NodeAgentSettings(Section):
     simulated_containers: Annotated[int, Field(ge=0, le=10_000)] = 0
     capacity: WrittenLimits = Limits()
     """The most that the node has, where it is a part of a machine and the agent cannot see how large."""
+    brake: bool = False
+    """Whether a memory peak is held just below its limit until the watcher has reacted. It needs cgroup v2."""
 
     @model_validator(mode="after")
     def _node_is_no_reserved_word(self) -> "NodeAgentSettings":

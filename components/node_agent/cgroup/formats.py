@@ -13,6 +13,7 @@ from components.node_agent.cgroup.paths import read_text
 from components.node_agent.cgroup.weights import Weights
 from components.node_agent.meters import MemoryUse
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
+from components.node_agent.watcher.brake_files import brake_values
 from components.node_agent.watcher.memory_usage import KernelMemoryV1, swapped, unreclaimable
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
@@ -82,7 +83,7 @@ class V1:
         """CPU time used since the cgroup was made, from the text of `cpu_time_file`."""
         return int(text) // 1000
 
-    def counters(self, cpu: Sequence[str], memory: str) -> Counters:
+    def counters(self, cpu: Sequence[str], memory: str, innermost: str = "") -> Counters:
         """The counters of throttling, limit hits and OOM kills; `cpu` are all levels that may have a quota."""
         stat = throttling(cpu)
         waited_ns = stat.get("throttled_time")
@@ -142,7 +143,8 @@ class V2:
 
     def memory_high(self, directory: str) -> int | None:
         """Above this the kernel throttles the cgroup, whatever its limit is. systemd's `MemoryHigh=` sets it."""
-        return number(f"{directory}/memory.high")
+        high = number(f"{directory}/memory.high")
+        return None if high is None or str(high) in brake_values(directory) else high  # a brake is no limit
 
     def memory_and_swap(self, directory: str) -> tuple[int | None, bool]:
         """Limit of memory and swap together. The kernel's file has only the swap."""
@@ -168,10 +170,12 @@ class V2:
         """CPU time."""
         return _fields(text.strip()).get("usage_usec", 0)
 
-    def counters(self, cpu: Sequence[str], memory: str) -> Counters:
-        """The counters of v1, and pressure if the kernel has PSI."""
+    def counters(self, cpu: Sequence[str], memory: str, innermost: str = "") -> Counters:
+        """The counters of v1, and pressure if the kernel has PSI. A brake in `innermost` causes no limit hits."""
         stat = throttling(cpu)
         events = _fields(_text(f"{memory}/memory.events") or "")
+        if events.get("high") and brake_values(innermost) and not any(map(self.memory_high, (memory, innermost))):
+            del events["high"]
         return Counters(
             cpu_periods=stat.get("nr_periods"),
             cpu_throttled=stat.get("nr_throttled"),

@@ -135,7 +135,7 @@ class RunReader:
     def _with_use(self, seen: Enforced) -> Enforced:
         form, now, most = self._form, time.monotonic(), seen.limits.memory_limit
         use = self._use = self._memory_use()
-        counters = form.counters(self._cpu, self._memory[-1])
+        counters = form.counters(self._cpu, self._memory[-1], self._memory[0])
         if self._unit is not None:
             counters = self._unit.add_to(counters)
         waited_us = counters.cpu_pressure_us

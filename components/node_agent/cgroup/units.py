@@ -86,6 +86,7 @@ class UnitCounters:
         self._form = form
         self._cpu = (unit_directory(placement, "cpu_limit"),)
         self._memory = unit_directory(placement, "memory_limit")
+        self._innermost = placement.levels["memory"].own[0]
         self._first = form.counters(self._cpu, self._memory)
 
     def throttled(self) -> int:
@@ -94,7 +95,7 @@ class UnitCounters:
 
     def add_to(self, own: Counters) -> Counters:
         """The container's counters with the unit's."""
-        unit, merged = self._form.counters(self._cpu, self._memory), {}
+        unit, merged = self._form.counters(self._cpu, self._memory, self._innermost), {}
         for name in ("cpu_throttled", "cpu_throttled_us"):
             if count := getattr(unit, name):
                 merged[name] = (getattr(own, name) or 0) + count - (getattr(self._first, name) or 0)

@@ -15,17 +15,18 @@ from pathlib import Path
 
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.directory import claim, migrate, shared_directory
-from components.node_agent.permit.supervisor import Supervisor
+from components.node_agent.permit.supervisor import Supervisor, remove_brakes
 from components.node_agent.watcher.cgroup import CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.pool import Pool
 
 
-def build(state_dir: Path, post: Callable[[object], None]) -> SharedPool:
+def build(state_dir: Path, post: Callable[[object], None], *, brake: bool = False) -> SharedPool:
     """Wire the pool to its files and to the watcher's process; `post` takes news from the watcher."""
+    remove_brakes()
     directory = shared_directory(state_dir)
     files = SharedFiles(str(directory))
     claim(directory, state_dir, files)
     migrate(state_dir, files)
     pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]))
-    return SharedPool(pool, Supervisor(directory, post), time.monotonic, in_use=files.exists)
+    return SharedPool(pool, Supervisor(directory, post, brake=brake), time.monotonic, in_use=files.exists)

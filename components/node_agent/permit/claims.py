@@ -4,6 +4,7 @@ It blocks.
 """
 
 import logging
+import math
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -216,6 +217,8 @@ class SharedPool:
                 return Claim(target, refusal=Refusal(kind.shortage or Reason.OVERLOADED, text))
         state["claims"][key] = self._new_claim(key, limits, found)
         self._pool.store.save(state)
+        if limits.get(MEMORY, math.inf) < (self._pool.limit(key, MEMORY) or 0):
+            self._watcher.wake()  # a brake must move below the new limit
         kept = {name for name, value in limits.items() if value != target.number(name)}
         return Claim(
             target.merged(Limits.model_validate(limits)),

@@ -1,13 +1,13 @@
 """What Prometheus sees of instant raises."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import product
 from typing import Final
 
 from prometheus_client import Metric
 
-from components.common.metrics import counter, from_zero, gauges
-from schemas.instant import InstantChange, PermitStatus
+from components.common.metrics import counter, from_zero, gauges, totals
+from schemas.instant import PERMITTED_MAX, InstantChange, PermitStatus
 from schemas.limits import ROOMS
 
 _RAISE: Final = "raise"
@@ -21,6 +21,14 @@ class InstantMetrics:
         self._node = node
         text = "Limits that the agent has changed by itself, within its permit"
         self._changes = counter("piriscale_instant_changes", text, "node", "resource", "direction")
+        self._held_s: dict[str, float] = {}
+
+    def count_holds(self, seconds: Mapping[str, float]) -> None:
+        """Count for how long brakes have held workloads. Only those that were held last are remembered."""
+        held_s = dict(self._held_s)
+        for name, more in seconds.items():
+            held_s[name] = held_s.pop(name, 0.0) + more
+        self._held_s = dict(list(held_s.items())[-PERMITTED_MAX:])
 
     def count(self, change: InstantChange) -> None:
         """Count a change that the watcher has made."""
@@ -34,5 +42,9 @@ class InstantMetrics:
         yield from from_zero(self._changes, product(node, resources, (_RAISE, _LOWER)))
         text, permitted = "Workloads that the agent may raise instantly", len(status.workloads) if status else 0
         yield gauges("piriscale_permitted_workloads", text, ["node"], [(node, permitted)])
+        names = dict.fromkeys(one.workload_id for one in status.workloads) if status else {}
+        held = [([self._node, name], self._held_s.get(name, 0.0)) for name in names]
+        text = "Time for which the memory brake has held the workload"
+        yield totals("piriscale_brake_held_seconds", text, ["node", "workload"], held)
         text, works = "0 while the watcher cannot make instant raises", not (status and status.problem)
         yield gauges("piriscale_watcher_healthy", text, ["node"], [(node, works)])

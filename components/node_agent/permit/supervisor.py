@@ -15,6 +15,7 @@ from typing import Any, Final, Protocol
 
 import components
 from components.node_agent.runtime import MemoryStep
+from components.node_agent.watcher.brake_files import remove_abandoned
 from components.node_agent.watcher.plan import Refusal
 
 _log = logging.getLogger(__name__)
@@ -53,6 +54,13 @@ class WatcherMeasured:
 
 
 @dataclass(frozen=True)
+class WatcherHeld:
+    """By workload, the seconds for which its brake has held it since the last such report."""
+
+    seconds: dict[str, float]
+
+
+@dataclass(frozen=True)
 class WatcherHealth:
     """Why the watcher does not work; None: it works again."""
 
@@ -72,12 +80,22 @@ class WatcherHandle(Protocol):
         """End the watcher."""
 
 
+def remove_brakes() -> None:
+    """Remove the brakes that have no watcher any more."""
+    for directory, error in remove_abandoned().items():
+        if error:
+            _log.warning(
+                "the brake of %s stays (%s); run `piriscale remove-brakes` as its owner", directory, error
+            )
+
+
 class Supervisor:
     """Implements `WatcherHandle` with a process. A thread passes the watcher's output to `post`."""
 
-    def __init__(self, directory: Path, post: Callable[[object], None]) -> None:
+    def __init__(self, directory: Path, post: Callable[[object], None], *, brake: bool = False) -> None:
         packages = Path(components.__file__).parents[1]
-        self._command = [sys.executable, "-I", "-S", "-B", "-c", _PROGRAM, str(directory), str(packages)]
+        arguments = [str(directory), *(["brake"] if brake else []), str(packages)]
+        self._command = [sys.executable, "-I", "-S", "-B", "-c", _PROGRAM, *arguments]
         self._post = post
         self._problem: str | None = None
         self._process: subprocess.Popen[bytes] | None = None
@@ -115,6 +133,7 @@ class Supervisor:
                 why = self._run_once()
             except OSError as error:
                 why = f"cannot be started: {error}"
+            remove_brakes()
             if self._closed.is_set():
                 return
             wait_s = RESTART_S[0] if self._problem is None else min(2 * wait_s, RESTART_S[1])
@@ -154,6 +173,8 @@ class Supervisor:
                     self._post(WatcherRefused(fields["refused"]))
                 elif "highest" in fields:
                     self._post(WatcherMeasured(fields["highest"]))
+                elif "held" in fields:
+                    self._post(WatcherHeld(fields["held"]))
                 else:
                     step = fields.pop("step", None)
                     self._post(WatcherChanged(fields, step and MemoryStep(**step)))

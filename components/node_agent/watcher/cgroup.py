@@ -6,7 +6,15 @@ from functools import partial
 from typing import Final
 
 from components.node_agent.watcher import reclaiming
-from components.node_agent.watcher.memory_usage import MEMINFO, KernelMemoryV1, field, swapped, unreclaimable
+from components.node_agent.watcher.kernel_text import write_text
+from components.node_agent.watcher.memory_usage import (
+    MEMINFO,
+    KernelMemoryV1,
+    field,
+    swapped,
+    unlisted,
+    unreclaimable,
+)
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
 from components.node_agent.watcher.runqueue import RunQueue
 
@@ -49,7 +57,7 @@ class CgroupFiles:
         for directory in (one for one in reversed(limits) if limits[one] < value or one == innermost):
             if name == CPU:
                 quota_us = value * period_us // 1000
-                _write(self._file(name, directory), f"{quota_us}" if self._v1 else f"{quota_us} {period_us}")
+                write_text(self._file(name, directory), f"{quota_us}" if self._v1 else f"{quota_us} {period_us}")
             else:
                 self._set_memory(directory, limits[directory], value)
 
@@ -58,7 +66,7 @@ class CgroupFiles:
         if self._v1 and after > before:
             _move_swap(directory, (after - before) * MIB)
         reclaims = after < before and self.memory_total() + 1 > after
-        (reclaiming.write if reclaims else _write)(file, str(after * MIB))
+        (reclaiming.write if reclaims else write_text)(file, str(after * MIB))
         if reclaims and int(_read(file)) != after * MIB:
             raise OSError(errno.EBUSY, "the page cache was not reclaimed in time", file)
         if self._v1 and after < before:
@@ -73,8 +81,12 @@ class CgroupFiles:
         """Its memory that the kernel cannot reclaim, in MiB. Cgroup v1 refuses a limit instead of killing."""
         read, version = partial(self._poll, self._place["memory"][0]), self._place["version"]
         stat = read("memory.stat")
-        unwritten = 0 if self._v1 else field(stat, b"file_dirty") + field(stat, b"file_writeback")
         resident = unreclaimable(version, stat, read, MEMINFO, self._kernel_v1)
+        unwritten = 0
+        if not self._v1:
+            unwritten = (
+                field(stat, b"file_dirty") + field(stat, b"file_writeback") + unlisted(stat, read, resident)
+            )
         return Memory(resident / MIB, swapped(version, stat, read) / MIB, unwritten / MIB)
 
     def cpu(self) -> CpuCounters:
@@ -128,20 +140,12 @@ def _move_swap(directory: str, more: int) -> None:
     except FileNotFoundError:  # the kernel does not account for swap
         return
     if together < UNLIMITED_BYTES:
-        _write(file, str(together + more))
+        write_text(file, str(together + more))
 
 
 def _read(path: str) -> bytes:
     descriptor = os.open(path, os.O_RDONLY)
     try:
         return os.read(descriptor, 256)
-    finally:
-        os.close(descriptor)
-
-
-def _write(path: str, text: str) -> None:
-    descriptor = os.open(path, os.O_WRONLY | os.O_TRUNC)
-    try:
-        os.write(descriptor, text.encode())
     finally:
         os.close(descriptor)

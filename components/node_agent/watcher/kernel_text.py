@@ -1,4 +1,4 @@
-"""Reads the kernel's small text files, for the agent and its watcher."""
+"""Reads and writes the kernel's small text files, for the agent and its watcher."""
 
 import os
 
@@ -8,5 +8,14 @@ def read_text(path: str) -> str:
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         return os.read(descriptor, 65_536).decode(errors="replace")
+    finally:
+        os.close(descriptor)
+
+
+def write_text(path: str, text: str) -> None:
+    """Write a file of the kernel, in one write."""
+    descriptor = os.open(path, os.O_WRONLY | os.O_TRUNC)
+    try:
+        os.write(descriptor, text.encode())
     finally:
         os.close(descriptor)

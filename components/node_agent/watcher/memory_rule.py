@@ -109,6 +109,11 @@ class MemoryRule:
         """The time until the next reading."""
         return min(LONGEST_PERIOD_S, max(SHORTEST_PERIOD_S, (self.limit - self.used) / FASTEST_MIB_S))
 
+    @property
+    def grows(self) -> bool:
+        """Whether a recent reading showed growth."""
+        return self._rate > 0
+
     def may_have_grown(self, total: float) -> bool:
         """Whether the usage must be read, which costs ten times as much as reading the total with the cache."""
         before, self._total = self._total, total

@@ -79,6 +79,16 @@ def swapped(version: int, stat: bytes, read: Read) -> int:
     return max(0, _number(read, "memory.swap.current") - field(stat, b"swapcached"))
 
 
+def unlisted(stat: bytes, read: Read, resident: int) -> int:
+    """The memory of a cgroup v2 that its `memory.stat` does not show yet. A decrease must leave room for it.
+
+    That file can lag by 128 pages for each processor, on newer kernels for two seconds. The total does not lag.
+    """
+    cache = field(stat, b"file") - field(stat, b"shmem") + field(stat, b"slab_reclaimable")
+    missing = _number(read, "memory.current") - resident - cache
+    return missing if missing > NEGLIGIBLE else 0
+
+
 def available(meminfo: str = MEMINFO, enough: float = float("inf")) -> int:
     """The memory that the machine can still give out without swapping. Raises OSError or ValueError.
 

@@ -185,7 +185,7 @@ class Memory(NamedTuple):
     resident: float
     swapped: float = 0.0
     unwritten: float = 0.0
-    """Page cache that is not on disk yet, where a lower limit could kill for it."""
+    """What else a lower limit could kill for: page cache that is not on disk yet, and pages not yet itemized."""
 
 
 class Cgroup(Protocol):

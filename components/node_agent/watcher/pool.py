@@ -18,6 +18,7 @@ from components.node_agent.watcher.plan import (
     MEMORY,
     Amounts,
     Cgroup,
+    Claim,
     Growth,
     Member,
     Need,
@@ -67,12 +68,20 @@ class Pool:
         """Why a container did not get what it wanted."""
         self._open_cgroup, self._available_mib, self._number = open_cgroup, available_mib, 0
         self._usage = MemberUsage()
+        self._claims: dict[str, Claim] = {}
 
     # Moving limits.
 
-    def give_memory(self, key: str, need: Need, keeps: Keeps, now: float) -> list[Change]:
-        """Raise a limit as far as the plan and the capacity allow. Neighbours first give what the need lacks."""
+    def give_memory(
+        self, key: str, need: Need, keeps: Keeps, now: float, *, can_wait: bool = False
+    ) -> list[Change]:
+        """Raise a limit as far as the plan and the capacity allow. Neighbours first give what the need lacks.
+
+        A container that `can_wait` gets nothing while a call may write its limit.
+        """
         with self.locked() as state:
+            if can_wait and is_claimed(state, key, now):
+                return []
             if key not in self.plan["members"] or (before := self.limit(key, MEMORY)) is None:
                 return []
             budget = self.budget(state, MEMORY, now).with_floors(key)
@@ -259,7 +268,13 @@ class Pool:
         with self.store.locked() as state:
             if state["plan"] != self._number:
                 self._use(self.store.load_plan() if state["plan"] else NO_PLAN, state["plan"])
+            self._claims = state["claims"]
             yield state
+
+    def memory_in_call(self, key: str, now: float) -> float | None:
+        """The limit that a call writes, as of the last lock; infinite: the one in force; None: no call."""
+        claims = (one for one in self._claims.values() if one["container_id"] == key and now < one["until"])
+        return min((one["limits"].get(MEMORY, math.inf) for one in claims), default=None)
 
     def refresh(self) -> None:
         """Load the plan if the agent has replaced it."""

@@ -1,9 +1,9 @@
-"""The watcher's main loop. Its only argument is the directory of the shared files.
+"""The watcher's main loop. Its arguments are the directory of the shared files, and `brake` if it sets brakes.
 
 Each line on its input has it read the plan again. It ends with its input, so it never outlives the agent. Each
 line of its output is a JSON object: a change, a refusal under the key `refused`, the highest memory usages under
-the key `highest`, or a heartbeat, which has the key `problem`. A change of a memory limit also has the fields of a
-`MemoryStep`, under the key `step`.
+the key `highest`, the seconds at a brake under the key `held`, or a heartbeat, which has the key `problem`.
+A change of a memory limit also has the fields of a `MemoryStep`, under the key `step`.
 """
 
 import json
@@ -17,9 +17,10 @@ from contextlib import suppress
 from typing import Any, Final
 
 from components.node_agent.watcher import memory_usage, reclaiming
+from components.node_agent.watcher.brake_files import BrakeFiles
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles, oom_kills
 from components.node_agent.watcher.files import SharedFiles
-from components.node_agent.watcher.plan import MEMORY, Plan
+from components.node_agent.watcher.plan import MEMORY, Member, Plan
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Report, Watcher
 
@@ -39,7 +40,19 @@ def main() -> None:
     _prepare()
     files = SharedFiles(sys.argv[1])
     pool = Pool(files, lambda _id, member: CgroupFiles(member["place"]), _available_mib)
-    watcher = Watcher(pool)
+    alarms = select.epoll()
+
+    def open_lever(_id: str, member: Member) -> BrakeFiles | None:
+        return BrakeFiles(member["place"]["memory"][0], alarms) if member["place"]["version"] == 2 else None
+
+    watcher = Watcher(pool, open_lever if "brake" in sys.argv[2:] else None)
+    try:
+        _watch(watcher, pool, alarms)
+    finally:
+        watcher.remove_brakes(time.monotonic())
+
+
+def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
     beat_at = retry_at = highest_at = 0.0
     outdated, problem = True, None
     while True:
@@ -48,24 +61,33 @@ def main() -> None:
             if outdated:
                 watcher.refresh()
                 outdated, problem = False, None
-            for report in watcher.look(now):
-                _say(report | _step(report, pool.plan))
-            for refusal in pool.refusals.take():
-                _say({"refused": refusal})
+            _look(watcher, pool, now)
         except OSError as error:
+            watcher.remove_brakes(now)
             outdated, problem, retry_at = True, str(error), now + RETRY_S
             beat_at = min(beat_at, now + RETRY_S)
         if now >= beat_at:
             beat_at = now + HEARTBEAT_S
             _say({"problem": problem})
-        if now >= highest_at and watcher.highest:
+        if now >= highest_at and (watcher.highest or watcher.held):
             highest_at = now + HIGHEST_S
-            _say_highest(watcher.highest)
+            _say_all("highest", watcher.highest)
+            _say_all("held", watcher.held)
         wake_at = min(beat_at, max(watcher.due_at, retry_at))
-        if select.select([_INPUT], [], [], max(0.0, wake_at - time.monotonic()))[0]:
+        ready = select.select([_INPUT, alarms.fileno()], [], [], max(0.0, wake_at - time.monotonic()))[0]
+        if alarms.fileno() in ready and alarms.poll(0):
+            watcher.alarm(time.monotonic())
+        if _INPUT in ready:
             if not os.read(_INPUT, 65_536):
                 return
             outdated = True
+
+
+def _look(watcher: Watcher, pool: Pool, now: float) -> None:
+    for report in watcher.look(now):
+        _say(report | _step(report, pool.plan))
+    for refusal in pool.refusals.take():
+        _say({"refused": refusal})
 
 
 def _step(report: Report, plan: Plan) -> Report:
@@ -85,6 +107,7 @@ def _available_mib(enough: int) -> float:
 def _prepare() -> None:
     # Ctrl-C in a terminal is for the agent, which then ends the input.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTSTP, signal.SIG_IGN)  # after Ctrl-Z, nobody else would release a brake
     reclaiming.allow_interrupts()
     _lock_memory()
     os.set_blocking(_OUTPUT, False)
@@ -103,9 +126,9 @@ def _lock_memory() -> None:
         ctypes.CDLL(None).mlockall(_MCL_CURRENT | _MCL_ONFAULT)
 
 
-def _say_highest(highest: dict[str, int]) -> None:
-    while highest:
-        _say({"highest": dict(highest.popitem() for _ in range(min(len(highest), HIGHEST_IN_LINE)))})
+def _say_all(key: str, values: dict[str, Any]) -> None:
+    while values:
+        _say({key: dict(values.popitem() for _ in range(min(len(values), HIGHEST_IN_LINE)))})
 
 
 def _say(line: dict[str, Any]) -> None:

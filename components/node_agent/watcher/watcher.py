@@ -1,12 +1,13 @@
 """Reads the permitted containers when that is due, and moves a limit when a rule calls for it."""
 
 import math
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final
 
 from components.node_agent.watcher import cpu_rule
 from components.node_agent.watcher.activity import Activity, Siblings
+from components.node_agent.watcher.brake import Brake, Lever
 from components.node_agent.watcher.budget import Budget
 from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, CpuMeter, Shortage
 from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, SHORTEST_PERIOD_S, MemoryRule
@@ -37,11 +38,13 @@ class _Watched:
         self.looked_at = -math.inf
         self.is_outdated = True
         """Whether its usage must be read even if its total is unchanged."""
+        self.brake: Brake | None = None
 
     @property
     def period_s(self) -> float:
         is_raisable = self.memory.limit < self.member["most"].get(MEMORY, 0)
-        return self.memory.period_s if is_raisable else LONGEST_PERIOD_S
+        is_guarded = self.brake and self.brake.is_firm and not self.memory.grows
+        return self.memory.period_s if is_raisable and not is_guarded else LONGEST_PERIOD_S
 
     @property
     def follows_cpu(self) -> bool:
@@ -58,6 +61,8 @@ class _Watched:
 
     def ended(self, name: str, now: float) -> None:
         self.cgroup.close()
+        if self.brake:
+            self.brake.remove(now)
         self.due_at[name] = now + ENDED_RETRY_S
 
     def slept_until(self, moment: float) -> None:
@@ -69,12 +74,17 @@ class _Watched:
 class Watcher:
     """Applies the rules to the containers of the pool's plan."""
 
-    def __init__(self, pool: Pool) -> None:
+    def __init__(self, pool: Pool, open_lever: Callable[[str, Member], Lever | None] | None = None) -> None:
+        """Without `open_lever`, no container gets a brake."""
         self.due_at = 0.0
         """When `look` has work next. One wake-up serves all containers."""
         self.highest: dict[str, int] = {}
         """By workload, the highest memory usage that was read since the caller last cleared this."""
-        self._pool = pool
+        self.held: dict[str, float] = {}
+        """By workload, the seconds for which its brake has held it since the caller last cleared this."""
+        self._pool, self._open_lever = pool, open_lever
+        self._unsettled: dict[str, _Watched] = {}
+        """The containers whose brakes may have to move. One stays here while it grows or is held."""
         self._plan: Plan | None = None
         self._watched: dict[str, _Watched] = {}
         self._by_activity: dict[Activity, _Watched] = {}
@@ -92,16 +102,18 @@ class Watcher:
     def look(self, now: float) -> list[Report]:
         """Read what is due, and make the changes that are needed. Raises OSError if the pool cannot be used."""
         if self._plan is not self._pool.plan:
-            self._regroup()
+            self._regroup(now)
         elif now < self.due_at:
             return []
         awake = [one for group in self._groups for one in map(self._by_activity.get, group.awake(now)) if one]
+        awake += [one for one in self._unsettled.values() if one not in awake]
         awake.sort(key=lambda one: -one.member["priority"])
         reports = [report for one in awake for report in self._look_at(one, now)]
         self._looked_at = now
         if now >= self._review_at:
             self._review_at = now + REVIEW_S
             reports += self._review(now)
+        self._settle_brakes(now)
         while self._growth:
             self._pool.note_growth(*self._growth.popitem())
         self._rest_s = self._rest_s or min((one.period_s for one in self._watched.values()), default=math.inf)
@@ -109,7 +121,7 @@ class Watcher:
         self.due_at = max(min([now + self._rest_s, *due]), now + SHORTEST_PERIOD_S)
         return reports
 
-    def _regroup(self) -> None:
+    def _regroup(self, now: float) -> None:
         """Unwatched containers are followed too, so that their CPU time does not cause a reading of all others."""
         self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[Activity]]()
         self._watched, self._by_activity, self._rest_s, self._review_at = {}, {}, None, -math.inf
@@ -120,6 +132,7 @@ class Watcher:
                 one = known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
                 one.member, one.due_at[MEMORY], one.is_outdated = member, 0.0, True
                 self._watched[key] = self._by_activity[activity] = one
+        self._assign_brakes(before, now)
         parents = {one.cgroup.group: one.cgroup.group_cpu_time_us for one in self._watched.values()}
         self._groups = [Siblings(cpu_time_us, groups[name]) for name, cpu_time_us in parents.items()]
 
@@ -142,22 +155,75 @@ class Watcher:
             else:
                 yield from self._raise_cpu(one, short, now) if short else ()
 
+    # The brakes.
+
+    def alarm(self, now: float) -> None:
+        """The kernel reports that some container has run into its brake. The next look reacts."""
+        for one in (one for one in self._watched.values() if one.brake and one.brake.level):
+            try:
+                self._check_brake(one, one.cgroup.memory_total(), now)
+            except (OSError, ValueError):
+                one.ended(MEMORY, now)
+
+    def remove_brakes(self, now: float) -> None:
+        """Hold nobody, because the watcher ends or cannot raise limits."""
+        for one in self._watched.values():
+            if one.brake:
+                one.brake.remove(now)
+
+    def _assign_brakes(self, before: dict[str, _Watched], now: float) -> None:
+        self._unsettled = {}
+        for key, one in before.items():
+            if one.brake and (self._watched.get(key) is not one or MEMORY not in one.member["most"]):
+                one.brake.remove(now)
+                one.brake = None
+        for key, one in self._watched.items():
+            if self._open_lever and not one.brake and MEMORY in one.member["most"]:
+                lever = self._open_lever(key, one.member)
+                one.brake = Brake(lever, one.member["started_at"]) if lever else None
+
+    def _check_brake(self, one: _Watched, total: float, now: float) -> None:
+        if one.brake and one.brake.check(total, self._looked_at):
+            # The time that it has rested or was held must not make its growth look slow.
+            one.memory.unchanged(now - SHORTEST_PERIOD_S)
+            one.is_outdated, one.due_at[MEMORY], self.due_at = True, 0.0, 0.0
+            self._unsettle(one)
+
+    def _unsettle(self, one: _Watched) -> None:
+        if one.brake:
+            self._unsettled[one.key] = one
+
+    def _settle_brakes(self, now: float) -> None:
+        unsettled, self._unsettled = self._unsettled, {}
+        for key, one, brake in ((key, one, one.brake) for key, one in unsettled.items() if one.brake):
+            name, most, call = one.member["name"], one.member["most"][MEMORY], self._pool.memory_in_call(key, now)
+            try:
+                if held_s := brake.settle(one.cgroup.memory_total(), one.memory.limit, most, call, now):
+                    self.held[name] = self.held.get(name, 0.0) + held_s
+            except (OSError, ValueError):
+                brake.remove(now)
+            one.due_at[MEMORY], self._rest_s = min(one.due_at[MEMORY], now + one.period_s), None
+            if brake.is_engaged or (brake.is_firm and one.memory.grows):
+                self._unsettle(one)
+
     # Memory.
 
     def _memory_need(self, one: _Watched, now: float) -> Need | None:
-        need = None
-        if one.memory.may_have_grown(one.cgroup.memory_total()) or one.is_outdated:
+        need, total = None, one.cgroup.memory_total()
+        self._check_brake(one, total, now)
+        if one.memory.may_have_grown(total) or one.is_outdated:
             self._read_memory(one, now)
             one.is_outdated = False
             need = one.memory.need(one.member["factor"]) if one.memory.limit < one.member["most"][MEMORY] else None
         one.memory.unchanged(now)
         one.due_at[MEMORY] = now + one.period_s
-        return need
+        return need or (one.brake.waiting if one.brake else None)
 
     def _read_memory(self, one: _Watched, now: float) -> None:
         limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY], one.period_s
         if growth := one.memory.add(one.cgroup.memory(), limit, now):
             self._growth[one.key] = growth
+        self._unsettle(one)
         name, used = one.member["name"], math.floor(min(one.memory.used, limit))  # swap can exceed the limit
         self.highest[name] = max(self.highest.get(name, 0), used)
         self._rest_s = self._rest_s if one.period_s == period_s else None
@@ -173,7 +239,11 @@ class Watcher:
         return one.memory.keeps()
 
     def _raise_memory(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
-        for change in self._pool.give_memory(one.key, need, partial(self._keeps_memory, now), now):
+        can_wait = bool(one.brake and one.brake.can_hold(now))
+        changes = self._pool.give_memory(one.key, need, partial(self._keeps_memory, now), now, can_wait=can_wait)
+        if one.brake:
+            one.brake.waiting = need if can_wait and self._pool.memory_in_call(one.key, now) else None
+        for change in changes:
             is_raise = change.container_id == one.key
             yield self._memory_report(change, now) | (
                 need.evidence if is_raise else {"for_workload": one.member["name"]}
@@ -204,6 +274,9 @@ class Watcher:
         used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
         if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
             self._pool.note_busy(now)
+        for one in self._watched.values():
+            if one.brake and not one.brake.is_firm:
+                self._unsettle(one)
         raised = [one for one in self._watched.values() if one.has_raise]
         for one in raised:
             if self._keeps_memory(now, one.key):
@@ -214,6 +287,7 @@ class Watcher:
     def _memory_report(self, change: Change, now: float) -> Report:
         one, self._rest_s = self._watched[change.container_id], None
         one.memory.set_limit(change.after, now)
+        self._unsettle(one)
         one.due_at[MEMORY] = min(one.due_at[MEMORY], now + one.period_s)
         return self._report(change) | {"used_memory": math.ceil(one.memory.used)}
 

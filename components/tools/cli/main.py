@@ -53,6 +53,7 @@ COMMANDS: Final = {
     "own": ("commands.scale", "Apply the desired limits of a workload again."),
     "forget-node": ("commands.control", "Forget a node that is gone for good."),
     "doctor": ("doctor", "Find what is wrong here, and say how to mend it."),
+    "remove-brakes": ("commands.brakes", "Remove the memory brakes that a killed agent has left."),
     "schema": ("commands.generated", "Print every topic and message, as AsyncAPI 3.0."),
     "systemd-units": ("commands.generated", "Write piriscale's services for systemd. Starts nothing."),
     "demo": ("demo.story", "Watch services get more CPU, and survive their memory peaks."),

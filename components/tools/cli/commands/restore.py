@@ -6,6 +6,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from components.node_agent.watcher.brake_files import remove_abandoned
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError, UsageError, ignore_broken_pipe
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
@@ -49,6 +50,8 @@ def restore(
         with ignore_broken_pipe():
             screen.print(text, style=style)
 
+    if not dry_run:
+        remove_abandoned()  # a watcher that runs removes its brakes with the pause
     replies = subscriptions_to(StatusReply) if dry_run else ()
     with Session(settings.broker, (*SUBSCRIPTIONS, *replies)) as session:
         overview = complete_overview(session)

@@ -11,6 +11,7 @@ from typing import Annotated, Final
 import typer
 
 from components.tools.cli.assembly import role_of
+from components.tools.cli.doctor.brakes import check_brakes
 from components.tools.cli.doctor.broker import check_cluster, check_connection, check_promises
 from components.tools.cli.doctor.certificates import check_certificates
 from components.tools.cli.doctor.checks import Check, Finding, Level, note, run_all
@@ -64,6 +65,7 @@ def doctor(
     ]
     if settings.node_agent.runtime != "simulated":
         on_this_machine.append(Check("kernel", check_kernel, "see whether /proc and /sys can be read"))
+        on_this_machine.append(Check("brakes", check_brakes, "see whether /sys/fs/cgroup can be read"))
     connected = all(one.level is Level.OK for one in found)
     found += run_all(on_the_bus + on_this_machine if connected else on_this_machine)
     found += [replace(note(text), area="config") for text in settings.unreachable]

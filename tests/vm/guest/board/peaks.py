@@ -19,8 +19,8 @@ def six_services(stage, *, writers=False):
     return services
 
 
-def overlap(stage, seed, writers):
-    peaks, kills = load.draw(seed), system.kills()
+def overlap(stage, seed, writers, percent=load.PERCENT):
+    peaks, kills = load.draw(seed, percent), system.kills()
     services = six_services(stage, writers=writers)
     ballast_mib = stage.leave_only(load.NODE_MIB)
     before = system.cpu_s()

@@ -1,0 +1,138 @@
+"""The brake's law, with the real watcher and pool on a model of the kernel."""
+
+from collections import defaultdict
+
+import pytest
+
+from components.node_agent.watcher.brake import CALL_S, REST_S, START_S
+from components.node_agent.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.watcher import Watcher
+from tests.fixtures.memory_high import MemoryHigh
+from tests.node_agent.watcher.node import STEP_S, Node
+
+
+class Braked(Node):
+    def __init__(self, node_mib=8192, **member):
+        super().__init__(memory=node_mib)
+        self.highs = defaultdict(MemoryHigh)
+        self.watcher = Watcher(self._pool(), lambda key, _member: self.highs[key])
+        self.app, self.high = self.add("app", **member), self.highs["app"]
+        self.run(1)
+
+    def peak(self, mib, seconds, *, watched=True):
+        """Grow by 8 GiB/s. Returns the usage and the limit at the end, or at the kill."""
+        for _ in range(round(seconds / STEP_S)):
+            self.app.used = self.high.charge(self.app.used, min(mib, self.app.used + 40), self.now)
+            if self.app.used > self.app.limits[MEMORY]:
+                break
+            if watched:
+                self.watcher.alarm(self.now)
+                self.run(STEP_S)
+            else:
+                self.steps += 1
+        return self.app.used, self.app.limits[MEMORY]
+
+    def end_call(self):
+        self.release("app")
+        self.watcher.refresh()
+
+
+@pytest.mark.parametrize(("limit", "level"), [(64, 56), (256, 224), (1024, 992), (4096, 3968)])
+def test_it_stands_a_band_below_the_limit(limit, level):
+    assert Braked(memory=limit).high.level == level
+
+
+def test_a_peak_that_is_faster_than_the_readings_is_raised_and_woken():
+    node = Braked(most={MEMORY: 1024})
+    used, limit = node.peak(160, 0.05)
+    assert used == 160 < node.high.level < limit
+
+
+def test_a_peak_waits_for_a_late_watcher_and_that_time_is_counted():
+    node = Braked()
+    assert node.peak(160, 1, watched=False) == (60, 64)
+    assert node.peak(160, 0.05) == (160, 256)
+    assert node.watcher.held["app"] == pytest.approx(1, abs=0.1)
+    assert node.high.level is None, "at the maximum"
+
+
+def test_on_a_full_node_the_whole_limit_can_be_used_at_once():
+    node = Braked(node_mib=64)
+    assert node.peak(64, 0.02) == (64, 64)
+    assert node.high.level is None
+
+
+def test_page_cache_passes_without_a_raise_or_a_thaw_and_the_brake_returns_when_there_is_room():
+    node = Braked()
+    node.app.cache, node.high.events = 42, 1  # the kernel has reclaimed it to below the brake
+    node.peak(10, REST_S / 2)
+    assert (node.high.level, node.high.thaws, node.reports) == (None, 0, [])
+    node.app.cache = 51
+    node.run(2 * REST_S)
+    assert node.high.level is None
+    node.app.cache = 0
+    node.run(1)
+    assert node.high.level == 56
+
+
+def test_during_a_call_the_limit_stands_still_and_the_raise_follows_it():
+    node = Braked()
+    node.claim("app", cpu_limit=300)
+    assert node.peak(160, 5) == (64, 64)
+    node.end_call()
+    assert node.peak(160, 0.05) == (160, 256)
+
+
+def test_a_call_that_hangs_does_not_hold_for_ever():
+    node = Braked(memory=256)
+    node.claim("app", cpu_limit=300)
+    assert node.peak(400, CALL_S - 0.1)[1] == 256
+    assert node.peak(400, 0.3)[0] == 400
+
+
+def test_it_stands_below_the_lower_limit_that_a_call_writes():
+    node = Braked(memory=256)
+    node.claim("app", memory_limit=128)
+    node.watcher.refresh()
+    assert node.peak(200, 1)[0] < 128
+
+
+def test_it_follows_a_donor_down():
+    node = Braked(node_mib=576)
+    node.add("donor", memory=512, least={MEMORY: 64})
+    node.run(1)
+    node.peak(160, 0.1)
+    assert node.highs["donor"].level == node.limits(MEMORY)["donor"] - 32 < 480
+
+
+def test_a_start_does_not_see_it():
+    node = Braked(started_at=Node().now)
+    assert node.high.level is None
+    node.run(START_S)
+    assert node.high.level == 56
+
+
+@pytest.mark.parametrize("most", [{}, {CPU: 1000}])
+def test_it_ends_with_the_permit_and_wakes_the_sleeper(most):
+    node = Braked()
+    node.peak(64, 0.1, watched=False)
+    node.members["app"] |= {"most": most, "least": {}}
+    node.install()
+    node.run(STEP_S)
+    assert (node.high.level, node.high.thaws) == (None, 1)
+
+
+def test_one_that_systemd_has_erased_comes_back():
+    node = Braked()
+    node.high.is_firm, node.high.level = False, None
+    node.run(0.6)
+    assert node.high.level == 56
+
+
+@pytest.mark.parametrize(("is_firm", "rests_s"), [(True, 0.05), (False, 0.0135)])
+def test_only_a_firm_brake_saves_the_fast_readings(is_firm, rests_s):
+    node = Braked()
+    node.high.is_firm = is_firm
+    node.run(1)
+    node.watcher.look(now := node.watcher.due_at)
+    assert node.watcher.due_at - now == pytest.approx(rests_s)
