@@ -33,7 +33,8 @@ class Siblings:
     """The containers below one cgroup. While those that are awake explain its CPU time, no other is read."""
 
     def __init__(self, parent_time_us: Callable[[], int], members: Sequence[Activity]) -> None:
-        self._read, self._members, self._awake = parent_time_us, members, members
+        self._read, self._members = parent_time_us, members
+        self._awake: Sequence[Activity] = ()
         self._explained_us = -math.inf
 
     def awake(self, now: float) -> Sequence[Activity]:

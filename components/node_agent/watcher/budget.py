@@ -39,7 +39,7 @@ class Budget:
 
     def having(self, limits: Mapping[str, int]) -> "Budget":
         """The budget in which some members hold other amounts."""
-        return replace(self, held={**self.held, **limits})
+        return replace(self, held={**self.held, **limits}) if limits else self
 
     def with_floors(self, taker: str | None) -> "Budget":
         """The budget in which each member but `taker` also holds the capacity that it is owed."""

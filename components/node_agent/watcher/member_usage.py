@@ -1,10 +1,10 @@
-"""The usage of the members of a pod or slice that count with it, such as those without a limit of their own."""
+"""The usage of the members where it counts: inside a pod or slice, and on a machine that is short of memory."""
 
 import math
 from collections.abc import Collection
 from typing import Final
 
-from components.node_agent.watcher.plan import MEMORY, Cgroup
+from components.node_agent.watcher.plan import MEMORY, Cgroup, Memory
 
 CPU_WINDOW_S: Final = 0.2
 """CPU usage is a mean over at least this time, which is two of the usual periods."""
@@ -16,6 +16,19 @@ class MemberUsage:
     def __init__(self) -> None:
         self._cpu: dict[str, tuple[float, int, int]] = {}
         """By container id, the time and the CPU counter of the last reading, and the usage before it."""
+        self._memory: dict[str, tuple[float, float]] = {}
+        """By container id, the total and the resident memory at the watcher's last reading."""
+
+    def memory(self, key: str, cgroup: Cgroup) -> Memory:
+        """Read the memory of a watched container. Raises OSError or ValueError."""
+        total, memory = cgroup.memory_total(), cgroup.memory()
+        self._memory[key] = (total, memory.resident)
+        return memory
+
+    def resident(self, key: str, cgroup: Cgroup, *, is_watched: bool) -> float:
+        """The watcher's last reading holds while the total is the same, which is ten times cheaper to read."""
+        total, resident = self._memory.get(key, (None, 0.0))
+        return resident if is_watched and total == cgroup.memory_total() else cgroup.memory().resident
 
     def read(self, key: str, cgroup: Cgroup, name: str, started_at: float, now: float) -> int | None:
         """In MiB or millicores; None: the container does not run."""
@@ -36,3 +49,4 @@ class MemberUsage:
     def keep_only(self, keys: Collection[str]) -> None:
         """Forget all other containers."""
         self._cpu = {key: one for key, one in self._cpu.items() if key in keys}
+        self._memory = {key: one for key, one in self._memory.items() if key in keys}

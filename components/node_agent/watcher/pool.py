@@ -67,8 +67,8 @@ class Pool:
         self.refusals = Refusals()
         """Why a container did not get what it wanted."""
         self._open_cgroup, self._available_mib, self._number = open_cgroup, available_mib, 0
-        self._usage = MemberUsage()
         self._claims: dict[str, Claim] = {}
+        self.usage = MemberUsage()
 
     # Moving limits.
 
@@ -233,8 +233,9 @@ class Pool:
             return budget
         resident = 0.0
         for key, held in budget.held.items():
+            is_watched = MEMORY in budget.members[key]["most"]
             with suppress(OSError, ValueError):
-                resident += self.cgroups[key].memory().resident if held else 0
+                resident += self.usage.resident(key, self.cgroups[key], is_watched=is_watched) if held else 0
         real = math.floor(resident + self._available_mib(enough - int(resident)) - margin_share * margin)
         return replace(budget, host=real if budget.host is None else min(budget.host, real))
 
@@ -310,7 +311,7 @@ class Pool:
         for ended in self.cgroups.values():
             ended.close()
         self.plan, self.cgroups, self._number = plan, cgroups, number
-        self._usage.keep_only(cgroups)
+        self.usage.keep_only(cgroups)
         self.refusals.keep_only(cgroups)
 
     # Reading, under the lock.
@@ -347,7 +348,7 @@ class Pool:
 
         @cache
         def usage(key: str) -> int | None:
-            used = self._usage.read(key, self.cgroups[key], name, members[key]["started_at"], now)
+            used = self.usage.read(key, self.cgroups[key], name, members[key]["started_at"], now)
             return 0 if used is None and members[key]["ended"] else used
 
         return Budget.of(self.plan, name, held, baselines, usage)

@@ -2,14 +2,14 @@
 
 import math
 from collections.abc import Callable, Iterator
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final
 
 from components.node_agent.watcher import cpu_rule
 from components.node_agent.watcher.activity import Activity, Siblings
 from components.node_agent.watcher.brake import Brake, Lever
 from components.node_agent.watcher.budget import Budget
-from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, CpuMeter, Shortage
+from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, CpuMeter, Shortage, Usage
 from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, SHORTEST_PERIOD_S, MemoryRule
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Growth, Member, Need, Plan, Transfer
 from components.node_agent.watcher.pool import Change, Pool
@@ -20,6 +20,8 @@ REVIEW_S: Final = 0.5
 """How often the raises of all containers are reviewed, including those of the sleeping ones."""
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
+REREAD_AT_ONCE: Final = 12
+"""After a new plan, each look reads this many sleeping containers. Reading 500 takes longer than a peak."""
 
 Report = dict[str, Any]
 """One change, as the fields of the message `InstantChange`."""
@@ -30,6 +32,7 @@ class _Watched:
 
     def __init__(self, key: str, member: Member, cgroup: Cgroup) -> None:
         self.key, self.member, self.cgroup = key, member, cgroup
+        self.activity = Activity(cgroup.cpu_time_us)
         self.memory = MemoryRule(member["started_at"])
         self.start_limits: set[int] = set()
         """The plan's `start_limit` and `later_limit`, as far as they were applied."""
@@ -89,13 +92,14 @@ class Watcher:
         self._watched: dict[str, _Watched] = {}
         self._by_activity: dict[Activity, _Watched] = {}
         self._groups: list[Siblings] = []
+        self._unread: list[_Watched] = []
         self._growth: dict[str, Growth] = {}
         self._looked_at = self._review_at = -math.inf
         self._rest_s: float | None = None
         """The shortest period of all containers; None: a reading has outdated it."""
 
     def refresh(self) -> None:
-        """Follow a new plan, and read every container at the next look, because its limits may have changed."""
+        """Follow a new plan, and read every container again, because its limits may have changed."""
         self._pool.refresh()
         self._plan, self.due_at = None, 0.0
 
@@ -107,6 +111,8 @@ class Watcher:
             return []
         awake = [one for group in self._groups for one in map(self._by_activity.get, group.awake(now)) if one]
         awake += [one for one in self._unsettled.values() if one not in awake]
+        awake += [one for one in self._unread[:REREAD_AT_ONCE] if one not in awake]
+        del self._unread[:REREAD_AT_ONCE]
         awake.sort(key=lambda one: -one.member["priority"])
         reports = [report for one in awake for report in self._look_at(one, now)]
         self._looked_at = now
@@ -127,12 +133,15 @@ class Watcher:
         self._watched, self._by_activity, self._rest_s, self._review_at = {}, {}, None, -math.inf
         for key, member in self._plan["members"].items():
             cgroup, known = self._pool.cgroups[key], before.get(key)
-            groups.setdefault(cgroup.group, []).append(activity := Activity(cgroup.cpu_time_us))
+            is_same = known and known.cgroup is cgroup and known.member == member
+            activity = known.activity if known and is_same else Activity(cgroup.cpu_time_us)
+            groups.setdefault(cgroup.group, []).append(activity)
             if member["most"] or member["least"]:
                 one = known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
-                one.member, one.due_at[MEMORY], one.is_outdated = member, 0.0, True
+                one.member, one.activity, one.due_at[MEMORY], one.is_outdated = member, activity, 0.0, True
                 self._watched[key] = self._by_activity[activity] = one
         self._assign_brakes(before, now)
+        self._unread = sorted(self._watched.values(), key=lambda one: one.looked_at)
         parents = {one.cgroup.group: one.cgroup.group_cpu_time_us for one in self._watched.values()}
         self._groups = [Siblings(cpu_time_us, groups[name]) for name, cpu_time_us in parents.items()]
 
@@ -221,7 +230,7 @@ class Watcher:
 
     def _read_memory(self, one: _Watched, now: float) -> None:
         limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY], one.period_s
-        if growth := one.memory.add(one.cgroup.memory(), limit, now):
+        if growth := one.memory.add(self._pool.usage.memory(one.key, one.cgroup), limit, now):
             self._growth[one.key] = growth
         self._unsettle(one)
         name, used = one.member["name"], math.floor(min(one.memory.used, limit))  # swap can exceed the limit
@@ -304,15 +313,18 @@ class Watcher:
         return one.cpu.shortage(limit) if limit and raisable else None
 
     def _raise_cpu(self, one: _Watched, short: Shortage, now: float) -> Iterator[Report]:
-        for other in self._watched.values():
+        @cache
+        def usage(key: str) -> Usage | None:
+            if (other := self._watched.get(key)) is None:
+                return None
             other.slept_until(self._looked_at)
-        usage = {key: other.cpu.usage(now) for key, other in self._watched.items()}
+            return other.cpu.usage(now)
 
         def decide(budget: Budget, floors: Amounts) -> Transfer:
             def party(key: str, floor: int) -> cpu_rule.Party:
                 member = budget.members[key]
                 return cpu_rule.Party(
-                    budget.held[key], floor, member["priority"], member.get("cpu_role"), usage.get(key)
+                    budget.held[key], floor, member["priority"], member.get("cpu_role"), usage(key)
                 )
 
             taker = party(one.key, one.member["least"].get(CPU, 0))._replace(limit=short.limit)
@@ -333,7 +345,7 @@ class Watcher:
                 continue
             if donor := self._watched.get(change.container_id):
                 donor.cpu.changed_limit(now)
-            used = usage.get(change.container_id)
+            used = usage(change.container_id)
             why = {"used_cpu": round(used.mean)} if used and used.mean < change.after else {"in_use": True}
             yield self._report(change) | why | {"for_workload": one.member["name"]}
 
