@@ -33,6 +33,7 @@ podman_url = "unix:///run/podman/podman.sock"
 metrics_interval_s = 0.5
 sync_interval_s = 60
 memory_margin_mib = 64
+brake = true
 settle_s = 30
 call_timeout_s = 5
 state_dir = "/var/lib/agent"

@@ -60,11 +60,12 @@ class Load:
             truth.growth_mib_s = mib_s
             self._world.after(GROWTH_STEP_S, self._step, truth, truth.used_since, mib, lasts_s, 0)
 
-    def _step(self, truth, began_at, mib, lasts_s, owed_looks, lost_mib=0, held_s=0.0):
+    def _step(self, truth, began_at, mib, lasts_s, owed_looks, braked=(0, 0.0)):
         """`owed_looks`: for how many looks in a row the node has had room for this growth.
 
-        Brakes have cost it `lost_mib` of growth, and the present one has held it for `held_s`.
+        `braked`: the MiB of growth that brakes have cost it, and for how long the present one has held it.
         """
+        lost_mib, held_s = braked
         if not (truth.running and truth.growth_mib_s and truth.used_since == began_at):
             return
         unbraked = truth.used_before + int(truth.growth_mib_s * (self._world.now - began_at))
@@ -93,7 +94,7 @@ class Load:
         self._watcher.look()
         if used < mib:
             self._world.after(
-                GROWTH_STEP_S, self._step, truth, began_at, mib, lasts_s, owed_looks, lost_mib, held_s
+                GROWTH_STEP_S, self._step, truth, began_at, mib, lasts_s, owed_looks, (lost_mib, held_s)
             )
         else:
             self._kernel.use(truth, truth.usage)

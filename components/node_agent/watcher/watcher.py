@@ -181,11 +181,11 @@ class Watcher:
                 one.brake.remove(now)
 
     def _assign_brakes(self, before: dict[str, _Watched], now: float) -> None:
-        self._unsettled = {}
         for key, one in before.items():
             if one.brake and (self._watched.get(key) is not one or MEMORY not in one.member["most"]):
                 one.brake.remove(now)
                 one.brake = None
+                self._unsettled.pop(key, None)
         for key, one in self._watched.items():
             if self._open_lever and not one.brake and MEMORY in one.member["most"]:
                 lever = self._open_lever(key, one.member)
@@ -283,9 +283,10 @@ class Watcher:
         used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
         if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
             self._pool.note_busy(now)
-        for one in self._watched.values():
-            if one.brake and not one.brake.is_firm:
-                self._unsettle(one)
+        if not self._unread:  # a brake may be due, or erased, although its container sleeps
+            self._unread = [one for one in self._watched.values() if one.brake and not one.brake.is_firm]
+            for one in self._unread:
+                one.is_outdated, one.due_at[MEMORY] = True, 0.0
         raised = [one for one in self._watched.values() if one.has_raise]
         for one in raised:
             if self._keeps_memory(now, one.key):

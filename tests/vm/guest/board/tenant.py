@@ -1,6 +1,6 @@
 """The program inside the containers of the brake's scenes. Each order runs in a child, which may be killed."""
 
-# ruff: noqa: PTH, S606 - pathlib and subprocess would add to its memory
+# ruff: noqa: PTH107, PTH123, S606 - pathlib and subprocess would add to its memory
 import mmap
 import os
 import sys

@@ -1,0 +1,94 @@
+"""The brake on the emulated board. The tests assert states, and `-s` shows the times and costs."""
+
+import pytest
+
+from tests.requirements import require
+from tests.vm.board import booted
+from tests.vm.fleet import can_build
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
+
+PROGRAMS = ("default-jre-headless", "nodejs", "python3-numpy", "postgresql", "nginx", "caddy", "cyclonedds-tools")
+KINDS = ("huge 1", "huge 2", "huge 4", "small 1", "small 4", "populate 1", "perl", "numpy", "java")
+LOADS = ("reread", "write", "tmpfs", "heap", "zram")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _can_build():
+    require(can_build() is None, can_build() or "")
+
+
+class TestEachWay:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def board(tmp_path_factory):
+        with booted(tmp_path_factory.mktemp("board"), PROGRAMS) as running:
+            yield running
+
+    @pytest.fixture(scope="class", params=["crun", "runc", "quadlet", "rootless"])
+    @staticmethod
+    def way(board, request):
+        if request.param == "rootless":
+            board.play("deployments.hand_over_to_user")
+        board.play("box.switch", way=request.param, brake=True)
+        return request.param
+
+    def test_sudden_peaks_survive(self, board, way):
+        found = board.play("sudden.peaks", way=way, kinds=KINDS, times=3)
+        assert not any(found["killed"].values()), found["log"]
+
+    @pytest.mark.parametrize("why", ["stopped", "real-time"])
+    def test_a_peak_waits_for_a_late_watcher(self, board, way, why):
+        found = board.play("sudden.late_watcher", way=way, why=why, times=2)
+        assert not found["killed"] and found["held_s"] != 0, found["log"]
+
+    @pytest.mark.parametrize("callee", ["podman", "systemd"])
+    def test_a_peak_survives_a_slow_call(self, board, way, callee):
+        found = board.play(f"sudden.during_{callee}", way=way, call_s=5)
+        assert not found["killed"], found["log"]
+
+    def test_files_are_neither_evicted_nor_a_reason_for_a_raise(self, board, way):
+        found = board.play("harmless.ordinary", way=way, loads=LOADS)
+        assert not any(found[load]["scaled"]["killed"] for load in LOADS), found["log"]
+        assert found["reread"]["scaled"]["reread_mib"] <= 8, found["log"]
+        assert found["reread"]["scaled"]["limit"] == found["write"]["scaled"]["limit"] == 64, found["log"]
+
+    @pytest.mark.parametrize("bound", ["maximum", "node"])
+    def test_without_a_raise_the_whole_limit_is_usable_and_ends_in_a_kill(self, board, way, bound):
+        found = board.play("harmless.no_raise", way=way, bound=bound)
+        scaled = found["scaled"]
+        assert (scaled["limit"], scaled["fits"][0], scaled["exceeds"][0]) == (64, False, True), found["log"]
+
+    def test_no_brake_outlives_its_watcher_unnoticed(self, board, way):
+        hows = ("watcher", "mid-thaw", "agent", "both", "stop")
+        found = board.play("harmless.endings", way=way, hows=hows)
+        for how in hows:
+            after = found[how]
+            assert not after["frozen"] and not after["killed"], found["log"]
+            if after["left"]:  # the user's piriscale has no service of ours around it
+                assert way == "rootless" and after["doctor_finds_it"] and not after["left_after_remedy"]
+
+    def test_the_owners_commands_keep_their_effect(self, board, way):
+        found = board.play("harmless.owner", way=way)
+        assert found["stays_paused"] and not found["killed"], found["log"]
+        assert (found["reload"], found["update"]) == ([64, 56], [96, 84]), found["log"]
+        assert found["MemoryHigh"] == [96, 48 if way == "runc" else None], found["log"]
+
+    def test_a_thaw_fails_no_request(self, board, way):
+        found = board.play("thawed.play", way=way)
+        log = found.pop("log")
+        assert all(one["thaws"] > 10 and not one["failed"] for one in found.values()), log
+
+    def test_node_sizes_its_heap_by_the_limit_when_its_container_starts(self, board, way):
+        found = board.play("harmless.node_heap", way=way, mib=768)
+        assert found["at_the_start"] >= 768 // 2
+
+
+def test_a_peak_on_a_processor_without_ticks_survives_and_the_brake_leaves_with_piriscale(tmp_path):
+    with booted(tmp_path, cpus=2, kernel_arguments="nohz_full=1") as board:
+        board.play("box.switch", way="crun", brake=True)
+        found = board.play("sudden.late_watcher", way="crun", why="nohz_full", times=3)
+        assert not found["killed"], found["log"]
+        for command in ("piriscale restore {name}", "dpkg --remove piriscale"):
+            found = board.play("harmless.leaving", way="crun", command=command)
+            assert found["brakes"] == [56, None] and not found["frozen"], found["log"]
