@@ -263,6 +263,8 @@ class SharedPool:
         now, plan = self._clock(), self._pool.plan
         if key not in plan["members"] or state["changed_at"] is None or now - state["changed_at"] > OVERTAKES_S:
             return 0
+        if wanted <= (self._pool.limit(key, name) or 0):  # a budget reads every container while the watcher waits
+            return 0
         budget = self._pool.budget(state, name, now)
         most = plan["grantable"][name] - (plan["kept_for_host"] if automatic and name == MEMORY else 0)
         return max(0, budget.having({key: wanted}).total - max(budget.total, most))
