@@ -67,6 +67,7 @@ class Kernel(ContainerRuntime):
         """How long the last successful update of this agent took."""
         self.process: Process | None = None
         self.events: Callable[[], None] = lambda: None
+        self.call_begins: Callable[[Truth], None] = lambda _truth: None
         self.writing: list[Write] = []
         self.listed: Sequence[Container] | None = None
         """As the agent of the present life last saw them."""
@@ -286,6 +287,7 @@ class Kernel(ContainerRuntime):
             write.repeated = truth.cgroups.enforced.only(ROOMS.keys() - changes.by_name.keys())
         self.writing.append(write)
         self._monitor.write_begins(write)
+        self.call_begins(truth)
         mood = self.mood if self.world.chance(self.moody) else Mood.WELL
         if mood is Mood.HANGING:
             self._hang(write)

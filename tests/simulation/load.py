@@ -70,7 +70,7 @@ class Load:
             return
         unbraked = truth.used_before + int(truth.growth_mib_s * (self._world.now - began_at))
         wanted, high = min(mib, unbraked - lost_mib), truth.cgroups.high
-        trips, used = high.trips(), high.charge(truth.usage.memory, wanted, self._world.now)
+        trips, used = high.trips(), high.charge(truth.usage.memory, wanted, self._world.now, brakes.STEP_MIB)
         lost_mib, held_s = (unbraked - used, held_s + GROWTH_STEP_S) if used < wanted else (lost_mib, 0.0)
         in_call = self._survival.is_in_call(self._kernel, truth, brakes.REACTION_S)
         brakes.must_be_brief(truth, held_s, in_call=in_call)

@@ -1,5 +1,6 @@
 """The seeds with instant raises: peaks, pauses, and kills between an instant change and its record."""
 
+from functools import partial
 from random import Random
 
 from components.node_agent.watcher.plan import CPU, MEMORY
@@ -42,10 +43,17 @@ class Peaks:
         world, rng = self._system.world, self._rng
         for _ in range(rng.randint(4, 12)):
             world.at(rng.uniform(5, until - 5), self._peak)
+        for kernel in self._system.kernels.values():
+            kernel.call_begins = partial(self._sudden, kernel.node, Random(f"sudden {world.seed}"), until - 15)
         if rng.random() < 0.3:
             name, at = rng.choice(("w1", "w2")), rng.uniform(5, until - 5)
             world.at(at, self.pause, name, True)
             world.at(rng.uniform(at, until), self.pause, name, False)
+
+    def _sudden(self, node, rng, until, truth):
+        """During a call to Podman, a container with a brake may grow faster than any reading can follow."""
+        if truth.cgroups.high.level and self._system.world.now < until and rng.random() < 0.3:
+            self._system.world.after(0, self.loads[node].grow, truth.name, 2, 20_000, 1)
 
     def _peak(self):
         rng, system = self._rng, self._system

@@ -33,6 +33,13 @@ class Rule(NamedTuple):
 
 
 RULES = {
+    "brake-waits": Rule(
+        "a limit is raised during a call that will overwrite it",
+        "node_agent/watcher/pool.py",
+        "give_memory",
+        "can_wait and is_claimed(state, key, now)",
+        "False",
+    ),
     "usage-stays": Rule(
         "a neighbour gives CPU that it uses, although all demands fit",
         "node_agent/watcher/cpu_rule.py",
