@@ -19,7 +19,7 @@ SERVICE = "piriscale.class=service"
 PERMIT, PERMIT_STATUS = "node/piriscale/permit", "node/piriscale/permit/status"
 CAPACITY, HEALTH = "resources/capacity/piriscale", "perf/health/piriscale"
 TOPICS = (PERMIT, PERMIT_STATUS, "node/+/instant", "scaling/action/#", "scaling/status", CAPACITY, f"{HEALTH}/+")
-TOPICS += ("scaling/demand/#",)
+TOPICS += ("scaling/demand/#", "resources/state/#", "control/scaling")
 HOLD = "import signal; held = b'x' * ({} << 20); print(); signal.pause()"
 _NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "id", "source"}
 
