@@ -33,6 +33,11 @@ class TestEachWay:
         board.play("box.switch", way=request.param, brake=True)
         return request.param
 
+    @pytest.mark.parametrize("kind", ["huge 8", "populate 2"])
+    def test_most_peaks_survive_even_if_they_can_jump_the_band(self, board, way, kind):
+        found = board.play("sudden.peaks", way=way, kinds=[kind], times=5)
+        assert found["killed"][kind] <= 2, found["log"]
+
     def test_sudden_peaks_survive(self, board, way):
         found = board.play("sudden.peaks", way=way, kinds=KINDS, times=3)
         assert not any(found["killed"].values()), found["log"]
@@ -82,6 +87,14 @@ class TestEachWay:
     def test_node_sizes_its_heap_by_the_limit_when_its_container_starts(self, board, way):
         found = board.play("harmless.node_heap", way=way, mib=768)
         assert found["at_the_start"] >= 768 // 2
+
+
+def test_idle_services_and_a_nearly_full_node(tmp_path):
+    with booted(tmp_path) as board:
+        board.play("box.switch", way="crun", brake=True)
+        assert sum(board.play("node.idle")["anonymous_mib"].values()) <= 160
+        found = board.play("peaks.overlap", seed=1, writers=False, percent=95)
+        assert found["highest_sum_mib"] <= max(found["room_mib"]), found["log"]
 
 
 def test_a_peak_on_a_processor_without_ticks_survives_and_the_brake_leaves_with_piriscale(tmp_path):

@@ -73,7 +73,7 @@ def endings(stage, way, hows):
         until(lambda: box.ready().read_mib("high"), "a brake", 120)
         own, agent = watcher()
         os.kill(own, signal.SIGSTOP)
-        box.begin("sudden", 37, "small")
+        box.begin("sudden", 35, "small")  # during a long hold, khugepaged copies 4 MiB that the forks shared
         time.sleep(0.2)
         if how == "stop":
             box.systemctl("stop", "run-*.service" if box.user else AGENT)

@@ -12,7 +12,7 @@ PORT, LOAD_S = 8099, 1
 FILES = {
     "index.html": "ok",
     "query": "select count(*) from pg_class;",
-    "nginx.conf": "daemon off; pid /pipes/pid; events {} http { access_log off;"
+    "nginx.conf": "user root root; daemon off; pid /pipes/pid; events {} http { access_log off;"
     + "".join(f"{one}_temp_path /pipes/{one};" for one in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     + f"server {{ listen 127.0.0.1:{PORT}; root /pipes; }} }}",
     "http": f"""
@@ -28,6 +28,7 @@ while time.monotonic() < ends:
 """,
 }
 HTTP, POSTGRES = "python3 -S http", "/usr/lib/postgresql/17/bin"
+NOBODY = "/usr/bin/setpriv --reuid=65534"
 SERVERS = {
     "nginx": ("nginx -e stderr -c /pipes/nginx.conf", HTTP),
     "redis": (
@@ -35,7 +36,8 @@ SERVERS = {
         f"redis-benchmark -p {PORT} -q -c 4 -n 20000 -t set",
     ),
     "postgresql": (
-        f"{POSTGRES}/initdb -N -U test /pipes/data && {POSTGRES}/postgres -D /pipes/data -k /pipes -p {PORT}",
+        f"chmod 755 / /etc && {NOBODY} {POSTGRES}/initdb -N -U test /pipes/data"
+        f" && {NOBODY} {POSTGRES}/postgres -D /pipes/data -k /pipes -p {PORT}",
         f"{POSTGRES}/pgbench -h 127.0.0.1 -p {PORT} -U test -n -c 2 -T {LOAD_S} -f query postgres",
     ),
     "jvm": (f"java -m jdk.httpserver -b 127.0.0.1 -p {PORT} -d /pipes -o none", HTTP),
@@ -51,13 +53,16 @@ def play(stage, way, servers=tuple(SERVERS)):
     brake_files = importlib.import_module("components.node_agent.watcher.brake_files")
     found = {}
     for name in servers:
-        options = ("--user=999", "--volume=/usr/bin/dash:/bin/sh:ro")
+        options = (
+            *(f"--volume=/etc/{one}:/etc/{one}:ro" for one in ("passwd", "group")),
+            "--volume=/usr/bin/dash:/bin/sh:ro",
+        )
         with Box(stage, way, name, 256, *options, holds=1, label=FIXED) as box:
             for file, text in FILES.items():
                 (box.folder / file).write_text(text)
             box.begin("shell", SERVERS[name][0])
             if name != "cyclonedds":
-                until(_listens, f"{name} listens", 200)
+                until(lambda box=box: _listens() or box.codes(), f"{name} listens", 200)
             time.sleep(2)
             client = stage.spawn(*SERVERS[name][1].split(), cwd=box.folder, stdout=sys.stderr)
             lever, thaws = brake_files.BrakeFiles(str(box.cgroup), None), 0
