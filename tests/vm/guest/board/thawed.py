@@ -36,8 +36,10 @@ SERVERS = {
         f"redis-benchmark -p {PORT} -q -c 4 -n 20000 -t set",
     ),
     "postgresql": (
-        f"chmod 755 / /etc && {NOBODY} {POSTGRES}/initdb -N -U test /pipes/data"
-        f" && {NOBODY} {POSTGRES}/postgres -D /pipes/data -k /pipes -p {PORT}",
+        (
+            f"chmod 755 / /etc && {NOBODY} {POSTGRES}/initdb -N -U test /pipes/data"
+            f" && {NOBODY} {POSTGRES}/postgres -D /pipes/data -k /pipes -p {PORT}"
+        ),
         f"{POSTGRES}/pgbench -h 127.0.0.1 -p {PORT} -U test -n -c 2 -T {LOAD_S} -f query postgres",
     ),
     "jvm": (f"java -m jdk.httpserver -b 127.0.0.1 -p {PORT} -d /pipes -o none", HTTP),
