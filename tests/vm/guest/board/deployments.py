@@ -18,7 +18,7 @@ OF_USER = {"HOME": str(HOME), "PIRISCALE_CONFIG": str(CONFIGURATION), "XDG_RUNTI
 AS_USER = ("runuser", "-u", USER, "--", "env", f"--chdir={HOME}", f"XDG_RUNTIME_DIR=/run/user/{UID}")
 
 
-def _command_line(rootless):
+def command_line(rootless):
     """Runs the installed command in a copy of this process. Importing it for each call would take minutes here."""
     sys.path.insert(0, "/usr/lib/piriscale")
     main = importlib.import_module("components.tools.cli.main").main
@@ -50,7 +50,7 @@ def deploy(stage, ways, rootless):
         podman=(*prefix, "podman"),
         image=IMAGE,
         folder=stage.folder,
-        piriscale=_command_line(rootless),
+        piriscale=command_line(rootless),
         last=lambda topic: stage.last(topic.format("piriscale")),
         systemctl=(*prefix, "systemctl", "--user") if rootless else ("systemctl",),
         etc=HOME / ".config" if rootless else Path("/etc"),
