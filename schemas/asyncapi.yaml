@@ -4195,6 +4195,10 @@ components:
           minimum: 0
           type: integer
           description: processes that were killed for lack of memory
+        io_pressure_percent:
+          minimum: 0
+          type: number
+          description: time in which a task waited for a disk, %; only after it has reached its memory limit
         workload_id:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -7225,6 +7229,10 @@ components:
           minimum: 0
           type: integer
           description: processes that were killed for lack of memory
+        io_pressure_percent:
+          minimum: 0
+          type: number
+          description: time in which a task waited for a disk, %; only after it has reached its memory limit
       type: object
     SyncState:
       description: How the desired and the actual limits of a workload relate (ResourceSyncState).

@@ -63,6 +63,9 @@ class Strain(Frozen):
     memory_refaults: Count | None = Field(None, description="pages of files that it had to read from disk again")
     memory_fill_percent: Measure | None = Field(None, description="memory with all page cache, % of its limit")
     oom_kills: Count | None = Field(None, description="processes that were killed for lack of memory")
+    io_pressure_percent: Measure | None = Field(
+        None, description="time in which a task waited for a disk, %; only after it has reached its memory limit"
+    )
 
 
 class OtherLimit(StrEnum):

@@ -23,6 +23,7 @@ _PERCENTAGES: Final = (
     "cpu_pressure_percent",
     "memory_pressure_percent",
     "memory_fill_percent",
+    "io_pressure_percent",
 )
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
 _strain_of: Final = attrgetter(*_PERCENTAGES, *_COUNTS)

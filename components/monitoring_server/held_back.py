@@ -75,13 +75,16 @@ class HeldBack:
     def _rereading_percent(self, use: ContainerUse, span_s: float) -> float:
         """The percentage of time in which a service waits for its files; 0 if that is low.
 
-        Cgroup v1 does not measure that time. The share of its page cache that it rereads each second stands in.
+        Memory pressure has only the waits for pages that were active, and misses a file that is read in a cycle.
+        I/O pressure has every wait for a disk, whatever its cause. So it counts only up to the share of the
+        page cache that is reread each second. That share alone decides on cgroup v1, which measures no waits.
         """
         if not (self._rules.kernel_judges and rereads_its_files(use)):
             return 0.0
-        if (percent := use.memory_pressure_percent) is None:
-            cache_pages = max(1, (use.limits.memory_limit or 0) - use.usage.memory) * PAGES_PER_MIB
-            percent = min(100.0, 100 * (use.memory_refaults or 0) / cache_pages / max(span_s, AFTER_S))
+        cache_pages = max(1, (use.limits.memory_limit or 0) - use.usage.memory) * PAGES_PER_MIB
+        percent = min(100.0, 100 * (use.memory_refaults or 0) / cache_pages / max(span_s, AFTER_S))
+        if use.memory_pressure_percent is not None:
+            percent = max(use.memory_pressure_percent, min(percent, use.io_pressure_percent or 0.0))
         return round(percent, 2) if percent >= self._rules.signs.pressure_percent else 0.0
 
     def _held_back_percent(self, use: ContainerUse) -> float:

@@ -260,6 +260,7 @@ def _since(now: Counters, before: Counters, span_us: float) -> Strain:
         memory_pressure_percent=_percent(
             _risen(now.memory_pressure_us, before.memory_pressure_us), span_us or None
         ),
+        io_pressure_percent=_percent(_risen(now.io_pressure_us, before.io_pressure_us), span_us or None),
         memory_limit_hits=_hits(now, before),
         memory_refaults=_risen(now.memory_refaults, before.memory_refaults),
         memory_fill_percent=now.memory_fill_percent,

@@ -124,6 +124,8 @@ class Counters:
     """Pages of files that were read from disk again."""
     memory_fill_percent: int | None = None
     """Memory with all page cache, as a share of the limit."""
+    io_pressure_us: int | None = None
+    """Time in which some of its tasks waited for a disk. It is read once the memory limit has been reached."""
 
 
 NOT_COUNTED: Final = Counters()

@@ -223,6 +223,12 @@ def test_the_kernels_word_is_never_told_under_a_name_that_the_application_has_ta
     [
         pytest.param({"memory_pressure_percent": 60}, True, id="from a slow disk"),
         pytest.param({"memory_pressure_percent": 2}, False, id="from a fast disk"),
+        pytest.param({"memory_pressure_percent": 1, "io_pressure_percent": 50}, True, id="in a cycle"),
+        pytest.param(
+            {"memory_pressure_percent": 1, "io_pressure_percent": 50, "memory_refaults": 100},
+            False,
+            id="a few pages beside other I/O",
+        ),
         pytest.param({}, True, id="cgroup v1"),
         pytest.param({"memory_refaults": 100}, False, id="a few pages on cgroup v1"),
         pytest.param({"memory_pressure_percent": 60, "memory_working_set": 31}, False, id="a download, once"),

@@ -13,7 +13,6 @@ def test_memory_outside_a_programs_own_pages_is_raised_for(board, scene):
     assert found["printed"] == "all are full" and found["limit"] >= 128, found["log"]
 
 
-@pytest.mark.xfail(strict=True, reason="the kernel reports almost no memory pressure for a file read in a cycle")
 def test_a_service_that_rereads_its_files_is_late_and_gets_memory(board):
     found = board.play("shortages.rereading")
     assert found["limit"] == 100 and " late for " in found["why"], found["log"]

@@ -182,6 +182,7 @@ class V2:
             cpu_throttled_us=stat.get("throttled_usec"),
             cpu_pressure_us=_waited_us(f"{cpu[-1]}/cpu.pressure"),
             memory_pressure_us=_waited_us(f"{memory}/memory.pressure"),
+            io_pressure_us=_waited_us(f"{memory}/io.pressure") if events.get("max") else None,
             memory_limit_hits=events["max"] + events.get("high", 0) if "max" in events else None,
             oom_kills=events.get("oom_kill"),
         )

@@ -57,6 +57,14 @@ class TestCounters:
             oom_kills=1,
         )
 
+    def test_the_wait_for_a_disk_is_reported_once_the_memory_limit_has_been_reached(self, tmp_path):
+        tree, meter = unified(tmp_path, SYSTEMD), StrainMeter()
+        tree.cgroup("machine.slice", **V2_FREE)
+        tree.cgroup(SYSTEMD, **{**V2_FREE, **V2_USE, **V2_STRAIN, "io__pressure": PSI.format(some=400_000)})
+        meter.strain(container(), Counters(io_pressure_us=0), 100.0, LATER)
+        counters = tree.reader().read(CONTAINER).counters
+        assert meter.strain(container(), counters, 101.0, LATER).io_pressure_percent == 40
+
     def test_without_psi_pressure_is_not_known_instead_of_none(self, tmp_path: Path) -> None:
         tree = unified(tmp_path, SYSTEMD)
         tree.cgroup("machine.slice", **V2_FREE)
