@@ -44,7 +44,7 @@ class InstantMetrics:
         yield gauges("piriscale_permitted_workloads", text, ["node"], [(node, permitted)])
         names = dict.fromkeys(one.workload_id for one in status.workloads) if status else {}
         held = [([self._node, name], self._held_s.get(name, 0.0)) for name in names]
-        text = "Time for which the memory brake has held the workload"
+        text = "Seconds for which the memory brake has held the workload"
         yield totals("piriscale_brake_held_seconds", text, ["node", "workload"], held)
         text, works = "0 while the watcher cannot make instant raises", not (status and status.problem)
         yield gauges("piriscale_watcher_healthy", text, ["node"], [(node, works)])
