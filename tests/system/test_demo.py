@@ -111,7 +111,7 @@ def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simu
     assert all(
         one["cpu_limit"] > one["needs"] and one["latency_ms_p50"] < told["threshold_ms"] for one in together
     )
-    assert ("CPU, for voice" in err) is not simulated
+    assert all(f"node/demo-ecu/instant  {one['workload']} " in err for one in together)
     for step in ("perf/degraded", "scaling/action", "capacity granted", "applied and read back", "verified"):
         assert step in err, "the whole chain is shown"
     assert "reconcile requested" not in err, "no instant raise cuts the chain short"

@@ -30,7 +30,7 @@ class Peak(NamedTuple):
 
 
 PEAKS: Final = (Peak(0.0, 300), Peak(2.0, 220))
-"""The first service is raised to all that the node has free. So the second must get its CPU from the first."""
+"""The first service is usually raised to all that is free. The second then gets its CPU from the first."""
 
 
 def play(
