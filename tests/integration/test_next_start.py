@@ -7,7 +7,7 @@ from components.node_agent.heaps import program_of
 from components.node_agent.permit.store import FILE_NAME, PermitStore
 from components.node_agent.runtime import RunBegins
 from schemas.enums import ConnectionState
-from schemas.instant import InstantChange, PermitStatus
+from schemas.instant import InstantChange, Permit, PermitStatus
 from schemas.limits import Amount, Limits
 from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
@@ -341,3 +341,20 @@ def test_a_heap_that_is_a_share_of_the_limit_is_sized_before_the_carried_memory_
     assert car.memory("jvm") == 32
     assert car.fill("jvm", 18)
     assert car.memory("jvm") == 64
+
+
+def test_a_restarted_agent_gives_nobody_what_its_last_permit_has_reserved(boot):
+    node = boot(memory=200)
+    node.create("app", 64)
+    node.create("waiting", 32)
+    node.wait(3)
+    node.components = [node.agent]
+    last = node.all(Permit)[-1]
+    node.publish(last.model_copy(update={"id": "", "owed": {"waiting": Limits(memory_limit=100)}}))
+    parts = {"node_use": node.runtime.node_use, "pool": node.watcher.pool, "permit_store": node.store}
+    node.components = [
+        NodeAgent(node.settings, node.runtime, MemoryStore(), BOOT + 1, clock=lambda: node.seconds, **parts)
+    ]
+    node.start().wait(1)
+    node.fill("app", 150)
+    assert node.memory("app") == 100

@@ -84,9 +84,7 @@ class Permits:
     def owed(self, kernel, truth, name):
         """The limit that each possible permit reserves for a container; 0 stands for none."""
         owed = ((one.owed or {}).get(truth.name) for one in self.possible[kernel.node])
-        status = self._status(kernel)
-        of_stored = [0] if status and not status.generation else []  # the agent's file has no reservations
-        return [(one and one.number(name)) or 0 for one in owed] + of_stored
+        return [(one and one.number(name)) or 0 for one in owed]
 
     def _status(self, kernel):
         status, agent = self._statuses.get(kernel.node), kernel.process

@@ -87,7 +87,11 @@ class Planner:
                     watched.append(bounds.model_copy(update={"most": most, "cpu": cpu}))
                     _permit(member, watched[-1])
                     self._start(sample.container.id, member, starts)
-        counted = self._still_counted(members, permit, seen, 0.0 if starts.is_stored else ENDED_S)
+        earlier = self._pool.members() if self._members is None else self._members
+        if starts.is_stored:  # the file has no reservations, but the plan of the last agent has
+            owed = {member["name"]: member["owed"] for member in earlier.values()}
+            members = {key: one | {"owed": owed.get(one["name"], {})} for key, one in members.items()}
+        counted = self._still_counted(earlier, members, permit, seen, 0.0 if starts.is_stored else ENDED_S)
         self._members = members = counted | members
         plan = Plan(
             ceiling=rooms(permit.ceiling),
@@ -165,7 +169,12 @@ class Planner:
         return found
 
     def _still_counted(
-        self, running: Mapping[str, Member], permit: Permit, seen: Observation, ended_s: float
+        self,
+        earlier: Mapping[str, Member],
+        running: Mapping[str, Member],
+        permit: Permit,
+        seen: Observation,
+        ended_s: float,
     ) -> dict[str, Member]:
         """The earlier members that have no reading now.
 
@@ -174,7 +183,6 @@ class Planner:
         ceiling. A re-created container takes the place of its predecessor.
         """
         alive = {one.id for one in seen.containers if one.alive or one.restarting}
-        earlier = self._pool.members() if self._members is None else self._members
         unread = earlier.keys() - running.keys()
         names = {member["name"] for member in running.values()}
         ended = {key: self._ended.get(key, (seen.seq, seen.at)) for key in unread - alive}

@@ -72,12 +72,17 @@ class Budget:
 
     def attainable(self, key: str) -> int:
         """The highest limit that fits for a member."""
-        return self.held[key] + max(0, self.free(key)) // STEP[self.name] * STEP[self.name]
+        return max(self.held[key], rounded_down(self.name, self.held[key] + self.free(key)))
 
 
 def is_worth(name: str, lower: int, higher: int) -> bool:
     """Any memory may prevent a kill, but a little more CPU is not worth the scaling that must follow."""
     return higher > lower and (name == MEMORY or higher - lower >= WORTH * lower)
+
+
+def rounded_down(name: str, limit: int) -> int:
+    """The nearest value that a limit can have, at or below this one. The chain also sets values in between."""
+    return limit // STEP[name] * STEP[name]
 
 
 def rounded_up(name: str, limit: int) -> int:

@@ -20,7 +20,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_up
+from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_down, rounded_up
 from components.node_agent.watcher.cpu_meter import WHOLE_CPU, Shortage, Usage
 from components.node_agent.watcher.plan import CPU, CpuRole, Transfer
 
@@ -117,5 +117,5 @@ def _highest(
         for key in sorted(rank, key=rank.__getitem__):
             has, got = lowered.get(key, neighbours[key].limit), attainable(lowered)
             if got < target and lowest[key] < has and attainable(lowered | {key: lowest[key]}) > got:
-                lowered[key] = max(lowest[key], rounded_up(CPU, has - max(SMALLEST_CHANGE, target - got)))
+                lowered[key] = max(lowest[key], rounded_down(CPU, has - max(SMALLEST_CHANGE, target - got)))
     return target, lowered

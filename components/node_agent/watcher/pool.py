@@ -112,6 +112,7 @@ class Pool:
             if member is None or CPU not in member["most"] or (before := self.limit(key, CPU)) is None:
                 return []
             budget, changes = self.budget(state, CPU, now).with_floors(key), list[Change]()
+            budget = budget.having({key: _own_cpu(state, key, before, budget.held[key])})
             floors = {one: low for one in budget.held if one != key and (low := self._floor(state, one, CPU, now))}
             wanted, smallest, lowered = decide(budget, floors)
             for other, limit in lowered.items():
@@ -352,6 +353,12 @@ class Pool:
             return 0 if used is None and members[key]["ended"] else used
 
         return Budget.of(self.plan, name, held, baselines, usage)
+
+
+def _own_cpu(state: State, key: str, limit: int, held: int) -> int:
+    """The CPU that a container may count on. What an update takes from it may be owed to another workload."""
+    claim = state["claims"].get(key)
+    return max(limit, claim["limits"].get(CPU, held)) if claim and held == claim["found"].get(CPU) else held
 
 
 def is_claimed(state: State, key: str, now: float) -> bool:

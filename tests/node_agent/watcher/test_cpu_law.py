@@ -211,3 +211,18 @@ def test_demands_that_do_not_fit_rest_although_the_winners_load_wavers(seed):
     high.load = 400
     node.run(3)
     assert high.limits[CPU] <= 490
+
+
+@pytest.mark.parametrize("odd", range(1, 10))
+def test_what_a_neighbour_gives_arrives_even_if_the_chain_has_set_odd_limits(odd):
+    node = Node(cpu=1600)
+    high = serve(node, "high", 810 + odd, load=100)
+    serve(node, "low", 790 - odd, load=600)
+    node.run(2)
+    high.load = 1000
+
+    def nothing_is_lost():
+        assert sum(node.limits(CPU).values()) > 1590
+
+    node.run(3, nothing_is_lost)
+    assert high.limits[CPU] >= 850

@@ -186,6 +186,21 @@ def test_nobody_gets_the_cpu_that_another_workload_is_owed():
     assert node.limits(CPU) == {"lender": 50, "web": 400}
 
 
+@pytest.mark.parametrize(("owed", "limit"), [(700, 300), (50, 950)])
+def test_what_an_update_takes_for_a_lender_is_not_raised_again_during_that_update(owed, limit):
+    node = Node(cpu=1000)
+    node.add("lender", cpu=50, permitted=False)
+    web = node.add("web")
+    web.load = 1000
+    node.run(2)
+    node.members["lender"]["owed"] = {CPU: owed}
+    node.install()
+    assert node.claim("web", {CPU: 950}, cpu_limit=300).target.cpu_limit == 300
+    web.limits[CPU] = 300
+    node.run(1)
+    assert web.limits[CPU] == limit
+
+
 def test_free_memory_is_given_before_a_neighbour_is_lowered_which_may_take_long():
     node = Node(memory=128 + 64 + 17)
     writer = node.add("writer")
