@@ -19,7 +19,7 @@ from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import Record
+from components.policy_manager.inputs.record import CPU_LIMIT, Record
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import STALE_S
 from components.policy_manager.measurement.usage import Usage
@@ -217,7 +217,8 @@ class State:
             serves=workload.is_service,
             preallocates=workload.preallocates,
             instant=frozenset(node.instant_limits(workload)),
-            node_moves_cpu=node.moves_cpu(workload),
+            unclaimed_cpu=partial(node.unclaimed, CPU_LIMIT, at),
+            node_moves_cpu=node.moves_cpu(workload, at),
             node_moves_memory=node.moves_memory(workload),
             refusal=partial(refusals.in_force, node, workload, at),
             can_free_memory=partial(refusals.can_free_memory, node, workload, at),

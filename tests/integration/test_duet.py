@@ -4,7 +4,7 @@ import pytest
 
 from components.policy_manager.rules import instant as permit_rules
 from schemas.enums import CauseType
-from schemas.instant import InstantChange
+from schemas.instant import InstantChange, Permit
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.status import needs
@@ -111,3 +111,48 @@ def test_a_job_gets_the_spare_of_the_services_when_they_have_been_calm():
     last_move_at = max(at for at, one in car.said if isinstance(one, InstantChange))
     assert all(at > last_move_at + 4 for at, one in car.said if one in given_back)
     assert len(car.all(ScalingAction)) - before <= 4
+
+
+def test_a_job_gets_no_free_cpu_back_while_a_service_still_moves():
+    car = Services()
+    car.add("parked", 600, enabled="false")
+    car.add_job()
+    first, second = (car.serve(name, labels=SERVICE, threshold_ms=None, load=0.06, cost_s=0.008) for name in "ab")
+    car.wait(6)
+    first.load = 0.7
+    car.wait(8)
+    assert car.cpu("job") == 200
+    first.load, second.load = 0.3, 0.3
+    car.until(lambda: car.cpu("b") > 200, 2)
+    del car.needs["parked"]
+    car.runtime.remove("parked")
+    car.changed()
+    assert car.until(lambda: car.cpu("job") > 200, 20) > 4
+
+
+def test_the_loan_of_a_background_job_stands_still_while_a_service_moves():
+    car = Services()
+    car.add("neighbour", 1000, needs=800, enabled="false")
+    car.add_job(**{"class": "background"})
+    service = car.serve("a", labels=SERVICE, threshold_ms=None, load=0.06, cost_s=0.008)
+    car.wait(15)
+    service.load, before = 0.25, car.cpu("job")
+    car.need("neighbour", cpu=0)
+    assert car.until(lambda: car.cpu("job") > before, 20) > 5
+
+
+def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkeypatch):
+    car = Services()
+    car.add_job()
+    first, second = (car.serve(name, labels=SERVICE, threshold_ms=150, load=0.06, cost_s=0.008) for name in "ab")
+    car.wait(3)
+    first.load = 0.7
+    car.wait(4)
+    agent = car.components[-1]
+    handle = agent.handle
+    monkeypatch.setattr(agent, "handle", lambda one, now: [] if isinstance(one, Permit) else handle(one, now))
+    second.load = 0.7
+    car.until(lambda: car.cpu("b") == 400, 3)
+    car.wait(0.4)
+    assert not lowered_by_chain(car) and car.cpu("b") == 400, car.history()
+    car.until(lambda: car.cpu("b") > 700, 2)

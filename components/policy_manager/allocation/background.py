@@ -70,7 +70,7 @@ def use_of_others(node: Node, involved: Mapping[Workload, Facts], now: float) ->
     return (node.use_of_others or MovingMean(now, now, used)).with_value(used, now, tuning.IDLE_MEAN_S)
 
 
-def loans(node: Node, plans: Iterable[Plan]) -> dict[Plan, Demand]:
+def loans(node: Node, plans: Iterable[Plan], now: float) -> dict[Plan, Demand]:
     """The CPU limit of each job that borrows. The jobs share the idle CPU by priority."""
     claims = {plan: _claim(plan) for plan in plans if plan.facts.borrows}
     if node.capacity is None or node.use_of_others is None:
@@ -78,9 +78,10 @@ def loans(node: Node, plans: Iterable[Plan]) -> dict[Plan, Demand]:
     capacity = usable(node.capacity).cpu
     shares = allocate(capacity - round(node.use_of_others.value), claims.values())
     step = tuning.LOAN_DEADBAND * capacity / max(1, len(claims))
+    period_s = tuning.LOAN_PERIOD_S if node.services_are_calm(now) else tuning.BUSY_LOAN_PERIOD_S
     return {
         plan: Demand(
-            _limit(plan, shares[plan.facts.name], step),
+            _limit(plan, shares[plan.facts.name], step, period_s),
             CauseType.LEND,
             "it does not run" if plan.workload.stopped else BORROWS,
         )
@@ -106,7 +107,7 @@ def _claim(plan: Plan) -> Claim:
     return Claim(name=facts.name, priority=facts.policy.priority, floor=min(least, wanted), need=min(most, wanted))
 
 
-def _limit(plan: Plan, share: int, step: float) -> int:
+def _limit(plan: Plan, share: int, step: float, period_s: float) -> int:
     """The job's next limit. It follows the share only if that would change the job's usage by `step` or more."""
     facts, job, limit = plan.facts, plan.workload, plan.facts.limits[CPU_LIMIT]
     least, most = _bounds(facts)
@@ -114,6 +115,6 @@ def _limit(plan: Plan, share: int, step: float) -> int:
         return min(limit, most) if facts.held_for else limit
     if job.stopped and job.reported:  # its next run starts with its own weight, so it must not borrow
         return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
-    may_change = limit <= least or facts.now - facts.record.borrowed_at >= tuning.LOAN_PERIOD_S
+    may_change = limit <= least or facts.now - facts.record.borrowed_at >= period_s
     matters = share >= min(most, limit + step) or share <= min(limit, _use(job)) - step
     return min(most, max(least, share if may_change and matters else limit))

@@ -14,6 +14,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Rec
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation
+from schemas.enums import CauseType
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -57,11 +58,20 @@ def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Work
         has_extra = account is not None and account.given > account.baseline and not other.stopped
         return has_extra and other.is_service and other.policy.reclaim and not (bounds and bounds.cpu)
 
-    raised = [one for one in involved if node.moves_cpu(one)]
-    lowest = min((one.priority for one in involved if only_chain_lowers(one)), default=math.inf)
+    raised = {one for one in involved if node.moves_cpu(one, now)}
+    lowest = min((one.priority for one in set(involved) - raised if only_chain_lowers(one)), default=math.inf)
     is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
     watch = Watch.MOVING if is_moving else Watch.CALM
     return {one: watch for one in raised if one.record.search is None or one.priority < lowest}
+
+
+def waits_for_calm(node: Node, job: Facts) -> bool:
+    """Whether a job that has given CPU gets none back yet. The services would only take it again."""
+    account = job.account(CPU_LIMIT)
+    if account.cause is not CauseType.RESTORE or job.limits[CPU_LIMIT] < baseline_in_mode(job, CPU_LIMIT):
+        return False
+    # Its own decrease can be reported before the raise that it has paid for.
+    return _has_just_moved(job.record, job.now) or not node.services_are_calm(job.now)
 
 
 def claim(
@@ -115,8 +125,7 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool,
     if facts.boosted:
         return replace(whole, use=whole.need)
     if second or not facts.service:
-        has_just_given = _has_just_moved(facts.record, facts.now)
-        return replace(whole.at_most(whole.spare) if has_just_given else whole, service=False)
+        return replace(whole, service=False)
     if lends:
         return replace(whole, service=True, peak=need if need > whole.idle else 0)
     limit, present = facts.limits[CPU_LIMIT], facts.cpu_need

@@ -48,3 +48,5 @@ class Plan:
     """If it is overbooked: the CPU overcommit at which the peak needs would fit."""
     fits_in_headroom: bool = False
     """Whether it lacks CPU that services hold as headroom, and that it could borrow as a background job."""
+    waits_for_calm: bool = False
+    """Whether it is a job whose CPU raise fits, but is put off while the services' limits move."""

@@ -6,7 +6,14 @@ from typing import Final, NamedTuple
 
 from components.policy_manager.allocation import background, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
-from components.policy_manager.allocation.claims import Watch, claim, comes_second, is_idle_lender, watches
+from components.policy_manager.allocation.claims import (
+    Watch,
+    claim,
+    comes_second,
+    is_idle_lender,
+    waits_for_calm,
+    watches,
+)
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.inputs.facts import Facts
@@ -102,7 +109,7 @@ def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
 
     Such a move waits until the job has no other move and no unanswered event.
     """
-    for plan, loan in background.loans(node, plans).items():
+    for plan, loan in background.loans(node, plans, now).items():
         plan.demands[CPU_LIMIT] = loan
         busy = plan.moves or plan.facts.record.pending_event_id
         if not busy and (limit := _attainable_demand(plan, CPU_LIMIT, now)) is not None:
@@ -169,7 +176,7 @@ def _share(
     coming = _next_raises(node, wanted, now) if levels and name == MEMORY_LIMIT else {}
     shares = _attainable_shares(name, capacity, claims, amounts, max(coming.values(), default=0))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
-    rising = _rising(name, claims, needed)
+    rising = _rising(node, name, claims, needed)
     for plan in rising:
         free -= max(0, needed[plan.facts.name] - has[plan])
         _move(plan, name, needed[plan.facts.name], waits=free < 0)
@@ -213,7 +220,7 @@ def _held(plan: Plan, name: str, now: float) -> int:
     return workload.holds(name, now) if differs or facts.is_preallocated(name) else facts.limits[name]
 
 
-def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:
+def _rising(node: Node, name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:
     """The workloads whose increase is worth an action: lenders first, then by priority.
 
     While a service searches, nobody is raised for headroom alone. The next step of the search would otherwise have
@@ -227,6 +234,8 @@ def _rising(name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) 
         limit, share = plan.facts.limits[name], shares[one.name]
         if plan.workload.waits_for(name):
             worth = True
+        elif name == CPU_LIMIT and share > limit and not one.service and waits_for_calm(node, plan.facts):
+            worth, plan.waits_for_calm = False, True
         elif one.peak and limit >= max(one.idle, one.use, one.search):
             worth = not searching and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
         else:

@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.messaging.manual_action import RESTORE_ID
+from components.policy_manager.handlers import permits
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import WEIGHT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused
@@ -69,6 +70,7 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
     raises = (
         key for key, action in workload.actions.items() if action.target.at_most(action.replaced) != action.target
     )
+    permits.refresh_bounds(state, workload, at)
     return episodes.degraded(state.facts(workload, at), event, raising=next(raises, None))
 
 

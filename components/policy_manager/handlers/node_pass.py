@@ -249,6 +249,8 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         refused = max(workload.refusals.values(), key=lambda refusal: refusal.retry_at)
         codes["shortage"] = refused.shortage
         text = f"its last action is tried again in {max(0, refused.retry_at - work.at):.1f} s: {refused.text}"
+    elif plan.waits_for_calm:
+        text = "it gets its CPU back when the services have been calm for some seconds"
     else:
         text = "somebody else's action has not ended yet" if workload.foreign else "it has what it asks for by now"
     event_id = plan.facts.record.pending_event_id or ""

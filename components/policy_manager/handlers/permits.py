@@ -10,6 +10,7 @@ from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
+from components.policy_manager.measurement.tuning import HANDOVER_S
 from components.policy_manager.rules import instant
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
@@ -30,10 +31,7 @@ def on_status(state: State, status: PermitStatus, _work: Work) -> None:
 
 def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: float) -> Iterator[PermitRequest]:
     """The node's request if it has changed. `at` is on the journal's clock, and `now` is monotonic."""
-    pinned = node.pinned()
-    sharing = {
-        one for one, cpus in pinned.items() if any(cpus & pinned[other] for other in pinned if other is not one)
-    }
+    sharing = _sharing_cpus(node)
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
     early = displacement.return_times(node.workloads.values(), plans, at)
     found = (
@@ -50,6 +48,20 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
         node.permit_request = request
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
     return repeat(state, node, now)
+
+
+def refresh_bounds(state: State, workload: Workload, at: float) -> None:
+    """Bring one workload's bounds up to date. An event can come between the end of an action and the next pass."""
+    if workload.permitted and at - workload.record.ended_at < HANDOVER_S:
+        node = state.nodes[workload.node]
+        _bounds(state, node, workload, at, shares_cpus=workload in _sharing_cpus(node))
+
+
+def _sharing_cpus(node: Node) -> set[Workload]:
+    pinned = node.pinned()
+    return {
+        one for one, cpus in pinned.items() if any(cpus & pinned[other] for other in pinned if other is not one)
+    }
 
 
 def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:

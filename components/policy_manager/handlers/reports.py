@@ -116,7 +116,7 @@ def _chain_raises(state: State, workload: Workload, now: float) -> bool:
     A borrowing job follows the idle CPU, and a watched service is left to the watcher until that refuses a raise.
     """
     node = state.nodes[workload.node]
-    if node.moves_cpu(workload):
+    if node.moves_cpu(workload, now):
         return refusals.in_force(node, workload, now, CPU_LIMIT) is not None
     return not (CPU_LIMIT in workload.record.accounts and workload.record.accounts[CPU_LIMIT].borrowing)
 

@@ -78,6 +78,8 @@ class Facts:
 
     A search does not jump beyond this, because the other services would have to take the excess back.
     """
+    unclaimed_cpu: Callable[[], int] = lambda: 0
+    """The millicores of its node that are free, or only preallocated."""
     waits_for_extra: bool = False
     """Whether the workload lacks capacity while other workloads hold extra, which they may give back."""
     yields: bool = False

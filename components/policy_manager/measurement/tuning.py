@@ -25,6 +25,11 @@ A shorter mean would depend on whether it happens to contain a burst.
 """
 SETTLED_S: Final = 2 * MEAN_S
 """This long after a change, at least one whole mean has been measured since the change."""
+HANDOVER_S: Final = 0.5
+"""After an action, the watcher has this long to get its permit and to make the next step.
+
+Another action would be slower, and would keep the watcher from the neighbours that it lowers.
+"""
 START_S: Final = 2.0
 """Work that begins this soon after a container's start counts as start-up work, and not as a peak."""
 STALE_S: Final = 60.0
@@ -69,6 +74,8 @@ With a shorter time, their limits would follow each peak of a service, and alway
 """
 LOAN_PERIOD_S: Final = 10.0
 """A background job's CPU limit changes at most this often. Nobody waits for that, and each scaling costs CPU."""
+BUSY_LOAN_PERIOD_S: Final = 60.0
+"""The same while the limits of services move. A scaling at that moment would make them wait for a processor."""
 LOAN_DEADBAND: Final = 0.05
 """A background job's CPU limit changes by at least this share of the node, divided by the number of such jobs.
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.common.measurement.signs import exhausts_limit
+from components.common.measurement.signs import exhausts_limit, spends_quota
 from components.policy_manager.inputs.effect import Step, limit_at_kill, reading_of, symptom_of
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import (
@@ -19,6 +19,7 @@ from components.policy_manager.inputs.record import (
     Episode,
     Record,
 )
+from components.policy_manager.measurement.tuning import DEADBAND, HANDOVER_S
 from components.policy_manager.rules import control_law, memory_growth, refusals, startup, verdict
 from components.policy_manager.rules.bottlenecks import (
     Finding,
@@ -137,15 +138,19 @@ def _why_cpu_stays(facts: Facts, event: PerfEvent, found: Finding) -> tuple[Reas
 def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     """Whether the watcher has moved the limit since the event, or has not yet refused what the event reports.
 
-    It follows a service that uses up its quotas. It does not know an application's metric, and ignores a start.
+    It follows a service that uses up its quotas. It ignores a start, and does not know an application's metric.
+    So a late metric gets an action, except for the step right after one, if neighbours must give for that step.
     """
     limit, sampled = facts.limits.get(CPU_LIMIT, 0), event.limits.cpu_limit if event.limits else None
     if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
         return True
     by_kernel = event.indicators and not any(one.is_app_metric for one in event.indicators)
     throttled = bool(event.strain and event.strain.cpu_throttled_percent)
-    saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
-    return bool(by_kernel and saturated and not facts.starting and not facts.refusal(CPU_LIMIT))
+    used = event.usage.cpu if event.usage else 0
+    saturated = exhausts_limit(used, limit, throttled=throttled)
+    is_next_step = facts.now - facts.record.ended_at < HANDOVER_S and spends_quota(used, limit)
+    takes_over = is_next_step and facts.unclaimed_cpu() < DEADBAND * limit
+    return bool(((by_kernel and saturated) or takes_over) and not facts.starting and not facts.refusal(CPU_LIMIT))
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
