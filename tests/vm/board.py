@@ -23,13 +23,13 @@ class Board(Machine):
 
     slowness = 10
 
-    def __init__(self, scratch, programs=(), *, cpus=1, kernel_arguments=""):
-        """`programs` are further Debian packages."""
+    def __init__(self, scratch, programs=(), *, cpus=1, kernel_arguments="", files=()):
+        """`programs` are further Debian packages. The guest finds our package and `files` in its checkout."""
         subprocess.run([checkout.ROOT / "compose" / "deb", scratch], check=True, timeout=600)
         build = [HERE / "build_board.sh", build_image(DEBIAN_13.suite), *scratch.glob("*.deb"), scratch / "image"]
         environment = os.environ | {"PROGRAMS": " ".join(programs)}
         subprocess.run(build, check=True, stdout=subprocess.DEVNULL, timeout=1200, env=environment)
-        disk = checkout.disk(DEBIAN_13.python, scratch)
+        disk = checkout.disk(DEBIAN_13.python, scratch, [*scratch.glob("*.deb"), *files])
         arguments = f"{DEBIAN_13.kernel_arguments} {kernel_arguments}"
         super().__init__(scratch / "image", disk, scratch, arguments, reboots=True, cpus=cpus)
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.requirements import require
+from tests.vm.board import booted
 from tests.vm.fleet import Fleet, Job, can_build
 
 
@@ -30,3 +31,10 @@ def in_order(request: pytest.FixtureRequest, failed_before: int) -> None:
     """For tests that go on from the last: after a failure, what comes next would wait in vain."""
     if request.session.testsfailed > failed_before:
         pytest.fail("a test before this one failed")
+
+
+@pytest.fixture(scope="module")
+def board(tmp_path_factory):
+    require(can_build() is None, can_build() or "")
+    with booted(tmp_path_factory.mktemp("board")) as running:
+        yield running

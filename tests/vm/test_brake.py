@@ -1,16 +1,27 @@
 """The brake on the emulated board. The tests assert states, and `-s` shows the times and costs."""
 
+import subprocess
+
 import pytest
 
+from tests.releases.release import EIGHTH
 from tests.requirements import require
 from tests.vm.board import booted
+from tests.vm.checkout import ROOT
+from tests.vm.columns import CHECKOUT
 from tests.vm.fleet import can_build
+from tests.vm.reader import do
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
 
 PROGRAMS = ("default-jre-headless", "nodejs", "python3-numpy", "postgresql", "nginx", "caddy", "cyclonedds-tools")
 KINDS = ("huge 1", "huge 2", "huge 4", "small 1", "small 4", "populate 1", "perl", "numpy", "java")
 LOADS = ("reread", "write", "tmpfs", "heap", "zram")
+LEAVING = {
+    "restore": "piriscale restore {name}",
+    "remove": "dpkg --remove piriscale",
+    "rollback": f"sed -i /^brake/d /etc/piriscale/piriscale.toml && dpkg -i --force-confold {CHECKOUT}/older.deb",
+}
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -89,19 +100,47 @@ class TestEachWay:
         assert found["at_the_start"] >= 768 // 2
 
 
-def test_idle_services_and_a_nearly_full_node(tmp_path):
-    with booted(tmp_path) as board:
-        board.play("box.switch", way="crun", brake=True)
+class TestOneWay:
+    """Each test goes on from the last, because the last ones replace and remove the package."""
+
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def board(tmp_path_factory):
+        older = tmp_path_factory.mktemp("older")
+        build = 'git -C "$0" archive "$1" | tar -x && compose/deb && mv piriscale_*.deb older.deb'
+        subprocess.run(["bash", "-c", build, ROOT, EIGHTH], cwd=older, check=True, timeout=1200)
+        with booted(tmp_path_factory.mktemp("board"), files=[older / "older.deb"]) as running:
+            yield running
+
+    @pytest.fixture(scope="class", params=[False, True], ids=["without", "with"])
+    @staticmethod
+    def brake(board, request):
+        board.play("box.switch", way="crun", brake=request.param)
+        return request.param
+
+    def test_idle_services_cost_little_memory(self, board, brake):
         assert sum(board.play("node.idle")["anonymous_mib"].values()) <= 160
-        found = board.play("peaks.overlap", seed=1, writers=False, percent=95)
+
+    @pytest.mark.parametrize("seed", [1, 2])
+    def test_the_limits_fit_a_nearly_full_node(self, board, brake, seed):
+        found = board.play("peaks.overlap", seed=seed, writers=False, percent=95)
         assert found["highest_sum_mib"] <= max(found["room_mib"]), found["log"]
 
+    def test_huge_pages_are_safe_only_with_the_brake(self, board, brake):
+        found = board.play("sudden.peaks", way="crun", kinds=["huge 1", "huge 4"], times=5)
+        assert any(found["killed"].values()) != brake, found["log"]
 
-def test_a_peak_on_a_processor_without_ticks_survives_and_the_brake_leaves_with_piriscale(tmp_path):
+    @pytest.mark.parametrize("how", LEAVING)
+    def test_the_brake_leaves_with_piriscale(self, board, how):
+        board.play("box.switch", way="crun", brake=True)
+        found = board.play("harmless.leaving", way="crun", command=LEAVING[how])
+        assert found["brakes"] == [56, None] and not found["frozen"], found["log"]
+        if how == "remove":
+            do(board, f"dpkg -i {CHECKOUT}/piriscale_*.deb")
+
+
+def test_a_peak_on_a_processor_without_ticks_survives(tmp_path):
     with booted(tmp_path, cpus=2, kernel_arguments="nohz_full=1") as board:
         board.play("box.switch", way="crun", brake=True)
         found = board.play("sudden.late_watcher", way="crun", why="nohz_full", times=3)
         assert not found["killed"], found["log"]
-        for command in ("piriscale restore {name}", "dpkg --remove piriscale"):
-            found = board.play("harmless.leaving", way="crun", command=command)
-            assert found["brakes"] == [56, None] and not found["frozen"], found["log"]

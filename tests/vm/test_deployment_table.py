@@ -3,21 +3,11 @@
 import pytest
 
 from tests.fixtures.deployments import WAYS, expected
-from tests.requirements import require
-from tests.vm.board import booted
-from tests.vm.fleet import can_build
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
 AS_ROOT = ["run", *(name for name, way in WAYS.items() if way.needs_systemd)]
 ROOTLESS = ["limited-pod", "scale-unit"]
-
-
-@pytest.fixture(scope="module")
-def board(tmp_path_factory):
-    require(can_build() is None, can_build() or "")
-    with booted(tmp_path_factory.mktemp("board")) as running:
-        yield running
 
 
 @pytest.fixture(scope="module")

@@ -2,8 +2,6 @@
 
 import pytest
 
-from tests.vm.test_deployment_table import board as board
-
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
 

@@ -3,20 +3,10 @@
 import pytest
 
 from tests.bench.compare.overlap_load import NODE_MIB
-from tests.requirements import require
-from tests.vm.board import booted
-from tests.vm.fleet import can_build
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
 
 DEFAULT_WEIGHT = 100
-
-
-@pytest.fixture(scope="module")
-def board(tmp_path_factory):
-    require(can_build() is None, can_build() or "")
-    with booted(tmp_path_factory.mktemp("board")) as running:
-        yield running
 
 
 def test_the_first_container_of_a_node_can_outgrow_its_limit_at_once(board):

@@ -2,21 +2,11 @@
 
 import pytest
 
-from tests.requirements import require
-from tests.vm.board import booted
-from tests.vm.fleet import can_build
 from tests.vm.reader import do
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
 
 DAY_S = 86_400
-
-
-@pytest.fixture(scope="module")
-def board(tmp_path_factory):
-    require(can_build() is None, can_build() or "")
-    with booted(tmp_path_factory.mktemp("board")) as running:
-        yield running
 
 
 def assert_all_is_seen(board, step_s):

@@ -26,7 +26,9 @@ def peaks(stage, way, kinds, times):
     killed, longer_ms = dict.fromkeys(kinds, 0), {kind: [] for kind in kinds}
     for kind in kinds:
         order = ("shell", PROGRAMS[kind]) if kind in PROGRAMS else ("sudden", 136, kind)
-        ample_ms = min(ample.do(*order)[1] for _ in range(2))
+        ample_kills, times_ms = zip(*(ample.do(*order) for _ in range(2)), strict=True)
+        assert not any(ample_kills)
+        ample_ms = min(times_ms)
         for _ in range(times):
             was_killed, took_ms = box.ready().do(*order)
             if was_killed:  # a kill earns a higher floor
