@@ -247,4 +247,7 @@ def _why_not_applied(
     if wrong or record.generation != row.generation:
         text = f"its lease ended: {difference(record.desired_limits, container.actual, wrong)}"
         return Refusal(Reason.VERIFY_FAILED, text)
+    # The action's update may still come, and the watcher may have lowered its own value by then.
+    if by_chance := equal_part(container.instant, row.target):
+        return Refusal(Reason.VERIFY_FAILED, f"its lease ended, and only an instant change has set {by_chance}")
     return None

@@ -68,6 +68,16 @@ def test_a_target_that_is_in_force_closes_the_action_as_done(bench: ResourceMana
     assert bench.all(StatusRequest) == []
 
 
+def test_a_target_that_only_the_watcher_has_set_stays_allocated_for_a_late_update(bench):
+    bench.recorded(cpu_limit=4000)
+    asked = lease_ends(bench)
+
+    bench.agent_says(asked.id, container("cam", 4000, 1024, instant=Limits(cpu_limit=4000)))
+
+    assert bench.validate(cpu=4000, attempt=2).reason is Reason.VERIFY_FAILED
+    assert bench.capacity().allocated.cpu == 7000
+
+
 def test_a_target_that_is_not_in_force_is_rolled_back(bench: ResourceManagerDriver) -> None:
     recorded = bench.recorded(cpu_limit=4000)
     asked = lease_ends(bench)

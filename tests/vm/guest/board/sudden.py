@@ -60,7 +60,7 @@ def late_watcher(stage, way, why, times):
 def _held_s(box):
     with urllib.request.urlopen("http://127.0.0.1:9477/metrics") as answer:
         lines = answer.read().decode().splitlines()
-    return next(round(float(one.split()[1]), 2) for one in lines if "brake_held" in one and box.name in one)
+    return next(round(float(one.split()[1]), 4) for one in lines if "brake_held" in one and box.name in one)
 
 
 def during_podman(stage, way, call_s, kind="huge 1"):
