@@ -27,6 +27,7 @@ def check_steady_load(system):
     truths = {name: kernel.containers_by_name[name] for name in loads}
     limits = {name: truth.limits.cpu_limit for name, truth in truths.items()}
     running, rests_from = _running(kernel), began + RESTS_AFTER_S
+    runs = [(truth, truth.cgroups) for truth in truths.values()]
     world.note("steady loads on {}: {}", kernel.node, loads)
     while world.now < began + ENDS_S:
         used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
@@ -34,15 +35,16 @@ def check_steady_load(system):
             _use(kernel, truths[name], cpu)
             truths[name].throttled_us += THROTTLED_US * (cpu < loads[name])
         world.run(world.now + STEP_S)
+        if any(truth.cgroups is not cgroups for truth, cgroups in runs):
+            break  # the start that follows an earlier stop has come only now
         system.peaks.watchers[kernel.node].look()
         before, limits = limits, {name: truth.limits.cpu_limit for name, truth in truths.items()}
         text = f"{kernel.node}: the limits went from {before} to {limits} under the loads {loads}"
         # A decrease that was decided just before a load began is no fault.
         if any(limits[name] < cpu and world.now > begins[name] + 1 for name, cpu in used.items()):
             raise Violation(NOT_LOWERED, text)
-        if (
-            _running(kernel) != running
-        ):  # a neighbour that starts late takes its baseline, so the limits move again
+        # A neighbour that starts late takes its baseline, so the limits move again.
+        if _running(kernel) != running:
             running, rests_from = _running(kernel), world.now + RESTS_AFTER_S
         if world.now > rests_from and (limits != before or any(limits[it] < loads[it] for it in loads)):
             raise Violation(RESTS, text)

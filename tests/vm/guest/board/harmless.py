@@ -68,9 +68,10 @@ def no_raise(stage, way, bound):
 
 def endings(stage, way, hows):
     """Each ending comes while the container sleeps at its brake. `left` is the brake three seconds later."""
-    box, found = Box(stage, way, "quick"), {}
+    found = {}
     for how in hows:
-        until(lambda: box.ready().read_mib("high"), "a brake", 120)
+        box = Box(stage, way, "quick")  # without a watcher, an action may raise the last one for good
+        until(lambda box=box: box.ready().read_mib("high"), "a brake", 120)
         own, agent = watcher()
         os.kill(own, signal.SIGSTOP)
         box.begin("sudden", 35, "small")  # during a long hold, khugepaged copies 4 MiB that the forks shared
@@ -91,6 +92,7 @@ def endings(stage, way, hows):
         found[how]["killed"] = box.outcome()[0]
         if how in ("stop", "agent", "both"):
             start_as_user() if box.user else run("systemctl", "start", AGENT)
+        box.close()
     return found
 
 
