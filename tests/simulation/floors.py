@@ -42,6 +42,7 @@ def _owed(system, kernel, floor):
         return None
     permit = permits.possible[kernel.node][-1]
     least = {one.runtime_id: one.least_cpu for one in permit.workloads}
+    least |= {one.id: permit.borrowers[one.name] for one in running if one.name in permit.borrowers}
     if sum(max(floor, least.get(one.id) or one.limits.cpu_limit) for one in running) > permit.ceiling.cpu:
         return None
     return next((one for one in running if one.limits.cpu_limit < floor), None)

@@ -77,7 +77,7 @@ class Load:
         truth.usage = Amount(cpu=truth.usage.cpu, memory=used)
         if truth.exceeds_its_limit:
             seen_at = truth.changed_at + (UNANNOUNCED_S if MEMORY in truth.by_hand else 0)
-            is_undisturbed = seen_at < self._world.now - LOOKS * GROWTH_STEP_S
+            is_undisturbed = max(seen_at, self._watcher.started_at) < self._world.now - LOOKS * GROWTH_STEP_S
             if owed_looks >= LOOKS and is_undisturbed and self._watcher.runs:
                 self._survival.killed_by_growth(self._kernel, truth)
             self._kernel.kill(truth)
@@ -97,6 +97,7 @@ class Load:
                 GROWTH_STEP_S, self._step, truth, began_at, mib, lasts_s, owed_looks, (lost_mib, held_s)
             )
         else:
+            truth.last_growth = (truth.growth_mib_s, self._world.now)
             self._kernel.use(truth, truth.usage)
             self._world.after(lasts_s, self._calm, truth, truth.used_since)
 

@@ -45,7 +45,9 @@ def must_leave_room(kernel, raised, limit, known, asked):
     """
     inside = members(kernel, raised.pod)
     born = {one: one.born_with.memory_limit for one in inside if has_own_limit(one)}
-    by_owner = any(one.name in asked or any(who == one.name for who, *_ in kernel.given) for one in inside)
+    by_owner = any(
+        {one.name, one.id} & asked or any(who == one.name for who, *_ in kernel.given) for one in inside
+    )
     fits = sum(born.values()) <= raised.pod.mib
     others = {
         one.name: one.limits.memory_limit

@@ -13,8 +13,8 @@ SHARE = 0.4
 """In this share of the seeds that can have it, because it takes many steps."""
 STEP_S = 0.1
 BEGIN_WITHIN_S = 3.0
-RESTS_AFTER_S, ENDS_S = 20.0, 28.0
-"""The steps back to the measured need come first. They are seconds apart in the simulation."""
+RESTS_AFTER_S, ENDS_S = 24.0, 32.0
+"""The steps back to the measured need come first, and then preallocation. They are seconds apart here."""
 
 
 def check_steady_load(system):

@@ -102,10 +102,12 @@ class Survival:
         return max(limit, *self._permits.owed(kernel, truth, MEMORY))
 
     def _grows_slowly(self, truth):
-        """A jump of the usage looks like very fast growth for a moment."""
+        """A jump of the usage looks like very fast growth for a moment, and so does such growth after its end."""
         has_jumped = not truth.growth_mib_s and truth.usage.memory > truth.used_before
         is_recent = self._world.now - truth.used_since < NOTICED_S
-        return truth.growth_mib_s <= FOLLOWS_MIB_S and not (has_jumped and is_recent)
+        last_mib_s, ended_at = truth.last_growth
+        mib_s = max(truth.growth_mib_s, last_mib_s if self._world.now - ended_at < NOTICED_S else 0)
+        return mib_s <= FOLLOWS_MIB_S and not (has_jumped and is_recent)
 
     def is_in_call(self, kernel, truth, lately_s=0.0):
         """Whether Podman or systemd may still write its limits, for all that the agent knows."""

@@ -11,7 +11,7 @@ from components.resource_manager.records import ActionRow, Key, Stage, Stamp, Wo
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Frame
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
-from schemas.limits import Limits
+from schemas.limits import KINDS, Limits
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply
 from schemas.operations import ComponentStatus
 from schemas.resources import ActualReport, DesiredRequest, ResourceState, ValidateReply, ValidateRequest
@@ -261,7 +261,7 @@ class Transitions:
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)
             if name not in {**settled, **in_force} and name not in row.rollback_unlimited:
                 self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} was unlimited")
-            if goes_to != wanted:
+            if goes_to != wanted and not (goes_to and wanted and KINDS[name].same(goes_to, wanted)):
                 self._fail("8 (what a failure goes back to)", f"{row.action_id}: {name} {goes_to}, not {wanted}")
 
     # Records.

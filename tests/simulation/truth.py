@@ -63,6 +63,8 @@ class Truth:
     """The highest memory limit that it has had, or that a call was to give it."""
     calls: int = 0
     """How many calls to Podman or systemd the agent is waiting for."""
+    last_growth: tuple[float, float] = (0.0, 0.0)
+    """The rate of its last growth, and when that ended."""
     called_at: float = 0.0
     """When the last of them returned."""
     broken_at: float = 0.0

@@ -67,6 +67,7 @@ class WatcherProcess:
         self._files = SharedMemory()
         self._watcher, self._own_pool, self._is_wanted = None, None, False
         self._has_brakes = Random(f"brakes {kernel.node} {kernel.world.seed}").random() < 0.5
+        self.started_at = 0.0
         self.dies = None
         """Whether it is killed "before" or "after" its next write to a cgroup; None: it is not."""
 
@@ -91,7 +92,7 @@ class WatcherProcess:
 
     def _start(self):
         if self._is_wanted and not self.runs:
-            self._own_pool = self._pool(self._write)
+            self._own_pool, self.started_at = self._pool(self._write), self._world.now
             self._watcher = Watcher(self._own_pool, self._lever if self._has_brakes else None)
             self._world.after(IDLE_LOOK_S, self._idle, self._watcher)
             self.wake()
