@@ -310,3 +310,14 @@ def test_a_lease_that_ends_says_so_in_the_state_with_what_is_in_force(bench: Res
 
     state = bench.all(ResourceState)[-1]
     assert state.message == "its lease ended: cpu_limit 4000m desired, 2000m in force"
+
+
+def test_the_hold_of_a_stopped_container_begins_again_when_an_update_finds_it_running(bench):
+    recorded = bench.recorded(cpu_limit=4000)
+    bench.snapshot(container("cam", running=False, readable=False))
+    bench.advance(30)
+
+    bench.report(generation=recorded.generation, actual=Limits(cpu_limit=4000, memory_limit=1024))
+
+    bench.advance(290)
+    assert bench.capacity().allocated.cpu >= 4000

@@ -38,6 +38,11 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
     if (workload := state.workload(*key)) is None:
         return
     node, before = state.mark_changed(workload), workload.reported
+    if reported.instant and before:
+        # An account that has ended must not come back, or this raise could look like a decrease from its value.
+        moved = (reported.instant.by_name.keys() - before.instant.keys()) & workload.record.accounts.keys()
+        if moved and (ended := moved - valid_record(workload, work.at).accounts.keys()):
+            work.edit(workload, workload.record.without(ended))
     last_seen = before.state.actual or before.last_seen if before else Limits()
     workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
     known = workload.report and workload.labels and _same_labels(workload.labels, reported.policy)

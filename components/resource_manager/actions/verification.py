@@ -84,6 +84,8 @@ def _record_observation(work: UnitOfWork, record: WorkloadRecord, report: Actual
         unrecorded = instant.unrecorded_after_update(record, report)
         seen = follow_updates(work, seen, instant.as_owner_left(record, report.actual, unrecorded, None))
         seen = replace(seen, actual=report.actual, actual_known=True, unrecorded=unrecorded, stamp=stamp)
+        if record.key in work.live.absent:  # it runs again, but the snapshot that says so is late
+            work.live.absent[record.key] = work.now.monotonic + work.rules.absent_hold_s
     if fence is not None and (record.fence is None or fence.key > record.fence.key):
         seen = replace(seen, fence=fence)
     if report.generation == record.generation and report.attempt > record.attempt:
