@@ -5,7 +5,8 @@ import pytest
 from components.policy_manager.rules import instant as permit_rules
 from schemas.enums import CauseType
 from schemas.instant import InstantChange, Permit
-from schemas.performance import PerfEffect, PerfOutcome
+from schemas.limits import Amount
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.status import needs
 from tests.integration.test_instant import SERVICE, Services
@@ -156,3 +157,25 @@ def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkey
     car.wait(0.4)
     assert not lowered_by_chain(car) and car.cpu("b") == 400, car.history()
     car.until(lambda: car.cpu("b") > 700, 2)
+
+
+def test_an_event_right_after_the_first_raise_on_a_full_node_is_left_to_the_watcher(monkeypatch):
+    car = Services()
+    car.add_job()
+    service = car.serve("a", labels=SERVICE, threshold_ms=150, load=0.06, cost_s=0.008)
+    car.wait(4)
+    manager = car.components[2]
+    handle = manager.handle
+
+    def with_event(one, now):
+        said = list(handle(one, now))
+        if isinstance(one, ScalingStatus) and one.final and one.workload_id == "a":
+            news = {"event_id": "next", "limits": one.actual, "usage": Amount(cpu=400)}
+            said += handle(car.all(PerfDegraded, "a")[-1].model_copy(update=news), now)
+        return said
+
+    monkeypatch.setattr(manager, "handle", with_event)
+    service.load = 0.7
+    car.until(lambda: car.cpu("a") > 700, 3)
+    answers = [one.message for one in car.all(PerfOutcome) if one.event_id == "next"]
+    assert answers and answers[0].endswith("its agent is moving that limit"), car.history()

@@ -139,7 +139,8 @@ def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     """Whether the watcher has moved the limit since the event, or has not yet refused what the event reports.
 
     It follows a service that uses up its quotas. It ignores a start, and does not know an application's metric.
-    So a late metric gets an action, except for the step right after one, if neighbours must give for that step.
+    So a late metric usually gets an action. But right after an action, the watcher makes the next step if that
+    needs CPU from the neighbours.
     """
     limit, sampled = facts.limits.get(CPU_LIMIT, 0), event.limits.cpu_limit if event.limits else None
     if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
