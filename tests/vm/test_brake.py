@@ -14,11 +14,12 @@ from tests.vm.reader import do
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(2400)]
 
+WAYS = ("crun", "runc", "quadlet", "rootless")
 PROGRAMS = ("default-jre-headless", "nodejs", "python3-numpy", "postgresql", "nginx", "caddy", "cyclonedds-tools")
 KINDS = ("huge 1", "huge 2", "huge 4", "small 1", "small 4", "populate 1", "perl", "numpy", "java")
 LOADS = ("reread", "write", "tmpfs", "heap", "zram")
 LEAVING = {
-    "restore": "piriscale restore {name}",
+    "restore": "restore",
     "remove": "dpkg --remove piriscale",
     "rollback": f"sed -i /^brake/d /etc/piriscale/piriscale.toml && dpkg -i --force-confold {CHECKOUT}/older.deb",
 }
@@ -36,7 +37,7 @@ class TestEachWay:
         with booted(tmp_path_factory.mktemp("board"), PROGRAMS) as running:
             yield running
 
-    @pytest.fixture(scope="class", params=["crun", "runc", "quadlet", "rootless"])
+    @pytest.fixture(scope="class", params=WAYS)
     @staticmethod
     def way(board, request):
         if request.param == "rootless":
@@ -100,8 +101,8 @@ class TestEachWay:
         assert found["at_the_start"] >= 768 // 2
 
 
-class TestOneWay:
-    """Each test goes on from the last, because the last ones replace and remove the package."""
+class TestWholeNode:
+    """Each test starts piriscale without state. Root comes first, because the hand-over to the user is final."""
 
     @pytest.fixture(scope="class")
     @staticmethod
@@ -112,39 +113,45 @@ class TestOneWay:
         with booted(tmp_path_factory.mktemp("board"), files=[older / "older.deb"]) as running:
             yield running
 
-    @pytest.fixture(scope="class", params=[False, True], ids=["without", "with"])
+    @pytest.fixture(scope="class", params=[WAYS[:-1], WAYS[-1:]], ids=["root", "user"])
     @staticmethod
-    def brake(board, request):
-        board.play("box.switch", way="crun", brake=request.param)
+    def ways(board, request):
+        if "rootless" in request.param:
+            board.play("deployments.hand_over_to_user")
         return request.param
 
-    def test_idle_services_cost_little_memory(self, board):
-        """It comes first, because the containers of other scenes cost CPU for minutes after their removal."""
-        for brake in (True, False):
-            board.play("box.switch", way="crun", brake=brake)
-            assert sum(board.play("node.idle")["anonymous_mib"].values()) <= 160
+    @pytest.mark.parametrize("brake", [True, False], ids=["with", "without"])
+    def test_huge_pages_are_safe_with_the_brake(self, board, ways, brake):
+        """Without it they are a race, which some peaks must win. Small pages show what a raise costs a peak."""
+        board.play("box.afresh", way=ways[0], brake=brake)
+        found = board.play("sudden.peaks", way=ways[0], kinds=["small 1", "huge 1", "huge 4"], times=3)
+        assert sum(found["killed"].values()) <= (0 if brake else 5), found["log"]
 
-    @pytest.mark.parametrize("seed", [1, 2])
-    def test_the_limits_fit_a_nearly_full_node(self, board, brake, seed):
-        found = board.play("peaks.overlap", seed=seed, writers=False, percent=95)
-        assert found["highest_sum_mib"] <= max(found["room_mib"]), found["log"]
-
-    def test_huge_pages_are_safe_with_the_brake(self, board, brake):
-        """Without it they are a race, which some peaks must win."""
-        found = board.play("sudden.peaks", way="crun", kinds=["huge 1", "huge 4"], times=5)
-        assert sum(found["killed"].values()) <= (0 if brake else 9), found["log"]
+    @pytest.mark.parametrize("brake", [True, False], ids=["with", "without"])
+    def test_idle_services_cost_little_memory_and_busy_ones_fit_a_nearly_full_node(self, board, ways, brake):
+        for way in ways:
+            board.play("box.afresh", way=way, brake=brake)
+            assert sum(board.play("node.idle", way=way)["anonymous_mib"].values()) <= 160
+            found = board.play("peaks.overlap", way=way, seed=1 + WAYS.index(way), writers=False, percent=95)
+            assert found["highest_sum_mib"] <= max(found["room_mib"]), found["log"]
 
     @pytest.mark.parametrize("how", LEAVING)
-    def test_the_brake_leaves_with_piriscale(self, board, how):
-        board.play("box.switch", way="crun", brake=True)
-        found = board.play("harmless.leaving", way="crun", command=LEAVING[how])
-        assert found["brakes"] == [56, None] and not found["frozen"], found["log"]
-        if how == "remove":
-            do(board, f"dpkg -i {CHECKOUT}/piriscale_*.deb")
+    def test_the_brake_leaves_with_piriscale(self, board, ways, how):
+        board.play("box.afresh", way=ways[0], brake=True)
+        try:
+            found = board.play("harmless.leaving", ways=ways, command=LEAVING[how])
+        finally:
+            if how != "restore":
+                do(board, f"dpkg -i --force-confold {CHECKOUT}/piriscale_*.deb")
+        assert (set(found["before"]), set(found["after"]), found["frozen"]) == ({56}, {None}, False), found["log"]
 
 
 def test_a_peak_on_a_processor_without_ticks_survives(tmp_path):
     with booted(tmp_path, cpus=2, kernel_arguments="nohz_full=1") as board:
-        board.play("box.switch", way="crun", brake=True)
-        found = board.play("sudden.late_watcher", way="crun", why="nohz_full", times=3)
-        assert not found["killed"], found["log"]
+        for way in WAYS:
+            if way == "rootless":
+                board.play("deployments.hand_over_to_user")
+            if way in ("crun", "rootless"):
+                board.play("box.switch", way=way, brake=True)
+            found = board.play("sudden.late_watcher", way=way, why="nohz_full", times=3)
+            assert not found["killed"], found["log"]

@@ -1,4 +1,4 @@
-"""A container that runs `tenant`, in one of four ways: crun, runc, quadlet or rootless."""
+"""A container that runs `tenant`, in one of the `ways`."""
 
 import contextlib
 import os
@@ -9,12 +9,21 @@ import time
 from pathlib import Path
 
 from tests.bench.compare.orders import KILLED_CODE, PYTHON, Pipes
-from tests.vm.guest.board import deployments
-from tests.vm.guest.board.stage import IMAGE, SERVICE, SHARED
-from tests.vm.guest.board.system import AGENT, CGROUPS, field, run, until
+from tests.vm.guest.board import deployments, ways
+from tests.vm.guest.board.stage import SERVICE, SHARED
+from tests.vm.guest.board.system import (
+    AGENT,
+    AS_USER,
+    HOME,
+    OURS,
+    cgroup_of_process,
+    field,
+    run,
+    until,
+    watcher_pid,
+)
 
 FIXED = "piriscale.enabled=false"
-QUADLET = "[Container]\nContainerName={}\nImage={}\nPodmanArgs={}\nExec={}\n[Service]\nOOMPolicy=continue\n"
 SETTINGS = '[broker]\nurl = "mqtt://127.0.0.1:1883"\n[[policy]]\nworkload = "quick*"\nrestore_after_s = 1\n'
 """A service whose name begins with "quick" is soon back at its baseline, and so ready for the next peak."""
 STARTED_S = 11
@@ -29,25 +38,12 @@ class Box(Pipes):
         shutil.copy(Path(__file__).with_name("tenant.py"), folder)
         for path in (folder, *folder.iterdir()):
             path.chmod(0o777)
-        self.user = deployments.AS_USER if way == "rootless" else ()
+        self.user = ways.user(way)
         shared = (f"--volume={path}:{path}:ro" for path in ("/etc/alternatives", *Path("/etc").glob("java-*")))
-        options = (f"--memory={mib}m", f"--label={label}", "--network=host", "--stop-timeout=0", *options)
+        options = (f"--memory={mib}m", f"--label={label}", "--network=host", *options)
         options += (*SHARED, *shared, f"--volume={folder}:/pipes")
-        command = (PYTHON, "-S", "/pipes/tenant.py", str(holds))
-        if way == "quadlet":
-            file = Path(f"/etc/containers/systemd/{self.name}.container")
-            file.write_text(QUADLET.format(self.name, IMAGE, " ".join(options), " ".join(command)), "utf-8")
-            self.callback(file.unlink)
-            self.callback(self.systemctl, "stop", self.name)
-            self.systemctl("daemon-reload")
-            self.systemctl("start", self.name)
-        else:
-            self.callback(self.podman, "rm", "--force", "--ignore", self.name)
-            runtime = ["--runtime=runc"] if way == "runc" else []
-            self.podman(*runtime, "run", "-d", f"--name={self.name}", *options, IMAGE, *command)
-        self._started_at = time.monotonic()
-        self.pid = int(self.podman("inspect", "-f", "{{.State.Pid}}", self.name))
-        self.cgroup = CGROUPS / Path(f"/proc/{self.pid}/cgroup").read_text("utf-8").strip().removeprefix("0::/")
+        self.pid = ways.start(self, way, self.name, options, (PYTHON, "-S", "/pipes/tenant.py", str(holds)))
+        self._started_at, self.cgroup = time.monotonic(), cgroup_of_process(self.pid)
         self.unit = (self.cgroup if way == "runc" else self.cgroup.parent).name
         self.do("shell", "true")
 
@@ -90,7 +86,7 @@ class Box(Pipes):
 
 def watcher():
     """The process ids of the board's only watcher and of its agent."""
-    pid = int(until(lambda: run("pgrep", "-f", "watcher.process", check=False), "a watcher"))
+    pid = watcher_pid()
     return pid, int(re.search(r"PPid:\s+(\d+)", Path(f"/proc/{pid}/status").read_text("utf-8"))[1])
 
 
@@ -108,7 +104,7 @@ def switch(_stage, way, brake):
     settings = f"{SETTINGS}[node_agent]\nbrake = {str(brake).lower()}\n"
     if way == "rootless":
         deployments.CONFIGURATION.write_text(settings)
-        run(*deployments.AS_USER, "systemctl", "--user", "stop", "run-*.service")
+        stop_as_user()
         start_as_user()
     else:
         Path("/etc/piriscale/piriscale.toml").write_text(f'{settings}state_dir = "/var/lib/{AGENT}"\n', "utf-8")
@@ -116,6 +112,21 @@ def switch(_stage, way, brake):
     return {}
 
 
+def afresh(stage, way, brake):
+    """Like `switch`, with no state. Earlier containers would hold memory and cost CPU for minutes."""
+    if way == "rootless":
+        stop_as_user()
+    run("systemctl", "stop", *OURS, "mosquitto")
+    stored = f"/var/lib/piriscale*/* /run/piriscale-*/* /var/lib/mosquitto/*.db {HOME}/.local/state/piriscale"
+    run("sh", "-c", f"rm -rf {stored}")
+    run("systemctl", "start", "mosquitto")
+    return switch(stage, way, brake)
+
+
+def stop_as_user():
+    run(*AS_USER, "systemctl", "--user", "stop", "run-*.service")
+
+
 def start_as_user():
     command = ("piriscale", "up", "--config", deployments.CONFIGURATION)
-    run(*deployments.AS_USER, "systemd-run", "--user", "--collect", *command)
+    run(*AS_USER, "systemd-run", "--user", "--collect", *command)

@@ -9,13 +9,10 @@ from pathlib import Path
 
 from tests.fixtures.deployments import Site, play
 from tests.vm.guest.board.stage import IMAGE, PERMIT_STATUS
-from tests.vm.guest.board.system import run
+from tests.vm.guest.board.system import AS_USER, HOME, UID, USER, run
 
-USER, UID = "driver", 1000
-HOME = Path("/home") / USER
 CONFIGURATION = HOME / "piriscale.toml"
 OF_USER = {"HOME": str(HOME), "PIRISCALE_CONFIG": str(CONFIGURATION), "XDG_RUNTIME_DIR": f"/run/user/{UID}"}
-AS_USER = ("runuser", "-u", USER, "--", "env", f"--chdir={HOME}", f"XDG_RUNTIME_DIR=/run/user/{UID}")
 
 
 def command_line(rootless):

@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from tests.vm.guest.board.box import FIXED, Box, start_as_user, stopped, watcher
+from tests.vm.guest.board.box import FIXED, Box, start_as_user, stop_as_user, stopped, watcher
 from tests.vm.guest.board.sudden import PEAK
 from tests.vm.guest.board.system import AGENT, field, run, until
 
@@ -96,13 +96,21 @@ def endings(stage, way, hows):
     return found
 
 
-def leaving(stage, way, command):
-    """A command takes the container away from piriscale, or piriscale from the node."""
-    box = Box(stage, way, "left").ready()
-    before = box.read_mib("high")
-    run("sh", "-c", command.format(name=box.name))
+def leaving(stage, ways, command):
+    """A command takes the containers away from piriscale, or piriscale from the node."""
+    boxes = [Box(stage, way, "left") for way in ways]
+    before = [box.ready().read_mib("high") for box in boxes]
+    if command == "restore":
+        for box in boxes:
+            run(*box.piriscale("restore", box.name))
+    else:
+        run("sh", "-c", command)
+        if boxes[0].user:  # dpkg does not end a user's processes, so they go on without their files
+            assert not boxes[0].do(*PEAK)[0]
+            stop_as_user()
     time.sleep(1)
-    return {"brakes": [before, box.read_mib("high")], "frozen": box.is_frozen}
+    after = [box.read_mib("high") for box in boxes]
+    return {"before": before, "after": after, "frozen": any(box.is_frozen for box in boxes)}
 
 
 def owner(stage, way):

@@ -2,31 +2,29 @@
 
 import os
 import time
-from pathlib import Path
 
 from tests.bench.compare.limit_sum import LimitSum
 from tests.bench.compare.orders import restarting
 from tests.vm.guest.board import system
 from tests.vm.guest.board.peaks import six_services
-from tests.vm.guest.board.system import AGENT, CGROUPS, OURS, cgroup_of, field
+from tests.vm.guest.board.system import CGROUPS, field
 
 SETTLE_S, IDLE_S = 15, 30
 
 
-def idle(stage):
-    six_services(stage)
+def idle(stage, way="crun"):
+    six_services(stage, way)
     time.sleep(SETTLE_S)
     before = system.cpu_s()
     time.sleep(IDLE_S)
     percent = {unit: round(100 * value / IDLE_S, 2) for unit, value in system.cpu_s_since(before).items()}
-    anonymous = {unit: round(field(cgroup_of(unit) / "memory.stat", "anon") / 2**20, 1) for unit in OURS}
-    return {"anonymous_mib": anonymous, "cpu_percent": percent, **_watcher()}
+    anonymous = {unit: round(field(one / "memory.stat", "anon") / 2**20, 1) for unit, one in system.ours().items()}
+    return {"anonymous_mib": anonymous, "cpu_percent": percent} | ({} if way == "rootless" else _watcher())
 
 
 def _watcher():
-    cgroup = cgroup_of(AGENT)
-    processes = (cgroup / "cgroup.procs").read_text().split()
-    (pid,) = (int(one) for one in processes if "watcher" in Path(f"/proc/{one}/cmdline").read_text())
+    pid = system.watcher_pid()
+    cgroup = system.cgroup_of_process(pid)
     levels = [one for one in (cgroup, *cgroup.parents) if CGROUPS in one.parents]
     protected = (max(int((one / f"memory.{kind}").read_text()) for kind in ("min", "low")) for one in levels)
     return {

@@ -11,18 +11,19 @@ from tests.vm.guest.board.system import field, run
 IDLE_S = 5
 
 
-def six_services(stage, *, writers=False):
+def six_services(stage, way, *, writers=False):
     services = {
-        name: stage.service(name, load.CREATED_MIB, load.script(name, writers=writers)) for name in load.SERVICES
+        name: stage.service(name, load.CREATED_MIB, load.script(name, writers=writers), way=way)
+        for name in load.SERVICES
     }
     stage.await_watched(*(one.name for one in services.values()))
     return services
 
 
-def overlap(stage, seed, writers, percent=load.PERCENT):
+def overlap(stage, seed, writers, percent=load.PERCENT, way="crun"):
     peaks, kills = load.draw(seed, percent), system.kills()
-    services = six_services(stage, writers=writers)
-    ballast_mib = stage.leave_only(load.NODE_MIB)
+    services = six_services(stage, way, writers=writers)
+    ballast_mib = stage.leave_only(load.NODE_MIB, way)
     before = system.cpu_s()
     time.sleep(IDLE_S)
     idle_cpus = sum(system.cpu_s_since(before).values()) / IDLE_S

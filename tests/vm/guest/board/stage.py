@@ -11,9 +11,10 @@ from pathlib import Path
 import msgpack
 
 from tests.bench.compare.orders import KILLED_CODE, PROGRAM, PYTHON, Pipes, restarting
-from tests.vm.guest.board.system import CGROUPS, run, until
+from tests.vm.guest.board import ways
+from tests.vm.guest.board.system import cgroup_of_process, run, until
+from tests.vm.guest.board.ways import IMAGE
 
-IMAGE = "localhost/busybox"
 SHARED = tuple(f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64"))
 SERVICE = "piriscale.class=service"
 PERMIT, PERMIT_STATUS = "node/piriscale/permit", "node/piriscale/permit/status"
@@ -27,13 +28,16 @@ _NOT_LOGGED = {"v", "node", "runtime_id", "boot_id", "id", "source"}
 class Service(Pipes):
     """A container that takes orders. Its program starts again after a kill."""
 
-    def __init__(self, folder, script, options):
+    def __init__(self, folder, script, options, way):
         folder.mkdir()
         super().__init__(folder)
         self.name = folder.name
+        (folder / "start.sh").write_text(script)
+        for path in (folder, *folder.iterdir()):
+            path.chmod(0o777)
         volumes = (*SHARED, f"--volume={folder}:/pipes", f"--volume={folder.parent}:/srv:ro")
-        started = _start(self.name, script, *volumes, *options)
-        self.cgroup = CGROUPS / f"machine.slice/libpod-{started}.scope/container"
+        options, command = ("--network=none", *volumes, *options), ("busybox", "sh", "/pipes/start.sh")
+        self.cgroup = cgroup_of_process(ways.start(self, way, self.name, options, command))
         self._limits = [os.open(one / "memory.max", os.O_RDONLY) for one in (self.cgroup, self.cgroup.parent)]
         assert self.survives("burn", 0), f"{self.name} did not start"
 
@@ -85,9 +89,9 @@ class Stage(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
-    def service(self, name, mib, script=None, *, label=SERVICE, options=()):
+    def service(self, name, mib, script=None, *, label=SERVICE, options=(), way="crun"):
         options = (f"--memory={mib}m", f"--label={label}", *options)
-        return self.enter_context(Service(self.folder / self._name(name), script or restarting(), options))
+        return self.enter_context(Service(self.folder / self._name(name), script or restarting(), options, way))
 
     def main_process(self, name, mib, program, *options, label=SERVICE):
         """Start a service whose only process is this Python program. Returns its name."""
@@ -104,17 +108,16 @@ class Stage(contextlib.ExitStack):
         )
         return name
 
-    def idle_container(self, name, mib):
-        _start(
-            self._name(name), "exec busybox sleep 100000", f"--memory={mib}m", "--label=piriscale.enabled=false"
-        )
+    def idle_container(self, name, mib, way="crun"):
+        options = ("--network=none", f"--memory={mib}m", "--label=piriscale.enabled=false")
+        ways.start(self, way, self._name(name), options, ("busybox", "sleep", "100000"))
 
     def host_program(self, mib):
         program = self.spawn(PYTHON, "-uSc", HOLD.format(mib), stdout=subprocess.PIPE)
         program.stdout.readline()
         return program
 
-    def leave_only(self, mib):
+    def leave_only(self, mib, way="crun"):
         """Let an idle container hold the node's memory, except for this much. Returns what it holds."""
         # A container that was killed in an earlier scene keeps its memory for five minutes.
         until(lambda: self.ceiling_mib() == self.last(CAPACITY)["ceiling"]["memory"], "no memory is held", 400)
@@ -122,7 +125,7 @@ class Stage(contextlib.ExitStack):
         self.host_program(64)
         time.sleep(3)
         rest = self.ceiling_mib() - mib
-        self.idle_container("ballast", rest)
+        self.idle_container("ballast", rest, way)
         time.sleep(3)
         return rest
 

@@ -6,10 +6,11 @@ import shutil
 import subprocess
 import time
 import urllib.request
+from collections import Counter
 from pathlib import Path
 
 from tests.vm.guest.board.box import FIXED, Box, stopped, watcher
-from tests.vm.guest.board.system import until
+from tests.vm.guest.board.system import cpu_s, field, until
 
 PEAK = ("sudden", 136, "huge")
 PROGRAMS = {
@@ -24,20 +25,30 @@ def peaks(stage, way, kinds, times):
     """A kind is a program, or the pages and the number of processes, such as "huge 4"."""
     box, ample = Box(stage, way, "quick"), Box(stage, way, "ample", 256, label=FIXED)
     killed, longer_ms = dict.fromkeys(kinds, 0), {kind: [] for kind in kinds}
+    cpu_ms = {kind: Counter() for kind in kinds}
     for kind in kinds:
         order = ("shell", PROGRAMS[kind]) if kind in PROGRAMS else ("sudden", 136, kind)
         ample_kills, times_ms = zip(*(ample.do(*order) for _ in range(2)), strict=True)
         assert not any(ample_kills)
         ample_ms = min(times_ms)
         for _ in range(times):
-            was_killed, took_ms = box.ready().do(*order)
+            before = _cpu_s(box.ready())
+            was_killed, took_ms = box.do(*order)
+            cpu_ms[kind].update(
+                {key: round(1000 * (now - before[key]) / times) for key, now in _cpu_s(box).items()}
+            )
             if was_killed:  # a kill earns a higher floor
                 killed[kind] += 1
                 box.close()
                 box = Box(stage, way, "quick")
             else:
                 longer_ms[kind].append(took_ms - ample_ms)
-    return {"killed": killed, "longer_ms": longer_ms}
+    return {"killed": killed, "longer_ms": longer_ms, "cpu_ms": cpu_ms}
+
+
+def _cpu_s(box):
+    """Those who share the only processor during a peak."""
+    return cpu_s() | {"service": field(box.cgroup / "cpu.stat", "usage_usec") / 1e6}
 
 
 def late_watcher(stage, way, why, times):

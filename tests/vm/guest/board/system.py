@@ -10,6 +10,9 @@ AGENT = "piriscale-agent"
 OURS = (AGENT, "piriscale-control")
 HELPERS = ("mosquitto", "podman", "init.scope", "dbus", "systemd-journald")
 """The units that work on behalf of piriscale."""
+USER, UID = "driver", 1000
+HOME = Path("/home") / USER
+AS_USER = ("runuser", "-u", USER, "--", "env", f"--chdir={HOME}", f"XDG_RUNTIME_DIR=/run/user/{UID}")
 
 
 def run(*command, check=True):
@@ -39,8 +42,27 @@ def cgroup_of(unit):
     return CGROUPS / path.lstrip("/")
 
 
+def cgroup_of_process(pid):
+    return CGROUPS / Path(f"/proc/{pid}/cgroup").read_text("utf-8").strip().removeprefix("0::/")
+
+
+def watcher_pid():
+    return int(until(lambda: run("pgrep", "-f", "watcher.process", check=False), "a watcher"))
+
+
+@functools.cache
+def ours():
+    """The cgroups of the package's units, or that of a user's `piriscale up`."""
+    cgroup = cgroup_of_process(watcher_pid())
+    return {unit: cgroup_of(unit) for unit in OURS} if cgroup.stem == AGENT else {"up": cgroup}
+
+
+def _units():
+    return ours() | {unit: cgroup_of(unit) for unit in (HELPERS if AGENT in ours() else ["mosquitto"])}
+
+
 def cpu_s():
-    return {unit: field(cgroup_of(unit) / "cpu.stat", "usage_usec") / 1e6 for unit in (*OURS, *HELPERS)}
+    return {unit: field(cgroup / "cpu.stat", "usage_usec") / 1e6 for unit, cgroup in _units().items()}
 
 
 def cpu_s_since(before):
@@ -55,9 +77,7 @@ def written_mib():
 
 def dirtied_mib():
     """What the main process of each unit and its ended children have written to files."""
-    pids = {
-        unit: min(map(int, (cgroup_of(unit) / "cgroup.procs").read_text().split())) for unit in (*OURS, *HELPERS)
-    }
+    pids = {unit: min(map(int, (one / "cgroup.procs").read_text().split())) for unit, one in _units().items()}
     return {unit: field(f"/proc/{pid}/io", "write_bytes:") / 2**20 for unit, pid in pids.items()}
 
 
