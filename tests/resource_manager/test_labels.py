@@ -4,7 +4,7 @@ from typing import Any
 
 from schemas.enums import Reason, SyncState
 from schemas.labels import OwnPolicy
-from schemas.node import ContainerReport
+from schemas.node import ContainerReport, Deployment
 from schemas.resources import Reconcile
 from tests.resource_manager.bench import ResourceManagerDriver, container
 
@@ -44,6 +44,16 @@ def test_an_open_action_ends_when_its_container_is_disabled(bench: ResourceManag
     bench.snapshot(cam(2000, ALONE, number=2), NAV)
     assert not bench.validate("a-2", cpu=2500, attempt=2).allowed
     assert bench.capacity().allocated.cpu == 5000
+
+
+def test_limits_that_were_recorded_for_an_infra_container_are_dropped(bench):
+    infra = cam(deployment=Deployment(tool="pause"))
+    bench.snapshot(infra, NAV)
+    bench.recorded("a-2", cpu_limit=2500)
+    bench.snapshot(infra, NAV)
+    assert bench.state().desired is None and "infra container" in bench.state().message
+    assert bench.capacity().allocated.cpu == 5000
+    assert not any(isinstance(said, Reconcile) for said in bench.advance(120))
 
 
 def test_no_grant_exceeds_the_maximum_of_a_label(bench: ResourceManagerDriver) -> None:

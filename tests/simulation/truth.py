@@ -6,7 +6,7 @@ from typing import Any
 
 from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
-from schemas.node import CpuPlace
+from schemas.node import CpuPlace, Deployment
 from tests.simulation.cgroups import Cgroups
 from tests.simulation.pods import Pod
 
@@ -91,7 +91,9 @@ class Truth:
         pid = 4711 if self.running else 0
         born = self.born_with
         seen = Container(self.name, self.id, state, self.image, self.started_at, pid, created_with=born)
-        return replace(seen, pod=self.pod.name, infra=self.image == "pause") if self.pod else seen
+        if self.image == "pause":
+            seen = replace(seen, infra=True, deployment=Deployment(tool="pause"))
+        return replace(seen, pod=self.pod.name) if self.pod else seen
 
 
 @dataclass(eq=False)

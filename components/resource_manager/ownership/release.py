@@ -5,6 +5,7 @@ from components.resource_manager.completion import cancel_open_work, free_reserv
 from components.resource_manager.records import Key, Stage, WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.limits import ROOMS, SCALED
+from schemas.node import Deployment
 
 
 def release_on_request(work: UnitOfWork, key: Key) -> None:
@@ -50,6 +51,17 @@ def release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRec
     """Drop the desired limits of a container whose label forbids piriscale to change it."""
     if not record.managed or record.policy is None or not record.policy.untouchable:
         return record
-    text = f"{record.policy.refusal(record.name)}; the desired limits ({record.desired}) were dropped"
+    return _drop(work, record, record.policy.refusal(record.name))
+
+
+def release_if_infra(work: UnitOfWork, record: WorkloadRecord, deployment: Deployment | None) -> WorkloadRecord:
+    """Drop the desired limits of a pod's infra container. Its agent refuses every update, even a rollback."""
+    if not record.managed or deployment is None or deployment.tool != "pause":
+        return record
+    return _drop(work, record, f"{record.name} is the infra container of a pod; scale the containers in it")
+
+
+def _drop(work: UnitOfWork, record: WorkloadRecord, why: str) -> WorkloadRecord:
+    text = f"{why}; the desired limits ({record.desired}) were dropped"
     work.notice(*record.key, text)
     return work.save(replace(release(work, cancel_open_work(work, record, text)), message=text))
