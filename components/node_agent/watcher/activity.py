@@ -39,7 +39,8 @@ class Siblings:
 
     def awake(self, now: float) -> Sequence[Activity]:
         """The members that have run lately."""
-        self._explained_us += sum(one.poll(now) for one in self._awake)
+        for one in self._awake:
+            self._explained_us += one.poll(now)
         if len(self._awake) < len(self._members):
             try:
                 total_us: float = self._read()

@@ -28,7 +28,7 @@ class CgroupFiles:
     def __init__(self, place: Place) -> None:
         self._place, self._v1 = place, place["version"] == 1
         self._open: dict[str, int] = {}
-        self._kernel_v1 = KernelMemoryV1()
+        self._kernel_v1 = KernelMemoryV1(skips=10)
         self.group = place["cpu_time"].rpartition("/")[0]
         self._run_queue = RunQueue("/proc", f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}")
 

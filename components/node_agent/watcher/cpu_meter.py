@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from components.node_agent.watcher.budget import WORTH
 from components.node_agent.watcher.plan import CpuCounters
 
 CPU_PERIOD_S: Final = 0.025
@@ -85,6 +86,7 @@ class CpuMeter:
         self._readings: deque[_Reading] = deque()
         self._held_since = self._held_at = self._raised_at = self._short_at = -math.inf
         self._suspicion: _Suspicion | None = None
+        self._limit = math.inf
         self._busiest = (0.0, -math.inf)
         """The usage in the busiest recent period, and when that was."""
         self._windows: deque[float] = deque(maxlen=USUAL_WINDOWS)
@@ -135,18 +137,29 @@ class CpuMeter:
         lasts = self._held_at > self._raised_at and self._held_at - self._held_since >= LASTS_S
         return Shortage(limit, min(usage, limit), suspicion.throttled_ms, has_queue, lasts)
 
-    def changed_limit(self, now: float) -> None:
-        """Note a new limit. The write has also given the container a fresh quota."""
-        # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
-        self._deaf_until = max(self._deaf_until, now + self._period_s / 2)
+    def set_limit(self, limit: int, now: float) -> None:
+        """Note the limit in force, whoever has set it. Each write also gives the container a fresh quota."""
+        before, self._limit = self._limit, limit
+        if limit > before:
+            self.changed_limit(limit, now)
+            self._follow_raise(self._suspicion.throttled_ms if self._suspicion else None, now)
 
-    def raised(self, short: Shortage, now: float, *, may_follow: bool) -> None:
-        """Note a raise. If another one `may_follow`, using up the new quota is enough for that."""
-        self.changed_limit(now)
+    def changed_limit(self, limit: int, now: float) -> None:
+        """Note a limit that was written just now."""
+        # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
+        self._limit, self._deaf_until = limit, max(self._deaf_until, now + self._period_s / 2)
+
+    def raised(self, short: Shortage, limit: int, now: float) -> None:
+        """Note the watcher's own raise."""
+        self.changed_limit(limit, now)
         self._raised_at, self._was_short_for_long = now, short.lasts
-        if may_follow:
-            used_us = self._readings[-1].counters.used_us
-            self._suspicion = _Suspicion(now + self._period_s, used_us, short.throttled_ms)
+        self._follow_raise(short.throttled_ms, now)
+
+    def _follow_raise(self, throttled_ms: int | None, now: float) -> None:
+        """One thread can use up a whole CPU without being held back. Only new throttling shows more threads."""
+        self._suspicion = None
+        if throttled_ms is not None and self._limit * (1 + WORTH) <= WHOLE_CPU:
+            self._suspicion = _Suspicion(now + self._period_s, self._readings[-1].counters.used_us, throttled_ms)
 
     def is_run_queue_due(self, now: float) -> bool:
         """That reading takes a file for each thread, so it is made once in `WINDOW_S`."""

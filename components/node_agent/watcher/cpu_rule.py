@@ -86,11 +86,6 @@ def next_limit(short: Shortage, factor: float) -> int:
     return WHOLE_CPU if reaches_whole_cpu else rounded_up(CPU, wanted)
 
 
-def is_below_whole_cpu(limit: int) -> bool:
-    """One thread can use up a whole CPU without being held back. Only new throttling shows that it has more."""
-    return limit * (1 + WORTH) <= WHOLE_CPU
-
-
 _Keeps = Callable[[Party, int], int]
 """Returns what a neighbour keeps under one rule, if the taker gets this limit."""
 

@@ -36,15 +36,21 @@ class KernelMemoryV1:
     do not show is something else, such as the buffers of Unix sockets.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, skips: int = 0) -> None:
+        """While the kernel memory is negligible, `skips` readings in a row leave out the machine's files."""
+        self._skips = skips
         self._last: tuple[int, int, int] | None = None
-        self._pinned = 0
+        self._pinned = self._skipped = 0
         self.cache = 0
         """The rest of the kernel memory at the last reading."""
 
     def measure(self, read: Read, meminfo: str) -> int:
         """Read it now."""
         kernel = _number(read, "memory.kmem.usage_in_bytes")
+        if self._last and max(kernel, self._last[0]) <= NEGLIGIBLE and self._skipped < self._skips:
+            self._skipped, self.cache = self._skipped + 1, kernel
+            return 0
+        self._skipped = 0
         slab, names = _machine_or_zero(b"SReclaimable", meminfo), _names(meminfo)
         kernel_before, slab_before, names_before = self._last or (kernel, slab, names)
         grown = kernel - kernel_before

@@ -54,7 +54,8 @@ def main() -> None:
 
 def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
     beat_at = retry_at = highest_at = 0.0
-    outdated, problem = True, None
+    outdated, problem, alarm = True, None, alarms.fileno()
+    awaited = [_INPUT, alarm] if watcher.sets_brakes else [_INPUT]
     while True:
         now = time.monotonic()
         try:
@@ -74,8 +75,8 @@ def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
             _say_all("highest", watcher.highest)
             _say_all("held", watcher.held)
         wake_at = min(beat_at, max(watcher.due_at, retry_at))
-        ready = select.select([_INPUT, alarms.fileno()], [], [], max(0.0, wake_at - time.monotonic()))[0]
-        if alarms.fileno() in ready and alarms.poll(0):
+        ready = select.select(awaited, [], [], max(0.0, wake_at - time.monotonic()))[0]
+        if alarm in ready and alarms.poll(0):
             watcher.alarm(time.monotonic())
         if _INPUT in ready:
             if not os.read(_INPUT, 65_536):

@@ -51,6 +51,8 @@ class Refusals:
 
     def take(self) -> list[Refusal]:
         """The news since the last call."""
+        if not self._news:
+            return []
         news, self._news = self._news, {}
         return list(news.values())
 

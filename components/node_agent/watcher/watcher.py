@@ -62,6 +62,11 @@ class _Watched:
     def has_raise(self) -> bool:
         return self.memory.limit > self.member["least"].get(MEMORY, math.inf)
 
+    def read_cpu_limit(self, now: float) -> int | None:
+        if limit := self.cgroup.limit(CPU):
+            self.cpu.set_limit(limit, now)
+        return limit
+
     def ended(self, name: str, now: float) -> None:
         self.cgroup.close()
         if self.brake:
@@ -85,6 +90,7 @@ class Watcher:
         """By workload, the highest memory usage that was read since the caller last cleared this."""
         self.held: dict[str, float] = {}
         """By workload, the seconds for which its brake has held it since the caller last cleared this."""
+        self.sets_brakes = open_lever is not None
         self._pool, self._open_lever = pool, open_lever
         self._unsettled: dict[str, _Watched] = {}
         """The containers whose brakes may have to move. One stays here while it grows or is held."""
@@ -110,6 +116,9 @@ class Watcher:
         elif now < self.due_at:
             return []
         awake = [one for group in self._groups for one in map(self._by_activity.get, group.awake(now)) if one]
+        if self._rest_s and now < self._review_at and not (awake or self._unsettled or self._unread):
+            self._looked_at, self.due_at = now, now + self._rest_s  # nearly every look at a calm node ends here
+            return []
         awake += [one for one in self._unsettled.values() if one not in awake]
         awake += [one for one in self._unread[:REREAD_AT_ONCE] if one not in awake]
         del self._unread[:REREAD_AT_ONCE]
@@ -119,7 +128,8 @@ class Watcher:
         if now >= self._review_at:
             self._review_at = now + REVIEW_S
             reports += self._review(now)
-        self._settle_brakes(now)
+        if self._unsettled:
+            self._settle_brakes(now)
         while self._growth:
             self._pool.note_growth(*self._growth.popitem())
         self._rest_s = self._rest_s or min((one.period_s for one in self._watched.values()), default=math.inf)
@@ -235,7 +245,8 @@ class Watcher:
         self._unsettle(one)
         name, used = one.member["name"], math.floor(min(one.memory.used, limit))  # swap can exceed the limit
         self.highest[name] = max(self.highest.get(name, 0), used)
-        self._rest_s = self._rest_s if one.period_s == period_s else None
+        if self._rest_s and one.period_s != period_s and min(one.period_s, period_s) <= self._rest_s:
+            self._rest_s = None
 
     def _keeps_memory(self, now: float, key: str) -> int | None:
         if (one := self._watched.get(key)) is None or MEMORY not in one.member["most"]:
@@ -283,7 +294,7 @@ class Watcher:
         used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
         if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
             self._pool.note_busy(now)
-        if not self._unread:  # a brake may be due, or erased, although its container sleeps
+        if self.sets_brakes and not self._unread:  # a brake may be due, or erased, although its container sleeps
             self._unread = [one for one in self._watched.values() if one.brake and not one.brake.is_firm]
             for one in self._unread:
                 one.is_outdated, one.due_at[MEMORY] = True, 0.0
@@ -304,7 +315,7 @@ class Watcher:
     # CPU.
 
     def _cpu_shortage(self, one: _Watched, now: float) -> Shortage | None:
-        read_limit = partial(one.cgroup.limit, CPU)
+        read_limit = partial(one.read_cpu_limit, now)
         limit = read_limit() if one.cpu.may_be_short(one.cgroup.cpu(), now, read_limit) else None
         if one.cpu.is_run_queue_due(now):
             has_extra = (read_limit() or 0) > one.member["least"].get(CPU, math.inf)
@@ -340,12 +351,12 @@ class Watcher:
 
         for change in self._pool.give_cpu(one.key, decide, now, has_queue=short.has_queue):
             if change.container_id == one.key:
-                one.cpu.raised(short, now, may_follow=cpu_rule.is_below_whole_cpu(change.after))
+                one.cpu.raised(short, change.after, now)
                 one.due_at[CPU] = now + one.cpu.period_s
                 yield self._report(change) | {"throttled_ms": short.throttled_ms}
                 continue
             if donor := self._watched.get(change.container_id):
-                donor.cpu.changed_limit(now)
+                donor.cpu.changed_limit(change.after, now)
             used = usage(change.container_id)
             why = {"used_cpu": round(used.mean)} if used and used.mean < change.after else {"in_use": True}
             yield self._report(change) | why | {"for_workload": one.member["name"]}

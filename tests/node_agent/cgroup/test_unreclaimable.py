@@ -90,3 +90,15 @@ def test_kernel_memory_on_cgroup_v1_is_cache_only_if_the_machines_caches_grew(tm
         return kernel.measure(lambda _: b"%d" % (kernel_mib * MIB), str(tmp_path / "meminfo")) // MIB
 
     assert [measured(1, 500, 0), measured(41, slab_mib, names), measured(1, 500, 0)] == [0, usage, 0]
+
+
+@pytest.mark.parametrize(("calm_readings", "usage"), [(2, 30), (3, 40)])
+def test_skipped_readings_of_the_machine_are_few_and_end_with_any_real_growth(tmp_path, calm_readings, usage):
+    kernel = KernelMemoryV1(skips=2)
+
+    def measured(kernel_mib, slab_mib):
+        (tmp_path / "meminfo").write_text(f"SReclaimable: {slab_mib * 1024} kB\n")
+        return kernel.measure(lambda _: b"%d" % (kernel_mib * MIB), str(tmp_path / "meminfo")) // MIB
+
+    assert not any(measured(1, slab_mib) for slab_mib in (500, *[510] * calm_readings))
+    assert measured(41, 510) == usage

@@ -15,7 +15,7 @@ STEP_S = 0.005
 
 @dataclass
 class FakeCgroup:
-    """One thread with a `load` in millicores, under a quota. Throttling is counted when a period ends."""
+    """One thread with a `load` in millicores, under a quota. Throttling is counted when the quota is refilled."""
 
     limits: dict
     used: float = 10.0
@@ -43,7 +43,12 @@ class FakeCgroup:
 
     def set_limit(self, name, value):
         self._check()
-        self.limits[name], self.spent_us = value, 0 if name == CPU else self.spent_us
+        self.limits[name] = value
+        if name == CPU:
+            self._refill()
+
+    def _refill(self):
+        self.throttled_us, self.held_us, self.spent_us = self.throttled_us + self.held_us, 0, 0
 
     def memory_total(self):
         self._check()
@@ -88,7 +93,7 @@ class FakeCgroup:
         self.used_us, self.spent_us = self.used_us + work_us, self.spent_us + work_us
         self.held_us += round(STEP_S * 1e6) if self.queue_us and not work_us else 0
         if period_ends:
-            self.throttled_us, self.held_us, self.spent_us = self.throttled_us + self.held_us, 0, 0
+            self._refill()
 
 
 def member_of(name, limits, **fields):

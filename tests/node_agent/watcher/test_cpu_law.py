@@ -226,3 +226,22 @@ def test_what_a_neighbour_gives_arrives_even_if_the_chain_has_set_odd_limits(odd
 
     node.run(3, nothing_is_lost)
     assert high.limits[CPU] >= 850
+
+
+@pytest.mark.parametrize("is_followed", [True, False])
+@pytest.mark.parametrize("phase_s", [0.0, 0.03, 0.06, 0.09])
+@pytest.mark.parametrize("raised_to", [400, 1000])
+def test_throttling_before_an_action_takes_one_thread_no_further_than_a_whole_cpu(is_followed, phase_s, raised_to):
+    node = Node()
+    web = serve(node, "web", load=50)
+    node.run(1)
+    permitted = node.members["web"]
+    node.members["web"] = permitted | {"most": {MEMORY: 256}} | ({} if is_followed else {"least": {}})
+    node.install()
+    web.load = 900
+    node.run(1 + phase_s)
+    web.set_limit(CPU, raised_to)
+    node.members["web"] = permitted | {"limits": dict(web.limits)}
+    node.install()
+    node.run(0.4)
+    assert web.limits[CPU] == 1000
