@@ -26,6 +26,7 @@ def peaks(stage, way, kinds, times):
     box, ample = Box(stage, way, "quick"), Box(stage, way, "ample", 256, label=FIXED)
     killed, longer_ms = dict.fromkeys(kinds, 0), {kind: [] for kind in kinds}
     cpu_ms = {kind: Counter() for kind in kinds}
+    box.ready()  # the start of piriscale would slow the reference
     for kind in kinds:
         order = ("shell", PROGRAMS[kind]) if kind in PROGRAMS else ("sudden", 136, kind)
         ample_kills, times_ms = zip(*(ample.do(*order) for _ in range(2)), strict=True)
