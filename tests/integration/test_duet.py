@@ -103,6 +103,20 @@ def test_a_service_whose_bursts_are_throttled_gets_the_headroom_of_an_idle_neigh
     assert car.changes("bursts") == [400]
 
 
+@pytest.mark.parametrize(("priority", "gives"), [(10, False), (50, False), (100, True)])
+def test_only_the_bursts_of_a_higher_priority_get_the_slack_of_a_busy_neighbour(priority, gives):
+    car = Services()
+    busy = car.serve("a", labels=SERVICE, threshold_ms=None, threads=2, load=0.02)
+    bursts = car.serve("b", labels=SERVICE | {"priority": str(priority)}, threshold_ms=None, load=0.0, cost_s=0.03)
+    for load, seconds in ((0.02, 3), (1.5, 3), (0.95, 8)):
+        busy.load = load
+        car.wait(seconds)
+    assert car.cpu("a") == 1600
+    bursts.load = 0.07
+    car.wait(10)
+    assert bool(lowered_by_chain(car)) == gives, car.history()
+
+
 def test_a_job_gets_the_spare_of_the_services_when_they_have_been_calm():
     car, _ = duet(loads=(0.4, 0.1))
     before = len(car.all(ScalingAction))

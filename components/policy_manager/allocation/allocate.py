@@ -46,7 +46,7 @@ class Claim:
     search: int = 0
     """The limit that a service tries while its need is not known yet."""
     busy: int = 0
-    """The part of its limit that a service shares with the search of an equal, instead of yielding it."""
+    """The part of its limit that a service shares with the search of an equal. A watched one keeps all of it."""
     need: int = 0
     """The limit at which the workload is not throttled now. A service gets more only through `use` or `search`."""
     peak: int = 0
@@ -146,10 +146,14 @@ def _peak_needs(claim: Claim) -> _Levels:
 
 def _tiers(searching: Collection[int], claim: Claim) -> _Levels:
     """`searching` has the priorities of the services that search."""
-    busy = min(claim.busy, claim.spare) if claim.priority in searching else 0
+    busy = min(claim.busy, claim.spare)
     yield (Tier.USE, -claim.priority), claim.use if claim.bare_use is None else min(claim.use, claim.bare_use)
     yield (Tier.MARGIN, -claim.priority), claim.use
-    yield (Tier.WATCHED_SEARCH if claim.watched else Tier.SEARCH, -claim.priority), max(claim.search, busy)
+    if claim.watched:
+        yield (Tier.WATCHED_SEARCH, -claim.priority, 0), busy
+        yield (Tier.WATCHED_SEARCH, -claim.priority, 1), claim.search
+    else:
+        yield (Tier.SEARCH, -claim.priority), max(claim.search, busy if claim.priority in searching else 0)
     yield (Tier.NEED, -claim.priority), claim.need
     yield (Tier.HEADROOM,), claim.peak
 
