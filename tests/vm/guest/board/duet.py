@@ -54,6 +54,7 @@ def play(stage):
     late = [float(until(lambda name=name: run("podman", "logs", name), "its result")) for name in names]
     until(lambda: _in_podman(job) < 600, "Podman knows the job's limit")
     actions = [line for line in stage.log().splitlines() if " scaling/action" in line]
+    actions = [line for line in actions if f"workload_id: {job}" not in line]  # either may take a job's extra
     return {
         "services": [
             {"needs": round(1000 * cpus), "cpu_limit": in_force[name], "late_s": late_s}
