@@ -158,7 +158,7 @@ class Witness:
     def has_children(self) -> bool:
         """Whether the run has cgroups of its own whose kills it does not count, which is so on cgroup v1."""
         with suppress(OSError):
-            return self._version == 1 and os.stat(self._own).st_nlink > 2  # noqa: PTH116 - at every reading
+            return self._version == 1 and os.stat(self._own).st_nlink > 2  # noqa: PTH116 - Path is slower
         return False
 
     def kills_in_children(self, known_kills: int) -> int:

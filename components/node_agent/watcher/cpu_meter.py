@@ -137,15 +137,15 @@ class CpuMeter:
         lasts = self._held_at > self._raised_at and self._held_at - self._held_since >= LASTS_S
         return Shortage(limit, min(usage, limit), suspicion.throttled_ms, has_queue, lasts)
 
-    def set_limit(self, limit: int, now: float) -> None:
-        """Note the limit in force, whoever has set it. Each write also gives the container a fresh quota."""
+    def observed_limit(self, limit: int, now: float) -> None:
+        """Note a limit that was read from the kernel. If it is higher than before, somebody else has raised it."""
         before, self._limit = self._limit, limit
         if limit > before:
             self.changed_limit(limit, now)
             self._follow_raise(self._suspicion.throttled_ms if self._suspicion else None, now)
 
     def changed_limit(self, limit: int, now: float) -> None:
-        """Note a limit that was written just now."""
+        """Note a limit that was written just now. The write has also given the container a fresh quota."""
         # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
         self._limit, self._deaf_until = limit, max(self._deaf_until, now + self._period_s / 2)
 
@@ -156,7 +156,10 @@ class CpuMeter:
         self._follow_raise(short.throttled_ms, now)
 
     def _follow_raise(self, throttled_ms: int | None, now: float) -> None:
-        """One thread can use up a whole CPU without being held back. Only new throttling shows more threads."""
+        """Below a whole CPU, using up the new quota is enough for the next raise.
+
+        From a whole CPU on, the container must be throttled again, because a single thread could not use more.
+        """
         self._suspicion = None
         if throttled_ms is not None and self._limit * (1 + WORTH) <= WHOLE_CPU:
             self._suspicion = _Suspicion(now + self._period_s, self._readings[-1].counters.used_us, throttled_ms)

@@ -37,7 +37,10 @@ class KernelMemoryV1:
     """
 
     def __init__(self, skips: int = 0) -> None:
-        """While the kernel memory is negligible, `skips` readings in a row leave out the machine's files."""
+        """While the run has hardly any kernel memory, up to `skips` readings in a row do not read /proc.
+
+        That saves CPU. But the machine's counters are then older, so more of a first jump may pass for cache.
+        """
         self._skips = skips
         self._last: tuple[int, int, int] | None = None
         self._pinned = self._skipped = 0

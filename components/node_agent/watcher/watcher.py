@@ -64,7 +64,7 @@ class _Watched:
 
     def read_cpu_limit(self, now: float) -> int | None:
         if limit := self.cgroup.limit(CPU):
-            self.cpu.set_limit(limit, now)
+            self.cpu.observed_limit(limit, now)
         return limit
 
     def ended(self, name: str, now: float) -> None:

@@ -157,7 +157,7 @@ def _left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
         watched=True,
         use=limit if facts.cpu_short else min(limit, round(used * tuning.MARGIN)),
         bare_use=math.ceil(used),
-        busy=round(used * unwatched_cpu.BUSY_MARGIN),
+        busy=round(used * tuning.BUSY_MARGIN),
         search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
         need=limit if is_moving else claim.need,
         peak=claim.peak if has_spare else max(claim.peak, limit),

@@ -6,7 +6,6 @@ service that has a threshold. Such a service takes the headroom of others first,
 
 import math
 from dataclasses import replace
-from typing import Final
 
 from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.inputs.facts import Facts
@@ -14,18 +13,12 @@ from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import used_preallocation
 
-BUSY_MARGIN: Final = 2.0
-"""Against the search of an equal, a service keeps this multiple of its usage, up to an equal share.
-
-On a busy node a service waits for a processor, so its usage can be far below its load.
-"""
-
 
 def by_tiers(facts: Facts, claim: Claim) -> Claim:
     """The claim of a service, with the usage by which it competes."""
     # Used preallocation counts as usage. Otherwise one service's search would make all its busy neighbours late.
     usage = max(round(_claimed_usage(facts)), used_preallocation(facts, CPU_LIMIT))
-    busy = round(facts.usage.cpu.use * BUSY_MARGIN) if facts.sampled else 0
+    busy = round(facts.usage.cpu.use * tuning.BUSY_MARGIN) if facts.sampled else 0
     return replace(claim, use=min(claim.peak, usage), busy=busy)
 
 

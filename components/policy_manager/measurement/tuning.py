@@ -25,6 +25,11 @@ A shorter mean would depend on whether it happens to contain a burst.
 """
 SETTLED_S: Final = 2 * MEAN_S
 """This long after a change, at least one whole mean has been measured since the change."""
+BUSY_MARGIN: Final = 2.0
+"""When a neighbour of the same priority asks for more CPU, a service claims this multiple of its usage.
+
+On a busy node a service waits for a processor, so its usage can be far below its load.
+"""
 HANDOVER_S: Final = 0.5
 """After an action, the watcher has this long to get its permit and to make the next step.
 
