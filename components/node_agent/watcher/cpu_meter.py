@@ -109,6 +109,10 @@ class CpuMeter:
 
     def may_be_short(self, counters: CpuCounters, now: float, read_limit: Callable[[], int | None]) -> bool:
         """Add a reading. Returns whether the limit has held the container back within the last period."""
+        if self._readings and counters.used_us < self._readings[-1].counters.used_us:
+            # It has restarted, and the plan does not know that yet.
+            self._readings.clear()
+            self._suspicion, self._run_queue = None, (-math.inf, None, 0)
         before = self._readings[-1].counters if self._readings else counters
         self._add(counters, now)
         if self._suspicion and now > self._suspicion.until:

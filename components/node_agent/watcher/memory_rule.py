@@ -84,7 +84,7 @@ class MemoryRule:
         return Need(
             wanted,
             min(needed, wanted),
-            {"used_memory": math.ceil(self.used), "growth_mib_s": round(self._sustained_rate)},
+            {"used_memory": self.reported_usage, "growth_mib_s": round(self._sustained_rate)},
         )
 
     def step_back(self, floor: int, factor: float, after_s: float) -> int | None:
@@ -108,6 +108,11 @@ class MemoryRule:
     def period_s(self) -> float:
         """The time until the next reading."""
         return min(LONGEST_PERIOD_S, max(SHORTEST_PERIOD_S, (self.limit - self.used) / FASTEST_MIB_S))
+
+    @property
+    def reported_usage(self) -> int:
+        """The messages require at least 1 MiB, but the kernel's counters can show no usage at all."""
+        return max(1, math.ceil(self.used))
 
     @property
     def grows(self) -> bool:

@@ -310,7 +310,7 @@ class Watcher:
         one.memory.set_limit(change.after, now)
         self._unsettle(one)
         one.due_at[MEMORY] = min(one.due_at[MEMORY], now + one.period_s)
-        return self._report(change) | {"used_memory": math.ceil(one.memory.used)}
+        return self._report(change) | {"used_memory": one.memory.reported_usage}
 
     # CPU.
 

@@ -7,6 +7,7 @@ from components.node_agent.runtime import Container, ContainerState
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Memory, Place, Plan
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
+from schemas.instant import InstantChange
 from schemas.limits import Limits
 from tests.fixtures.instant import SharedMemory
 
@@ -171,7 +172,9 @@ class Node:
             each_step()
             for cgroup in self.cgroups.values():
                 cgroup.run(period_ends=self.steps % 20 == 0)
-            self.reports += self.watcher.look(self.now)
+            for report in self.watcher.look(self.now):
+                InstantChange(node="node", **report)  # the agent must be able to publish each report
+                self.reports.append(report)
 
     def grow(self, name, to, mib_s, field="used"):
         """Let memory grow after a rest. Returns whether it stayed within the limit."""

@@ -4,7 +4,8 @@ from random import Random
 
 import pytest
 
-from components.node_agent.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.cpu_meter import CpuMeter
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
 from tests.node_agent.watcher.node import Node
 
 
@@ -245,3 +246,13 @@ def test_throttling_before_an_action_takes_one_thread_no_further_than_a_whole_cp
     node.install()
     node.run(0.4)
     assert web.limits[CPU] == 1000
+
+
+def test_counters_that_begin_anew_after_a_restart_are_no_negative_usage():
+    meter = CpuMeter(0.1, 0.0)
+    for step in range(40):
+        now = 10 + step * 0.025
+        meter.may_be_short(CpuCounters(step % 20 * 10_000, 5_000 * (step < 20)), now, lambda: 500)
+        usage = meter.usage(now)
+        assert usage is None or usage.mean == pytest.approx(400)
+    assert usage is not None

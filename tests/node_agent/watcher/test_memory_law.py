@@ -34,6 +34,12 @@ def test_a_donor_keeps_its_floor_and_its_usage_with_a_margin(used, unwritten, ke
     assert node.limits(MEMORY) == {"app": 320 - keeps, "donor": keeps}
 
 
+def test_the_decrease_of_a_donor_whose_counters_show_no_usage_is_reported():
+    node = full_node(idle=0)
+    assert node.grow("app", 70, 100)
+    assert {one["used_memory"] for one in node.reports if one.get("for_workload") == "app"} == {1}
+
+
 def test_a_donor_is_raised_again_at_once():
     node = full_node(donor=10)
     assert node.grow("app", 240, 800)
