@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from components.policy_manager.allocation.allocate import Claim
+from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules.demand import Demand

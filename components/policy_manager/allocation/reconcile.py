@@ -6,16 +6,10 @@ from typing import Final, NamedTuple
 
 from components.policy_manager.allocation import background, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
-from components.policy_manager.allocation.claims import (
-    Watch,
-    claim,
-    comes_second,
-    is_idle_lender,
-    waits_for_calm,
-    watches,
-)
+from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
+from components.policy_manager.allocation.watched_cpu import Watch, waits_for_calm, watches
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT

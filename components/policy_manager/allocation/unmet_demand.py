@@ -4,8 +4,8 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from components.policy_manager.allocation.allocate import Claim
 from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from schemas._capacity import overcommit_for

@@ -5,13 +5,44 @@ service that has a threshold. Such a service takes the headroom of others first,
 """
 
 import math
+from collections.abc import Collection, Mapping
 from dataclasses import replace
+from enum import IntEnum
+from functools import partial
 
-from components.policy_manager.allocation.allocate import Claim
+from components.policy_manager.allocation.shares import Claim, Levels, served
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import used_preallocation
+
+
+class Tier(IntEnum):
+    """The order in which services get what is left after the baselines and the manual actions."""
+
+    USE = 0
+    SEARCH = 1
+    NEED = 2
+    HEADROOM = 3
+
+
+def settled(capacity: int, before: Mapping[str, int], services: Collection[Claim]) -> dict[str, int]:
+    """The shares of the unwatched services. Watched ones count against them, but get no share from this."""
+    unwatched = [one for one in services if not one.watched]
+    if not any(one.use or one.search or one.peak for one in unwatched):
+        return {}
+    found = served(capacity, before, services, partial(_tiers, {one.priority for one in services if one.search}))
+    return {one.name: found[one.name] for one in unwatched}
+
+
+def _tiers(searching: Collection[int], claim: Claim) -> Levels:
+    """`searching` has the priorities of the services that search."""
+    busy = min(claim.busy, claim.spare) if claim.priority in searching else 0
+    yield (Tier.USE, 0, -claim.priority), claim.use_without_margin
+    yield (Tier.USE, 1, -claim.priority), claim.use
+    yield (Tier.NEED if claim.watched else Tier.SEARCH, 1, -claim.priority), max(claim.search, busy)
+    yield (Tier.NEED, 0, -claim.priority), claim.need
+    yield (Tier.HEADROOM,), claim.peak
 
 
 def by_tiers(facts: Facts, claim: Claim) -> Claim:

@@ -152,9 +152,32 @@ def test_the_order_of_ranks():
 def test_no_service_keeps_its_margin_while_another_loses_what_it_uses():
     def watched(name, used, priority):
         use = round(used * 1.1)
-        return Claim(name=name, priority=priority, service=True, watched=True, floor=500, use=use, bare_use=used)
+        return replace(service(name, priority, watched=True, use=use, bare_use=used, spare=use), floor=500)
 
     assert allocate(2800, [watched("large", 1750, 50), watched("small", 1000, 100)]) == {
         "large": 1750,
         "small": 1050,
     }
+
+
+def watched_at_their_spare(claims, **levels):
+    """Services whose present limit is their `spare`."""
+    return [
+        replace(one, service=True, watched=True, floor=0, baseline=0, kept=0, idle=0, **levels) for one in claims
+    ]
+
+
+@seeded
+@given(claims=NODE["claims"], free=LEVEL)
+def test_without_a_raise_no_watched_service_is_lowered_for_another(claims, free):
+    claims = watched_at_their_spare(claims, search=0)
+    shares = allocate(sum(one.spare for one in claims) + free, claims)
+    assert all(shares[one.name] >= one.spare for one in claims)
+
+
+@seeded
+@given(claims=NODE["claims"])
+def test_at_any_priority_the_raise_of_a_watched_service_takes_only_unused_cpu(claims):
+    claims = watched_at_their_spare(claims)
+    shares = allocate(sum(one.spare for one in claims), claims)
+    assert all(shares[one.name] >= min(one.spare, max(one.use, one.need)) for one in claims)

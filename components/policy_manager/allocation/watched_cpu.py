@@ -1,0 +1,90 @@
+"""What the chain may take from the services whose CPU the watcher moves. Pure.
+
+These services do not compete here. One is lowered for another only when a degradation has led to an action, and
+then it gives only unused CPU, as it would to a manual action.
+"""
+
+import math
+from collections.abc import Collection
+from dataclasses import replace
+from enum import Enum, auto
+
+from components.policy_manager.allocation.shares import Claim, Levels
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.record import CPU_LIMIT, Record
+from components.policy_manager.inputs.workload import Workload
+from components.policy_manager.measurement import tuning
+from components.policy_manager.rules.demand import baseline_in_mode
+from schemas.enums import CauseType
+
+
+def levels(claim: Claim) -> Levels:
+    """The parts of a service's limit. When others need capacity, it gives them from the last to the first."""
+    for part, in_use in enumerate((claim.use_without_margin, claim.use, claim.need)):
+        yield (0, part, -claim.priority), min(in_use, claim.spare)
+    yield (1, -claim.priority, 0), min(claim.busy, claim.spare)
+    yield (1, -claim.priority, 1), claim.search
+    yield (2,), min(claim.peak, claim.spare)
+    yield (3, -claim.priority), claim.spare
+    yield (4,), claim.peak  # more headroom never comes from another such service
+
+
+class Watch(Enum):
+    """Whether the watcher divides the CPU for a service."""
+
+    NONE = auto()
+    MOVING = auto()
+    """It does, and some service of the node is short, or was moved within the last seconds."""
+    CALM = auto()
+
+
+def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Workload, Watch]:
+    """The services that the watcher raises, unless one would need CPU that only the chain can take."""
+
+    def only_chain_lowers(other: Workload) -> bool:
+        account, bounds = other.record.accounts.get(CPU_LIMIT), node.confirmed(other)
+        has_extra = account is not None and account.given > account.baseline and not other.stopped
+        return has_extra and other.is_service and other.policy.reclaim and not (bounds and bounds.cpu)
+
+    raised = {one for one in involved if node.moves_cpu(one, now)}
+    lowest = min((one.priority for one in set(involved) - raised if only_chain_lowers(one)), default=math.inf)
+    is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
+    watch = Watch.MOVING if is_moving else Watch.CALM
+    return {one: watch for one in raised if one.record.search is None or one.priority < lowest}
+
+
+def waits_for_calm(node: Node, job: Facts) -> bool:
+    """Whether a job that has given CPU gets none back yet. The services would only take it again."""
+    account = job.account(CPU_LIMIT)
+    if account.cause is not CauseType.RESTORE or job.limits[CPU_LIMIT] < baseline_in_mode(job, CPU_LIMIT):
+        return False
+    # Its own decrease can be reported before the raise that it has paid for.
+    return _has_just_moved(job.record, job.now) or not node.services_are_calm(job.now)
+
+
+def left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
+    """The watcher divides the CPU that services use. So this one asks only for what nobody needs at present.
+
+    While its limit moves, it gives unused CPU only to baselines, manual actions and first raises. Jobs get its
+    spare when all services are calm, and if that is worth a scaling.
+    """
+    limit, newest = claim.spare, facts.cpu_use(tuning.SATURATED_S)
+    used = limit if newest is None or facts.saturated else max(newest.used, facts.usage.cpu.use)
+    is_moving = facts.record.search is not None or _has_just_moved(facts.record, facts.now)
+    has_spare = watch is Watch.CALM and claim.peak * tuning.MARGIN <= limit
+    return replace(
+        claim,
+        watched=True,
+        use=limit if facts.cpu_short else min(limit, round(used * tuning.MARGIN)),
+        bare_use=math.ceil(used),
+        busy=round(used * tuning.BUSY_MARGIN),
+        search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
+        need=limit if is_moving else claim.need,
+        peak=claim.peak if has_spare else max(claim.peak, limit),
+    )
+
+
+def _has_just_moved(record: Record, now: float) -> bool:
+    account = record.accounts.get(CPU_LIMIT)
+    return account is not None and account.instant_at is not None and now - account.instant_at < tuning.CALM_S
