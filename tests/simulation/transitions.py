@@ -266,7 +266,9 @@ class Transitions:
 
     # Records.
 
-    def _record(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
+    def _note_synchronized(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
+        if old is None:  # an earlier record of this name was deleted, and what it had synchronized with it
+            self._synchronized.pop(key, None)
         if new.desired is None:
             self._synchronized[key] = {}
         elif old is not None and (_confirmed(old, new) or _deferred(old, new, item)):
@@ -277,6 +279,9 @@ class Transitions:
             and new.confirmed_generation >= old.generation != old.confirmed_generation
         ):
             self._synchronized[key] = dict(old.desired.by_name)  # the same report has recorded an instant change
+
+    def _record(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
+        self._note_synchronized(key, old, new, item)
         proved = old is not None and new.fence is not None and new.fence.generation >= new.generation
         rebuilt = isinstance(item, ResourceState) or (proved and isinstance(item, NodeSnapshot | StatusReply))
         if rebuilt and (old is None or new.generation > old.generation):
