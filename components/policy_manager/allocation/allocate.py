@@ -10,7 +10,7 @@ from components.policy_manager.allocation import unwatched_cpu, watched_cpu
 from components.policy_manager.allocation.shares import Claim, Levels, served
 from components.policy_manager.allocation.unwatched_cpu import Tier
 
-__all__ = ["Claim", "Tier", "allocate"]
+__all__ = ["Claim", "Tier", "allocate"]  # earlier releases offered all three in this module
 
 
 def allocate(
@@ -37,7 +37,8 @@ def allocate(
     services = [one for one in claims if one.service]
     shares = shares | unwatched_cpu.settled(capacity, shares, services)
     shares = served(capacity, shares, [one for one in services if one.watched], watched_cpu.levels)
-    shares = served(capacity, shares, services, _present_needs)  # memory has no other claim
+    # The two steps above divide only CPU. Services get memory here, by priority.
+    shares = served(capacity, shares, services, _present_needs)
     shares = served(capacity, shares, claims, _spare)
     return served(capacity - keep_free, shares, claims, _preallocation)
 

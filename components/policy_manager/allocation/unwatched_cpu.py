@@ -2,6 +2,7 @@
 
 That is so with `instant = false` or `patience`, with an agent before release 0.8.0, and for the first raise of a
 service that has a threshold. Such a service takes the headroom of others first, and then their usage by priority.
+A watched service counts as unwatched while it needs CPU from a service that the watcher may not lower.
 """
 
 import math

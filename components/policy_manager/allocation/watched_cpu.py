@@ -20,7 +20,11 @@ from schemas.enums import CauseType
 
 
 def levels(claim: Claim) -> Levels:
-    """The parts of a service's limit. When others need capacity, it gives them from the last to the first."""
+    """The parts of a service's limit. When others need capacity, it gives them from the last to the first.
+
+    They are what it needs at present (0), its margin for a busy node and the raise that an action asks for (1),
+    the headroom that it has (2), the rest of its limit (3), and the headroom that it lacks (4).
+    """
     for part, in_use in enumerate((claim.use_without_margin, claim.use, claim.need)):
         yield (0, part, -claim.priority), min(in_use, claim.spare)
     yield (1, -claim.priority, 0), min(claim.busy, claim.spare)
