@@ -98,7 +98,7 @@ class SharedPool:
         return self._pool.plan["members"]
 
     def bases(self) -> dict[str, int]:
-        """For each container whose memory limit the watcher has set, the limit that it had before."""
+        """For each container whose memory limit was set automatically, the limit that it had before."""
         with suppress(QueryFailedError), self._state() as state:
             return {key: note["base"] for key in state["notes"] if (note := self._pool.note(state, key, MEMORY))}
         return {}
@@ -216,6 +216,8 @@ class SharedPool:
                 text = f"needs {kind.show(lacks)} {kind.lack}: an instant raise has taken it since it was granted"
                 return Claim(target, refusal=Refusal(kind.shortage or Reason.OVERLOADED, text))
         state["claims"][key] = self._new_claim(key, limits, found)
+        if automatic and MEMORY in self.most.get(key, ()) and (base := self._pool.base(state, key)):
+            state["claims"][key]["base"] = base
         self._pool.store.save(state)
         if limits.get(MEMORY, math.inf) < (self._pool.limit(key, MEMORY) or 0):
             self._watcher.wake()  # a brake must move below the new limit
@@ -323,7 +325,14 @@ class SharedPool:
                 if ended:
                     del state["claims"][claim_id]
                     self._tidy_notes(state, key)
+                    self._keep_base(state, claim, recorded.memory_limit)
                 self._pool.store.save(state)
         except QueryFailedError as error:
             _log.warning("%s", error)
         self._watcher.wake()
+
+    def _keep_base(self, state: State, claim: shared.Claim, memory: int | None) -> None:
+        """An automatic update sets no baseline, so its raise can yield as soon as one of the watcher's own."""
+        if memory and memory > claim.get("base", memory):
+            note = shared.Note(values=[memory], base=claim["base"], at=self._clock(), recorded=True)
+            state["notes"].setdefault(claim["container_id"], {}).setdefault(MEMORY, note)

@@ -57,7 +57,7 @@ class Planner:
         """The first snapshot that showed each member as no longer running, and its time."""
         self._started_at: dict[tuple[str, int], float] = {}
         self._bases: dict[str, tuple[int | None, int]] = {}
-        """Each member's last memory limit that the watcher has not set, and the first snapshot that showed it."""
+        """Each member's last memory limit that may be a baseline, and the first snapshot that showed it."""
         self._writable_at: dict[tuple[str, int, str], float] = {}
         """When a limit of a run was last found to have no obstacle."""
 

@@ -40,7 +40,7 @@ class Member(TypedDict):
     owed: Amounts
     """The limits that the chain is about to give it. Nobody else gets that capacity."""
     base: int | None
-    """The memory limit from somebody else than the watcher that `least` takes into account."""
+    """The last memory limit without a note that `least` takes into account."""
     start_limit: NotRequired[int]
     """The memory limit that a run which has just begun gets once, as far as it fits."""
     later_limit: NotRequired[int]
@@ -76,16 +76,21 @@ class Claim(TypedDict):
     limits: Amounts
     found: Amounts
     """The watcher's values that were in force when the call began."""
+    base: NotRequired[int]
+    """Set for an automatic update: the last memory limit that may be a baseline."""
     until: float
 
 
 class Note(TypedDict):
-    """A limit that the watcher has set. The note is valid while the kernel shows one of its values."""
+    """A limit that the watcher has set, or a memory raise by an automatic update.
+
+    The note is valid while the kernel shows one of its values.
+    """
 
     values: list[int]
     """The newest is last. An earlier one may be in force before a write, or if a call has written it again."""
     base: int
-    """The limit before the watcher first changed it."""
+    """The limit before the first such change."""
     at: float
     recorded: bool
     """Whether Podman has accepted the newest value as the desired one."""

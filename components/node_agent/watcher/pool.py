@@ -167,7 +167,7 @@ class Pool:
             return self._write(state, Change(key, MEMORY, before, after), now) if is_due else []
 
     def is_from_last_run(self, key: str) -> bool:
-        """Whether the watcher set a memory limit before this run. Podman 5.1 and later restart with that limit."""
+        """Whether a memory limit was noted before this run. Podman 5.1 and later restart with that limit."""
         with self.locked() as state:
             note = self.note(state, key, MEMORY)
             return note is not None and note["at"] < self.plan["members"][key]["started_at"]
@@ -330,7 +330,7 @@ class Pool:
         return note if note and self.limit(key, name) in note["values"] else None
 
     def base(self, state: State, key: str) -> int | None:
-        """A container's last memory limit that the watcher has not set."""
+        """A container's last memory limit that may be a baseline, because it was not set automatically."""
         note = self.note(state, key, MEMORY)
         return note["base"] if note else self.limit(key, MEMORY)
 

@@ -210,3 +210,27 @@ def test_free_memory_is_given_before_a_neighbour_is_lowered_which_may_take_long(
     assert node.grow("app", 70, 800)
     first, second, *_ = node.reports
     assert (first["workload_id"], first["after"], second["workload_id"]) == ("app", {MEMORY: 81}, "writer")
+
+
+@pytest.mark.parametrize("automatic", [True, False])
+def test_before_the_next_permit_only_an_automatic_raise_yields_because_another_may_be_a_baseline(automatic):
+    node = Node(memory=320)
+    node.add("app")
+    ready = node.add("ready")
+    node.claim("ready", automatic=automatic, memory_limit=256)
+    ready.limits[MEMORY] = 256
+    node.release("ready", memory_limit=256)
+    assert node.unrecorded("ready") == {}
+    assert node.grow("app", 170, 100) == automatic
+
+
+def test_an_automatic_raise_yields_down_to_an_owners_limit_that_the_permit_does_not_know():
+    node = Node(memory=320)
+    node.add("app")
+    ready = node.add("ready")
+    ready.limits[MEMORY] = 200
+    node.claim("ready", automatic=True, memory_limit=256)
+    ready.limits[MEMORY] = 256
+    node.release("ready", memory_limit=256)
+    node.grow("app", 170, 100)
+    assert node.limits(MEMORY) == {"app": 120, "ready": 200}
