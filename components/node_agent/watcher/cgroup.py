@@ -65,10 +65,10 @@ class CgroupFiles:
         file = self._file(MEMORY, directory)
         if self._v1 and after > before:
             _move_swap(directory, (after - before) * MIB)
-        reclaims = after < before and self.memory_total() + 1 > after
-        (reclaiming.write if reclaims else write_text)(file, str(after * MIB))
-        if reclaims and int(_read(file)) != after * MIB:
-            raise OSError(errno.EBUSY, "the page cache was not reclaimed in time", file)
+        if after < before and self.memory_total() + 1 > after:
+            _write_below_cache(file, after * MIB)
+        else:
+            write_text(file, str(after * MIB))
         if self._v1 and after < before:
             _move_swap(directory, (after - before) * MIB)
 
@@ -130,6 +130,15 @@ def oom_kills(place: Place) -> int:
     """How many processes of a run were killed for lack of memory."""
     file = "memory.oom_control" if place["version"] == 1 else "memory.events"
     return field(_read(f"{place['memory'][0]}/{file}"), b"oom_kill")
+
+
+def _write_below_cache(file: str, limit: int) -> None:
+    def is_in_force() -> bool:
+        return _read(file).strip() == b"%d" % limit
+
+    reclaiming.write(file, str(limit), is_in_force)
+    if not is_in_force():
+        raise OSError(errno.EBUSY, "the page cache was not reclaimed in time", file)
 
 
 def _move_swap(directory: str, more: int) -> None:

@@ -1,22 +1,27 @@
 """Writes a memory limit below a cgroup's page cache, without blocking the watcher for long.
 
-The kernel reclaims the cache inside that write, and may wait for a disk. So a thread makes the write, and is
-interrupted if it takes too long. Under cgroup v2 the limit is then in force already, and the container reclaims
-the rest itself. Under v1 the limit stays, and the next attempt has less to reclaim.
+The kernel reclaims the cache inside that write, and may wait for a disk. So a thread makes the write. It is
+interrupted when the limit is in force, or when it takes too long. Cgroup v2 sets the limit first, and the
+container reclaims the rest itself. Cgroup v1 sets it last, and the next attempt has less to reclaim.
 """
 
 import _thread
 import errno
 import os
 import signal
+import time
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 WITHIN_S: Final = 0.015
+POLL_S: Final = 0.002
+THREADS_MAX: Final = 16
 INTERRUPT: Final = signal.SIGURG
 """The kernel ignores this signal unless the process has a handler for it."""
 
-_writing: set[str] = set()
+_writing: dict[int, str | None] = {}
+"""The descriptors of the writes that have not ended. Each has its path until its limit is in force."""
 
 
 def allow_interrupts() -> None:
@@ -24,9 +29,9 @@ def allow_interrupts() -> None:
     signal.signal(INTERRUPT, lambda _signal, _frame: None)
 
 
-def write(path: str, text: str) -> None:
+def write(path: str, text: str, is_in_force: Callable[[], bool] = lambda: False) -> None:
     """The caller reads the limit back. Raises OSError while an earlier write to this file is still blocked."""
-    if path in _writing:
+    if path in list(_writing.values()) or len(_writing) >= THREADS_MAX:
         raise OSError(errno.EBUSY, "the kernel still reclaims for an earlier limit", path)
     descriptor = os.open(path, os.O_WRONLY | os.O_TRUNC)
     written, may_end = _thread.allocate_lock(), _thread.allocate_lock()
@@ -34,18 +39,23 @@ def write(path: str, text: str) -> None:
     def run() -> None:
         with suppress(OSError):
             os.write(descriptor, text.encode())
-        _writing.discard(path)
+        _writing[descriptor] = None
         written.release()
         with may_end:
+            del _writing[descriptor]
             os.close(descriptor)
 
     written.acquire()
     with may_end:
-        _writing.add(path)
+        _writing[descriptor], give_up = path, time.monotonic() + WITHIN_S
         thread = _thread.start_new_thread(run, ())
-        if not written.acquire(timeout=WITHIN_S):
-            # Python repeats an interrupted write. That must not reach the cgroup, which may be raised again by
-            # then.
-            with open(os.devnull, "wb") as nowhere:
-                os.dup2(nowhere.fileno(), descriptor)
-            signal.pthread_kill(thread, INTERRUPT)
+        with suppress(OSError):  # the container has ended
+            while _writing[descriptor] and time.monotonic() < give_up:
+                if written.acquire(timeout=POLL_S):
+                    return
+                if is_in_force():
+                    _writing[descriptor] = None
+        # Python repeats an interrupted write. That must not reach the cgroup, which may be raised again by then.
+        with open(os.devnull, "wb") as nowhere:
+            os.dup2(nowhere.fileno(), descriptor)
+        signal.pthread_kill(thread, INTERRUPT)

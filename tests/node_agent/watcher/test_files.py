@@ -176,15 +176,22 @@ reclaiming.allow_interrupts()
 os.mkfifo(path := sys.argv[1])
 pipe = os.open(path, os.O_RDWR | os.O_NONBLOCK)
 os.write(pipe, bytes(1 << 20))
-reclaiming.write(path, "late")
+{writes}
 while reclaiming._writing:
     time.sleep(0.01)
 print(os.read(pipe, 1 << 20).strip(bytes(1)))
 """
+TOO_LONG = 'reclaiming.write(path, "late")'
+IN_FORCE = """
+reclaiming.WITHIN_S = float("inf")
+for _ in range(3):
+    reclaiming.write(path, "late", lambda: True)
+"""
 
 
-def test_a_write_that_blocks_is_given_up_and_never_lands(tmp_path):
-    command = [sys.executable, "-c", BLOCKED_WRITE, tmp_path / "memory.max"]
+@pytest.mark.parametrize("writes", [TOO_LONG, IN_FORCE], ids=["too long", "in force"])
+def test_a_write_that_blocks_is_given_up_and_never_lands(tmp_path, writes):
+    command = [sys.executable, "-c", BLOCKED_WRITE.format(writes=writes), tmp_path / "memory.max"]
     assert subprocess.check_output(command, cwd=ROOT, text=True, timeout=120) == "b''\n"
 
 
