@@ -18,7 +18,14 @@ from tests.vm.reader import blocks, do
 SCENE_TIMEOUT_S = 600
 
 
-class Board(Machine):
+class CountingMachine(Machine):
+    """Its clock counts instructions, so a slow host makes no time-out expire."""
+
+    def _command_line(self):
+        return [*super()._command_line(), "-icount", "shift=0,sleep=off", "-rtc", "clock=vm"]
+
+
+class Board(CountingMachine):
     """It stands still between commands, because an idle guest would let hours pass on its clock."""
 
     slowness = 10
@@ -32,9 +39,6 @@ class Board(Machine):
         disk = checkout.disk(DEBIAN_13.python, scratch, [*scratch.glob("*.deb"), *files])
         arguments = f"{DEBIAN_13.kernel_arguments} {kernel_arguments}"
         super().__init__(scratch / "image", disk, scratch, arguments, reboots=True, cpus=cpus)
-
-    def _command_line(self):
-        return [*super()._command_line(), "-icount", "shift=0,sleep=off", "-rtc", "clock=vm"]
 
     def _receive(self, timeout_s):
         self._process.send_signal(signal.SIGCONT)

@@ -13,6 +13,7 @@ from components import __version__
 from tests.compose.test_served_metrics import not_served
 from tests.requirements import require
 from tests.vm import checkout
+from tests.vm.board import CountingMachine
 from tests.vm.columns import DEBIAN_13, USER
 from tests.vm.fleet import CHECKOUT, can_build
 from tests.vm.machine import Machine, build_image
@@ -97,7 +98,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
     scratch = tmp_path_factory.mktemp("package")
     image = build_image(DEBIAN_13.suite)
     disk = checkout.disk(DEBIAN_13.python, scratch, packages(scratch))
-    with Machine(image, disk, scratch, reboots=True, cpus=1) as machine:
+    with CountingMachine(image, disk, scratch, reboots=True, cpus=1) as machine:
         yield machine
 
 
