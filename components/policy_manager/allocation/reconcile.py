@@ -246,7 +246,7 @@ def _shortfall(
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
-        overdrawn=free < 0 and not node.follows_instant_change(name, now),
+        overdrawn=free + node.permitted_holds(name) < 0 and not node.follows_instant_change(name, now),
         gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else None if by_usage else node.newest,
         for_lender=any(plan.facts.account(name).lent_to for plan in rising),
     )

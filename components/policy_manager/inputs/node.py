@@ -144,6 +144,12 @@ class Node:
             return None
         return self.shared(name, {one: one.holds(name, now) for one in self.workloads.values()}).free
 
+    def permitted_holds(self, name: str) -> int:
+        """The memory that is held for stopped containers, if a permit lets the running ones have it meanwhile."""
+        held = self.capacity.held_for_absent if self.capacity and name == MEMORY_LIMIT else None
+        is_permitted = self.permit and (self.permit.covers_starts or self.instant)
+        return held.memory if held and is_permitted else 0
+
     def unclaimed(self, name: str, now: float) -> int:
         """The capacity that is free, or only preallocated."""
         accounts = (workload.record.accounts.get(name) for workload in self.workloads.values())
