@@ -41,7 +41,7 @@ def test_after_its_hold_a_workload_is_not_planned_with_its_neighbours():
     assert {one.name for call in plans.call_args_list for one in call.args[1]} == {"app"}
 
 
-def test_the_hold_of_a_removed_container_does_not_make_the_node_overcommitted():
+def with_a_hold_taken(peak=200):
     car = SmallNode(memory=400)
     car.serve("app", "job")
     assert car.peak("job", 200)
@@ -50,8 +50,22 @@ def test_the_hold_of_a_removed_container_does_not_make_the_node_overcommitted():
     del car.needs["job"]
     car.changed()
     car.wait(1)
-    assert car.peak("app", 200)
+    assert car.peak("app", peak)
     car.wait(3)
+    return car
+
+
+def test_a_hold_lowers_no_raise_while_the_permit_lacks_its_workload_as_during_a_restart():
+    car = with_a_hold_taken(peak=130)
+    car.wait(7)
+    status = car.retained[f"node/{NODE}/permit/status"]
+    car.publish(status.model_copy(update={"workloads": ()}))
+    car.wait(3)
+    assert car.memory("app") == 256
+
+
+def test_the_hold_of_a_removed_container_does_not_make_the_node_overcommitted():
+    car = with_a_hold_taken()
     capacity = car.retained[f"resources/capacity/{NODE}"]
     assert (capacity.allocated.memory, capacity.held_for_absent.memory) == (512, 256)
     assert not [text for text in needs(car) if "overcommitted" in text]
