@@ -332,7 +332,7 @@ class SharedPool:
         self._watcher.wake()
 
     def _keep_base(self, state: State, claim: shared.Claim, memory: int | None) -> None:
-        """An automatic update sets no baseline, so its raise can yield as soon as one of the watcher's own."""
+        """An automatic update sets no baseline, so the watcher may give its raise to a neighbour at once."""
         if memory and memory > claim.get("base", memory):
             note = shared.Note(values=[memory], base=claim["base"], at=self._clock(), recorded=True)
             state["notes"].setdefault(claim["container_id"], {}).setdefault(MEMORY, note)

@@ -40,7 +40,7 @@ class Member(TypedDict):
     owed: Amounts
     """The limits that the chain is about to give it. Nobody else gets that capacity."""
     base: int | None
-    """The last memory limit without a note that `least` takes into account."""
+    """The last memory limit that may be a baseline, if `least` already takes it into account."""
     start_limit: NotRequired[int]
     """The memory limit that a run which has just begun gets once, as far as it fits."""
     later_limit: NotRequired[int]

@@ -214,3 +214,19 @@ def test_the_watcher_imports_only_the_standard_library():
         "schemas",
         "__main__",
     }
+
+
+def test_a_write_below_the_cache_is_told_when_its_limit_is_in_force(tmp_path, monkeypatch):
+    def write(_path, text, is_in_force):
+        answers.append(is_in_force())
+        file.write_text(f"{text}\n")
+        answers.append(is_in_force())
+
+    file, answers = tmp_path / "memory.max", []
+    file.write_text(f"{128 << 20}\n")
+    (tmp_path / "memory.current").write_text(f"{120 << 20}\n")
+    monkeypatch.setattr("components.node_agent.watcher.reclaiming.write", write)
+    cgroup = CgroupFiles({"version": 2, "cpu": [], "memory": [str(tmp_path)], "cpu_time": "", "period_us": 1})
+    cgroup.set_limit(MEMORY, 64)
+    cgroup.close()
+    assert answers == [False, True]
