@@ -23,6 +23,13 @@ UNLIMITED_BYTES: Final = 2**60
 _FILE_CACHE: Final = ("active_file", "inactive_file")
 """Page cache of files. Files in memory (tmpfs) and locked ones are on other lists of the kernel."""
 
+_THROTTLING: Final = {
+    "nr_periods": ("cpu_periods", 1),
+    "nr_throttled": ("cpu_throttled", 1),
+    "throttled_usec": ("cpu_throttled_us", 1),
+    "throttled_time": ("cpu_throttled_us", 1000),  # cgroup v1 counts nanoseconds
+}
+
 
 class V1:
     """One hierarchy for each controller."""
@@ -84,13 +91,8 @@ class V1:
         return int(text) // 1000
 
     def counters(self, cpu: Sequence[str], memory: str, innermost: str = "") -> Counters:
-        """The counters of throttling, limit hits and OOM kills; `cpu` are all levels that may have a quota."""
-        stat = throttling(cpu)
-        waited_ns = stat.get("throttled_time")
+        """The counters of limit hits and OOM kills."""
         return Counters(
-            cpu_periods=stat.get("nr_periods"),
-            cpu_throttled=stat.get("nr_throttled"),
-            cpu_throttled_us=None if waited_ns is None else waited_ns // 1000,
             memory_limit_hits=number(f"{memory}/memory.failcnt"),
             oom_kills=_fields(_text(f"{memory}/memory.oom_control") or "").get("oom_kill"),
         )
@@ -172,14 +174,10 @@ class V2:
 
     def counters(self, cpu: Sequence[str], memory: str, innermost: str = "") -> Counters:
         """The counters of v1, and pressure if the kernel has PSI. A brake in `innermost` causes no limit hits."""
-        stat = throttling(cpu)
         events = _fields(_text(f"{memory}/memory.events") or "")
         if events.get("high") and brake_values(innermost) and not any(map(self.memory_high, (memory, innermost))):
             del events["high"]
         return Counters(
-            cpu_periods=stat.get("nr_periods"),
-            cpu_throttled=stat.get("nr_throttled"),
-            cpu_throttled_us=stat.get("throttled_usec"),
             cpu_pressure_us=_waited_us(f"{cpu[-1]}/cpu.pressure"),
             memory_pressure_us=_waited_us(f"{memory}/memory.pressure"),
             io_pressure_us=_waited_us(f"{memory}/io.pressure") if events.get("max") else None,
@@ -206,10 +204,10 @@ def number(path: str) -> int | None:
     return None if text is None or text == "max" else int(text)
 
 
-def throttling(levels: Sequence[str]) -> Mapping[str, int]:
-    """All of `cpu.stat`, of the level that has the quota."""
-    stats = [_fields(_text(f"{level}/cpu.stat") or "") for level in levels]
-    return max(stats, key=lambda one: one.get("nr_periods", -1), default={})
+def throttling(directory: str) -> dict[str, int]:
+    """The throttling counters that one cgroup has, by their names in `Counters`."""
+    stat = _fields(_text(f"{directory}/cpu.stat") or "")
+    return {name: stat[key] // divisor for key, (name, divisor) in _THROTTLING.items() if key in stat}
 
 
 def _usage(version: int, directory: str, text: str, meminfo: str, kernel_v1: KernelMemoryV1) -> MemoryUse:

@@ -24,6 +24,7 @@ from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
 from components.node_agent.watcher.memory_usage import KernelMemoryV1
 from components.node_agent.watcher.runqueue import RunQueue
+from components.node_agent.watcher.throttling import Throttling
 from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
 from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
@@ -75,6 +76,8 @@ class RunReader:
         self._working_set, self._kernel_v1 = WorkingSet(), KernelMemoryV1()
         self._huge_faults = HugeFaults(proc) if form.version == 1 else None
         self._unit: UnitCounters | None = None
+        self._throttling, self._quick_throttling = Throttling(), Throttling()
+        """Quick readings have their own: within one period, they would count the periods of both levels."""
         self._last: Enforced | None = None
         self._last_counter: str | None = None
         self._quick: tuple[str | None, QuickReading] = (None, QuickReading())
@@ -111,14 +114,20 @@ class RunReader:
             return QuickReading()
         if counter == last_counter and memory == bool(last.memory_bytes):
             return last
-        unit = self._unit
+        with self._lock:
+            throttled = self._quick_throttling.add(self._levels()).get("cpu_throttled", 0)
         reading = QuickReading(
-            throttled=throttling(self._cpu).get("nr_throttled", 0) + (unit.throttled() if unit else 0),
+            throttled=throttled,
             cpu_time_us=self._form.cpu_time_us(counter),
             memory_bytes=number(f"{self._memory[-1]}/{self._form.memory_file}") or 0 if memory else 0,
         )
         self._quick = (counter, reading)
         return reading
+
+    def _levels(self) -> dict[str, dict[str, int]]:
+        """The throttling counters of each cgroup whose quota is the container's."""
+        own = {level: throttling(level) for level in self._cpu}
+        return own | {"unit": self._unit.throttling()} if self._unit else own
 
     def _counter(self) -> str | None:
         """The text of the file with the CPU time; None: there is none."""
@@ -138,7 +147,7 @@ class RunReader:
         counters = form.counters(self._cpu, self._memory[-1], self._memory[0])
         if self._unit is not None:
             counters = self._unit.add_to(counters)
-        waited_us = counters.cpu_pressure_us
+        throttled, waited_us = self._throttling.add(self._levels()), counters.cpu_pressure_us
         if waited_us is None and self._queue is not None:
             waited_us = self._queue.waited_us(now, may_starve=is_lowest_weight(seen.limits.cpu_shares))
         peak, nearly_full = self._peaks.seen(use, now), (1 - CACHE_LEFT) * (most or 0) * BYTES_PER_MIB
@@ -160,6 +169,9 @@ class RunReader:
                 cache_left=left,
                 memory_refaults=use.refaults,
                 memory_fill_percent=fill,
+                cpu_periods=throttled.get("cpu_periods"),
+                cpu_throttled=throttled.get("cpu_throttled"),
+                cpu_throttled_us=throttled.get("cpu_throttled_us"),
                 cpu_pressure_us=waited_us,
             ),
         )

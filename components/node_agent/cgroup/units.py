@@ -84,25 +84,19 @@ class UnitCounters:
 
     def __init__(self, form: Format, placement: Placement) -> None:
         self._form = form
-        self._cpu = (unit_directory(placement, "cpu_limit"),)
+        self._cpu = unit_directory(placement, "cpu_limit")
         self._memory = unit_directory(placement, "memory_limit")
         self._innermost = placement.levels["memory"].own[0]
-        self._first = form.counters(self._cpu, self._memory)
+        self._first = throttling(self._cpu) | {"cpu_periods": 0}
 
-    def throttled(self) -> int:
-        """The periods in which the unit was throttled. Reads one file."""
-        return max(0, throttling(self._cpu).get("nr_throttled", 0) - (self._first.cpu_throttled or 0))
+    def throttling(self) -> dict[str, int]:
+        """The unit's throttling counters. Reads one file."""
+        return {name: count - self._first.get(name, 0) for name, count in throttling(self._cpu).items()}
 
     def add_to(self, own: Counters) -> Counters:
-        """The container's counters with the unit's."""
-        unit, merged = self._form.counters(self._cpu, self._memory, self._innermost), {}
-        for name in ("cpu_throttled", "cpu_throttled_us"):
-            if count := getattr(unit, name):
-                merged[name] = (getattr(own, name) or 0) + count - (getattr(self._first, name) or 0)
-        for name in ("cpu_periods", "memory_limit_hits"):  # both cgroups count the same ones
-            if count := getattr(unit, name):
-                merged[name] = max(getattr(own, name) or 0, count)
-        return replace(own, **merged)
+        """The container's counters with the unit's limit hits. Both cgroups count the same ones."""
+        hits = self._form.counters((self._cpu,), self._memory, self._innermost).memory_limit_hits
+        return replace(own, memory_limit_hits=max(own.memory_limit_hits or 0, hits)) if hits else own
 
 
 def weight_properties(form: Format, shares: int) -> Properties:

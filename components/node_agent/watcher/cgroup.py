@@ -17,6 +17,7 @@ from components.node_agent.watcher.memory_usage import (
 )
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
 from components.node_agent.watcher.runqueue import RunQueue
+from components.node_agent.watcher.throttling import Throttling
 
 MIB: Final = 1024 * 1024
 UNLIMITED_BYTES: Final = 2**60
@@ -29,6 +30,7 @@ class CgroupFiles:
         self._place, self._v1 = place, place["version"] == 1
         self._open: dict[str, int] = {}
         self._kernel_v1 = KernelMemoryV1(skips=10)
+        self._throttling = Throttling()
         self.group = place["cpu_time"].rpartition("/")[0]
         self._run_queue = RunQueue("/proc", f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}")
 
@@ -90,12 +92,12 @@ class CgroupFiles:
         return Memory(resident / MIB, swapped(version, stat, read) / MIB, unwritten / MIB)
 
     def cpu(self) -> CpuCounters:
-        """With crun, two cgroups have the same quota, and either of them may do the throttling."""
-        stats = [self._poll(directory, "cpu.stat") for directory in self._place["cpu"]]
-        if self._v1:
-            used_us = self.cpu_time_us()
-            return CpuCounters(used_us, max(field(stat, b"throttled_time") for stat in stats) // 1000)
-        return CpuCounters(field(stats[0], b"usage_usec"), max(field(stat, b"throttled_usec") for stat in stats))
+        """Its CPU time, and the time for which any of its cgroups has throttled it."""
+        stats = {directory: self._poll(directory, "cpu.stat") for directory in self._place["cpu"]}
+        key, per_us = (b"throttled_time", 1000) if self._v1 else (b"throttled_usec", 1)
+        totals = self._throttling.add({level: {"us": field(stat, key) // per_us} for level, stat in stats.items()})
+        used_us = self.cpu_time_us() if self._v1 else field(stats[self._place["cpu"][0]], b"usage_usec")
+        return CpuCounters(used_us, totals["us"])
 
     def waited_us(self, now: float) -> int | None:
         """The time that its tasks have spent in the run queue."""

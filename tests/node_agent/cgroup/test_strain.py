@@ -79,6 +79,30 @@ class TestCounters:
         counters = crun_with_systemd(tmp_path, scope, inner).reader().read(CONTAINER).counters
         assert (counters.cpu_periods, counters.cpu_throttled) == (530, 190)
 
+    @pytest.mark.parametrize(
+        ("scope", "inner", "percent", "throttled_ms"),
+        [
+            pytest.param((101, 0), (103, 41), 0, 0, id="an idle child overtakes its scope in periods"),
+            pytest.param((110, 10), (109, 41), 100, 500, id="the level that is behind throttles"),
+            pytest.param((110, 0), (109, 46), 50, 250, id="the level that is ahead throttles"),
+            pytest.param((110, 2), (109, 43), 20, 100, id="both throttle the same burst"),
+        ],
+    )
+    def test_two_levels_with_one_quota_count_by_their_own_differences(
+        self, tmp_path, scope, inner, percent, throttled_ms
+    ):
+        def stat(periods, throttled):
+            counts = f"nr_periods {periods}\nnr_throttled {throttled}\nthrottled_usec {throttled * 50_000}"
+            return {"cpu__stat": f"usage_usec {periods}\n{counts}", "cpu__max": "25000 100000"}
+
+        kernel, meter = crun_with_systemd(tmp_path, stat(100, 0), stat(99, 41)).reader(), StrainMeter()
+        meter.strain(container(), kernel.read(CONTAINER).counters, 100.0, LATER)
+        before = kernel.read_quickly(CONTAINER, memory=False).throttled
+        crun_with_systemd(tmp_path, stat(*scope), stat(*inner))
+        strain = meter.strain(container(), kernel.read(CONTAINER).counters, 101.0, LATER)
+        assert (strain.cpu_throttled_percent, strain.cpu_throttled_ms) == (percent, throttled_ms)
+        assert kernel.read_quickly(CONTAINER, memory=False).throttled - before == throttled_ms / 50
+
     def test_version_1_counts_throttling_limit_hits_and_kills(self, tmp_path: Path) -> None:
         path = f"/{SYSTEMD}"
         tree = Tree(tmp_path, V1_MOUNTS, f"5:memory:{path}\n4:cpu,cpuacct:{path}\n3:cpuset:{path}\n")

@@ -70,6 +70,17 @@ def test_version_2_writes_each_level_that_has_the_limit(tmp_path):
     assert read == [str(128 * MIB), "100000 100000", "max", "100000 100000"]
 
 
+def test_the_level_that_is_behind_shows_its_new_throttling(tmp_path):
+    levels = {"scope/container": 2_900_000, "scope": 0}
+    box = cgroup(tmp_path, 2, {level: {"cpu.stat": f"throttled_usec {us}"} for level, us in levels.items()})
+    totals = [box.cpu().throttled_us]
+    for level in ("scope", "scope/container"):
+        (tmp_path / level / "cpu.stat").write_text(f"throttled_usec {levels[level] + 70_000}\n")
+        totals.append(box.cpu().throttled_us)
+    box.close()
+    assert totals == [2_900_000, 2_970_000, 3_040_000]
+
+
 def stored(directory):
     shared = SharedFiles(str(directory))
     with shared.locked() as state:
