@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, install
+from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD, install
 
 
 @pytest.fixture(scope="session")
@@ -45,14 +45,21 @@ def eighth(tmp_path_factory):
     return install(EIGHTH, tmp_path_factory.mktemp(EIGHTH))
 
 
-@pytest.fixture(scope="session", params=["second", "third", "fourth", "fifth", "sixth", "seventh", "eighth"])
+@pytest.fixture(scope="session")
+def ninth(tmp_path_factory):
+    return install(NINTH, tmp_path_factory.mktemp(NINTH))
+
+
+@pytest.fixture(
+    scope="session", params=["second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"]
+)
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
 @pytest.fixture(
-    scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth"]
+    scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"]
 )
 def release(request):
     return request.getfixturevalue(request.param)

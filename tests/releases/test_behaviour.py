@@ -27,9 +27,10 @@ OFFERED = [
 
 
 @pytest.fixture(scope="module")
-def releases(third, fourth, fifth, sixth, seventh, eighth):
+def releases(request):
     """Those that have sources."""
-    return {VERSIONS[one.name]: one for one in (third, fourth, fifth, sixth, seventh, eighth)} | {"ours": OURS}
+    found = map(request.getfixturevalue, ("third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"))
+    return {VERSIONS[one.name]: one for one in found} | {"ours": OURS}
 
 
 def test_files_labels_and_models_add_up_to_the_same_rules(releases, tmp_path):
@@ -54,7 +55,7 @@ def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_
     }
     old, new, newest, ours = (
         {name: read["values"] for name, read in releases[version].probe("readings", given).items()}
-        for version in ("0.2.0", "0.3.0", "0.7.0", "ours")
+        for version in ("0.2.0", "0.3.0", "0.8.0", "ours")
     )
     assert sum(bool(old[name]) and not new[name] for name in given) > 20
     assert ours == {name: newest[name] or new[name] or old[name] for name in given}

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, OURS, ROOT, SECOND, SEVENTH, SIXTH, THIRD
+from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, OURS, ROOT, SECOND, SEVENTH, SIXTH, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +40,7 @@ KNOWN_LABELS = {
     FIFTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH,
     SIXTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH | LABELS_OF_SIXTH,
 }
-KNOWN_LABELS[SEVENTH] = KNOWN_LABELS[EIGHTH] = KNOWN_LABELS[SIXTH] | {"instant": "false"}
+KNOWN_LABELS[SEVENTH] = KNOWN_LABELS[EIGHTH] = KNOWN_LABELS[NINTH] = KNOWN_LABELS[SIXTH] | {"instant": "false"}
 ENTRIES_OF_FIFTH = """
 [[monitoring.thresholds]]
 workload = "nav"
@@ -85,6 +85,7 @@ interval_s = 2
 ENTRIES = {FIFTH: ENTRIES_OF_FIFTH, SIXTH: ENTRIES_OF_FIFTH.replace("lend =", 'preallocate = "cpu"\nlend =')}
 """Since 0.4.0 the example has no entries, and the page lists their keys in a table."""
 ENTRIES[SEVENTH] = ENTRIES[EIGHTH] = ENTRIES[SIXTH].replace("lend =", "instant = false\nlend =")
+ENTRIES[NINTH] = ENTRIES[EIGHTH]
 
 
 def differences(before, now, path=""):

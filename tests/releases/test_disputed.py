@@ -19,7 +19,7 @@ def test_a_disputed_setup_gives_its_right_result(ours, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fixture", ["third", "fourth", "fifth", "sixth", "seventh", "eighth"])
+@pytest.mark.parametrize("fixture", ["third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"])
 def test_a_release_fails_exactly_the_setups_that_name_it(request, fixture):
     release = request.getfixturevalue(fixture)
     version, read = VERSIONS[release.name], release.probe("readings", GIVEN)

@@ -40,13 +40,18 @@ BROKEN_BY_0_4_0 = [
 
 
 @pytest.fixture(scope="module")
-def releases(seventh, eighth):
-    return {"0.6.0": seventh, "0.7.0": eighth}
+def releases(eighth, ninth):
+    return {"0.7.0": eighth, "0.8.0": ninth}
 
 
 @pytest.fixture(scope="module")
 def released(releases):
     return {version: played(release, SETUPS + LIVES, whole=True) for version, release in releases.items()}
+
+
+@pytest.fixture(scope="module")
+def under_0_6_0(seventh):
+    return played(seventh, SETUPS + LIVES, whole=True)
 
 
 @pytest.fixture(scope="module")
@@ -82,6 +87,11 @@ def test_also_with_further_seeds(releases, seeds):
 
 
 @pytest.mark.extended
+def test_also_from_the_first_release_with_a_watcher(under_0_6_0):
+    assert_only_allowed_differences(SETUPS + LIVES, {"0.6.0": under_0_6_0})
+
+
+@pytest.mark.extended
 def test_also_from_earlier_releases(under_0_3_0, under_0_4_0, sixth):
     released = {"0.3.0": under_0_3_0, "0.4.0": under_0_4_0, "0.5.0": played(sixth, SETUPS)}
     assert_only_allowed_differences(SETUPS, released, whole=False)
@@ -98,8 +108,9 @@ def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, under_0_4_0)
     assert missed == []
 
 
-def test_the_comparison_finds_each_regression_of_0_7_0(released):
-    found = unexplained("0.6.0", LIVES, released["0.6.0"], released["0.7.0"])
+@pytest.mark.extended
+def test_the_comparison_finds_each_regression_of_0_7_0(under_0_6_0, eighth):
+    found = unexplained("0.6.0", LIVES, under_0_6_0, played(eighth, LIVES, whole=True))
     missed = [
         (trait, change)
         for trait, change in BROKEN_BY_0_7_0

@@ -1,4 +1,4 @@
-"""Which value is judged: every way to name a metric, under the last three releases and under this code.
+"""Which value is judged: every way to name a metric, under each release since 0.4.0 and under this code.
 
 The named metric shows 5 s, and everything else is fast. A difference fails the test unless `REASONS` has it.
 """
@@ -121,8 +121,8 @@ def differences(version, theirs, ours):
 
 
 @pytest.fixture(scope="module")
-def released(fifth, sixth, seventh, eighth):
-    return {VERSIONS[one.name]: judged(one) for one in (fifth, sixth, seventh, eighth)}
+def released(fifth, sixth, seventh, eighth, ninth):
+    return {VERSIONS[one.name]: judged(one) for one in (fifth, sixth, seventh, eighth, ninth)}
 
 
 def test_each_difference_has_a_reason_and_each_reason_a_difference(released):

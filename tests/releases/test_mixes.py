@@ -12,8 +12,8 @@ AT_EVERY_CHANGE = {
     ("second", "first"),
     ("second", "last"),
     ("fourth", "last"),
-    ("eighth", "first"),
-    ("eighth", "last"),
+    ("ninth", "first"),
+    ("ninth", "last"),
 }
 """The oldest and the newest release in both orders, and one between them. The other mixes run before a release."""
 
@@ -22,7 +22,7 @@ AT_EVERY_CHANGE = {
     ("mixable", "ledger"),
     [
         pytest.param(release, ledger, marks=() if (release, ledger) in AT_EVERY_CHANGE else pytest.mark.extended)
-        for release in ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth")
+        for release in ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth")
         for ledger in ("first", "last")
     ],
     indirect=["mixable"],
