@@ -1,11 +1,14 @@
 """What the agent's pool must still know at its first permit."""
 
+import itertools
+
 import pytest
 
 from components.common.clock_steps import age_ms
-from components.node_agent.observing.observe import ContainerSample, Observation
-from components.node_agent.permit.planning import Planner
+from components.node_agent.observing.observe import ContainerSample, Observation, Observer
+from components.node_agent.permit.planning import ENDED_S, Planner
 from components.node_agent.permit.supervisor import WatcherHealth
+from components.node_agent.runtime import QueryFailedError
 from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import Permit
 from schemas.limits import Amount, Limits
@@ -41,6 +44,55 @@ def test_a_new_agent_keeps_the_capacity_and_the_instant_changes_of_a_container_t
     pool.install(plan)
     assert plan["members"]["app"]["most"] == {}
     assert pool.instant_parts({"app": Limits(memory_limit=128)})["app"].limits == Limits(memory_limit=128)
+
+
+class WithoutPodman:
+    """Plans a node whose Podman has stopped answering. `app` has 64 MiB, and is owed 200."""
+
+    def __init__(self):
+        self.now, self.runtime, stamps = 0.0, FaultyRuntime(), itertools.count(2)
+        self.app = self.runtime.add("app", Limits(memory_limit=64))
+        self.runtime.add("other", Limits(memory_limit=64))
+        self._observer = Observer(self.runtime, lambda: next(stamps), lambda: self.now)
+        self._planner = Planner(self.runtime, Node().new_agent(in_use=False))
+        self.counted()
+        self.runtime.set_down(down=True)
+
+    def make_unreadable(self):
+        def read(container):
+            if container.id == self.app.id:
+                raise QueryFailedError("too many open files")
+            return FaultyRuntime.read(self.runtime, container)
+
+        self.runtime.read = read
+
+    def counted(self, after_s=0.0):
+        """The memory that `app` holds and is owed; None: the plan lacks it."""
+        self.now += after_s
+        permit = PERMIT.model_copy(update={"owed": {"app": Limits(memory_limit=200)}})
+        member = self._planner.plan(permit, self._observer.all(fresh=True), 1000).plan["members"].get(self.app.id)
+        return member and (member["limits"][MEMORY], member["owed"].get(MEMORY))
+
+
+@pytest.mark.parametrize("fault", ["unreadable", "not cached"])
+def test_a_container_that_can_be_neither_listed_nor_read_counts_until_its_end_is_seen(fault):
+    node = WithoutPodman()
+    if fault == "unreadable":
+        node.make_unreadable()
+    else:
+        node.runtime._last_seen = [node.runtime.find("other")]
+    assert [node.counted(), node.counted(10 * ENDED_S)] == [(64, 200), (64, 200)]
+    node.runtime.remove("app")
+    node.runtime.set_down(down=False)
+    assert [node.counted(), node.counted(ENDED_S)] == [(64, None), None]
+
+
+def test_the_kernel_shows_an_end_while_podman_does_not_answer():
+    node = WithoutPodman()
+    node.runtime.stop("app")
+    assert node.counted() == (64, None)
+    node.make_unreadable()
+    assert [node.counted(), node.counted(ENDED_S)] == [(64, None), None]
 
 
 def test_a_plan_that_cannot_be_read_does_not_prevent_the_next_one():

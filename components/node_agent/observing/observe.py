@@ -66,11 +66,18 @@ class Observation:
     """The labels that count for the members of pods and models, by container id."""
     heaps: Mapping[str, Heap] = field(default_factory=dict)
     """By container id."""
+    gone: frozenset[str] = frozenset()
+    """Unless `complete`: the ids of the containers that were left out because they no longer run."""
 
     @property
     def containers(self) -> Sequence[Container]:
         """All observed containers."""
         return [sample.container for sample in self.samples]
+
+    def ended_among(self, container_ids: Iterable[str]) -> set[str]:
+        """Those whose end this observation shows. One that can be neither listed nor read may still run."""
+        runs = dict.fromkeys(self.gone, False) | {one.id: one.alive or one.restarting for one in self.containers}
+        return {key for key in container_ids if not runs.get(key, not self.complete)}
 
 
 @dataclass
@@ -115,7 +122,8 @@ class Observer:
             if cached := self.runtime.cached():
                 observation = self.some(cached, units=units)
                 living = tuple(sample for sample in observation.samples if sample.reading is not None)
-                return replace(observation, samples=living, problem=problem, complete=False)
+                gone = frozenset(one.id for one in observation.containers if not (one.alive or one.restarting))
+                return replace(observation, samples=living, problem=problem, complete=False, gone=gone)
         raise QueryFailedError(problem)
 
     def for_snapshot(self, *, fresh: bool) -> Observation:

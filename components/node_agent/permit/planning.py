@@ -7,7 +7,7 @@ from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
-from components.node_agent.watcher.plan import CPU, MEMORY, Member, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
 from schemas.instant import InstantBounds, InstantRefusal, Permit
 from schemas.limits import ROOMS, rooms
 
@@ -88,11 +88,12 @@ class Planner:
                     _permit(member, watched[-1])
                     self._start(sample.container.id, member, starts)
         earlier = self._pool.members() if self._members is None else self._members
+        ended_s = 0.0 if starts.is_stored else ENDED_S
+        members = self._still_counted(earlier, members, permit, seen, ended_s) | members
         if starts.is_stored:  # the file has no reservations, but the plan of the last agent has
             owed = {member["name"]: member["owed"] for member in earlier.values()}
             members = {key: one | {"owed": owed.get(one["name"], {})} for key, one in members.items()}
-        counted = self._still_counted(earlier, members, permit, seen, 0.0 if starts.is_stored else ENDED_S)
-        self._members = members = counted | members
+        self._members = members
         plan = Plan(
             ceiling=rooms(permit.ceiling),
             grantable=rooms(permit.grantable),
@@ -138,7 +139,7 @@ class Planner:
             counts_up_to={} if borrows is None else {CPU: borrows},
             most={},
             least={},
-            owed=(permit.owed or {}).get(container.name, NO_LIMITS).only(ROOMS).numbers,
+            owed=_owed(permit, container.name),
             base=base if base_seq <= permit.seq else None,
             restore_after_s=None,
             priority=0,
@@ -178,28 +179,35 @@ class Planner:
     ) -> dict[str, Member]:
         """The earlier members that have no reading now.
 
-        One that restarts keeps its capacity. One that has ended keeps all but its memory raise until
-        ResourceManager knows of the end, because ResourceManager may hold that capacity, and then lowers the
-        ceiling. A re-created container takes the place of its predecessor.
+        One whose end was not seen keeps its limits and what it is owed, for however long. One that has ended keeps
+        all but its memory raise until ResourceManager knows of the end, because ResourceManager may hold that
+        capacity, and then lowers the ceiling. A re-created container takes the place of its predecessor.
         """
-        alive = {one.id for one in seen.containers if one.alive or one.restarting}
         unread = earlier.keys() - running.keys()
         names = {member["name"] for member in running.values()}
-        ended = {key: self._ended.get(key, (seen.seq, seen.at)) for key in unread - alive}
+        unlisted = unread - {one.id for one in seen.containers}
+        over = seen.ended_among(unread)
+        over |= {key for key in unlisted if earlier[key]["ended"] or earlier[key]["name"] in names}
+        ended = {key: self._ended.get(key, (seen.seq, seen.at)) for key in over}
         self._ended = {
             key: (seq, at)
             for key, (seq, at) in ended.items()
             if seq > permit.seq and seen.at - at < ended_s and earlier[key]["name"] not in names
         }
-        counted = sorted(self._ended.keys() | unread & alive)
-        return {key: _unwatched(earlier[key], ended=key in self._ended) for key in counted}
+        counted = sorted(self._ended.keys() | (unread - over))
+        return {key: _unwatched(earlier[key], permit, ended=key in over) for key in counted}
 
 
-def _unwatched(member: Member, *, ended: bool) -> Member:
+def _owed(permit: Permit, name: str) -> Amounts:
+    return (permit.owed or {}).get(name, NO_LIMITS).only(ROOMS).numbers
+
+
+def _unwatched(member: Member, permit: Permit, *, ended: bool) -> Member:
     limits = dict(member["limits"])
     if ended and MEMORY in limits:
         limits[MEMORY] = min(limits[MEMORY], member["least"].get(MEMORY, limits[MEMORY]))
-    return member | {"limits": limits, "most": {}, "least": {}, "owed": {}, "ended": ended}
+    owed = {} if ended else _owed(permit, member["name"])
+    return member | {"limits": limits, "most": {}, "least": {}, "owed": owed, "ended": ended}
 
 
 def _permit(member: Member, bounds: InstantBounds) -> None:
