@@ -21,6 +21,7 @@ from tests.bench.drive.scenarios import (
     read_trace,
 )
 from tests.bench.drive.timeline import Messages
+from tests.fixtures.pipeline import late_seconds
 
 
 def course(seed):
@@ -30,6 +31,12 @@ def course(seed):
 def test_a_seed_gives_one_load_and_the_peaks_always_overlap():
     assert course(1) == course(1) != course(2)
     assert all(course(seed).count([0.5, 0.5]) >= 9 for seed in range(30))
+
+
+def test_a_pipeline_is_late_where_a_frame_was_slow_or_never_finished():
+    log = "".join(f"{number} {0.3 if number in (1, 2, 20) else 0.01}\n" for number in range(35))
+    assert late_seconds(log, fps=20, seconds=1.75) == 0.5
+    assert late_seconds(f"{log}35 0.0", fps=20, seconds=3) == 0.5 + 1.25
 
 
 def test_gaps_are_short_and_long():
@@ -131,6 +138,6 @@ def test_a_stored_run_gives_its_time_line_and_its_chart(tmp_path):
     timeline, chart = (
         CliRunner().invoke(app, [command, str(file), "1"]).output for command in ("timeline", "chart")
     )
-    assert re.search(r"3.00 .*400ms LATE\] 0.50/0.70.*\n  3.10 > scaling/action", timeline)
+    assert re.search(r"3.000 .*400ms LATE\] 0.50/0.70.*\n  3.100 > scaling/action", timeline)
     assert "first peak: late for 0.5 s" in chart and "second peak: in time" in chart
     assert "has 2 runs" in CliRunner().invoke(app, ["chart", str(file), "3"]).output

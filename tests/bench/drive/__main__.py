@@ -10,7 +10,7 @@ from rich.console import Console
 from components.tools.cli.demo.private_podman import missing
 from tests.bench.drive.chart import chart as draw
 from tests.bench.drive.contenders import Contender
-from tests.bench.drive.figures import report_of
+from tests.bench.drive.figures import SUMMED, UP_WORST, report_of
 from tests.bench.drive.results import Run, read_runs
 from tests.bench.drive.run import Contest
 from tests.bench.drive.scenarios import SCENARIOS, read_trace
@@ -20,6 +20,7 @@ from tests.bench.scale import Progress
 from tests.bench.tables import markdown
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None, help="Real programs share a node.")
+OF_PIPELINES = (Contender.PIRISCALE, Contender.THRESHOLD, Contender.THROTTLING, Contender.FLOOR)
 Results = Annotated[Path, typer.Argument(help="the file of runs, one on each line")]
 Number = Annotated[int | None, typer.Argument(min=1, help="of the run in that file; none: the last")]
 
@@ -30,7 +31,7 @@ def run(
     scenarios: Annotated[list[str] | None, typer.Argument(help=f"of: {', '.join(SCENARIOS)}; none: again")] = None,
     *,
     contender: Annotated[
-        list[Contender] | None, typer.Option("--contender", "-c", help="none: piriscale, 0.5.0, fit and weights")
+        list[Contender] | None, typer.Option("--contender", "-c", help="none: the scenario's usual ones")
     ] = None,
     seed: Annotated[list[int] | None, typer.Option("--seed", "-s", help="none: 1 to 3")] = None,
     request_ms: Annotated[
@@ -48,6 +49,9 @@ def run(
         raise typer.BadParameter(f"name the file first, as in: run runs.jsonl {results}")
     if ("traces" in chosen) != bool(trace) or len(trace or ()) > len(SCENARIOS["traces"].programs):
         raise typer.BadParameter("the scenario traces, and no other, takes --trace FILE once or twice")
+    pipelines = all(SCENARIOS[name].has_pipelines for name in chosen)
+    if Contender.FLOOR in (contender or ()) and not pipelines:
+        raise typer.BadParameter("the floor needs the samples of pipelines; take ecu or ensemble")
     if lack := missing():
         raise SystemExit(f"drive needs {lack}")
     if any("node" in SCENARIOS[name].programs for name in chosen) and not NODE_JS.exists():
@@ -59,7 +63,7 @@ def run(
         raise typer.BadParameter(str(error)) from None
     contest = Contest(
         chosen,
-        contender or Contest.contenders,
+        contender or (OF_PIPELINES if pipelines else Contest.contenders),
         seed or Contest.seeds,
         request_ms or Contest.requests_ms,
         traces,
@@ -71,8 +75,10 @@ def run(
         for number, done in enumerate(contest.runs(progress, earlier), start=len(earlier) + 1):
             print(done.model_dump_json(), file=file, flush=True)
             screen.print(f"{number}: {done}")
+    for cell in (one for one in report_of(_stored(results)).figures if one.cell.row in (SUMMED, UP_WORST)):
+        screen.print(f"{cell.what}: median {cell.value:.4g} {cell.unit}, at worst {cell.worst:.4g}")
     screen.print(
-        f"{time.monotonic() - began:.0f} s. For the medians: python -m tests.bench.drive report {results}"
+        f"{time.monotonic() - began:.0f} s. For all figures: python -m tests.bench.drive report {results}"
     )
 
 

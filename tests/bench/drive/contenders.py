@@ -32,6 +32,12 @@ class Contender(StrEnum):
 
     PIRISCALE = "piriscale"
     """This tree, with xz as background."""
+    THRESHOLD = "threshold"
+    """As the first, and each service has a threshold instead of the one label."""
+    THROTTLING = "throttling"
+    """As `threshold`, with the label `piriscale.raise-on=throttling`."""
+    FLOOR = "floor"
+    """An oracle gives a pipeline the best limit and weight at its first late sample. xz is as under `fit`."""
     NO_INSTANT = "no-instant"
     """As the first, with `instant = false`."""
     JOB = "job"
@@ -78,7 +84,11 @@ class Contender(StrEnum):
         """Whether piriscale runs, and xz has the class background."""
         others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT)
         releases = (Contender.V040, Contender.V050, Contender.V060, Contender.V070)
-        return self.preallocates or self in (*others, *releases)
+        return self.preallocates or self.has_threshold or self in (*others, *releases)
+
+    @property
+    def has_threshold(self) -> bool:
+        return self in (Contender.THRESHOLD, Contender.THROTTLING)
 
     @property
     def knows_peaks(self) -> bool:
@@ -114,6 +124,8 @@ class Contender(StrEnum):
         """The arguments of `programs.program`."""
         if self is Contender.WEIGHTS:
             return {"memory_mib": mib, "options": [f"--cpu-shares={WEIGHTS[priority]}"]}
+        if self is Contender.THROTTLING and "latency_ms" in labels:
+            labels["raise_on"] = "throttling"
         labels = {f"piriscale.{name.replace('_', '-')}": value for name, value in labels.items()}
         is_sized = self.knows_peaks or self in (Contender.FIT, Contender.PARTITION)
         cpus = round(peak_cpus, 2) if is_sized else created_cpus * self.factor
@@ -121,7 +133,7 @@ class Contender(StrEnum):
 
     def job(self, mib: int, rest_cpus: float, *, probed: bool) -> dict[str, Any]:
         """The same for xz. `rest_cpus` is what limits that are sized for the peak leave."""
-        is_static = self.knows_peaks or self in (Contender.FIT, Contender.AMPLE)
+        is_static = self.knows_peaks or self in (Contender.FIT, Contender.AMPLE, Contender.FLOOR)
         if is_static or (self is Contender.WEIGHTS and not probed):
             return {"memory_mib": mib, "options": [f"--cpu-shares={LOWEST_WEIGHT}"]}
         if self.has_background:

@@ -24,8 +24,12 @@ def read_counters(box: Box, at_s: float) -> Counters:
     """Raises OSError when the container has ended."""
     quota, period = box.quota_and_period
     stat = dict(line.split() for line in box.value("cpu", "cpu.stat").splitlines())
-    weight = int(box.value("cpu", "cpu.shares" if CGROUP_V1 else "cpu.weight"))
-    return Counters(at_s, cpu_s(box), int(stat["nr_throttled"]), quota / period if quota > 0 else math.inf, weight)
+    limit_cpus = quota / period if quota > 0 else math.inf
+    return Counters(at_s, cpu_s(box), int(stat["nr_throttled"]), limit_cpus, weight(box))
+
+
+def weight(box: Box) -> int:
+    return int(box.value("cpu", "cpu.shares" if CGROUP_V1 else "cpu.weight"))
 
 
 def cpu_s(box: Box) -> float:

@@ -36,6 +36,12 @@ class Goal(NamedTuple):
 
 
 def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
+    if setup.scenario.startswith("ecu"):
+        goals = {
+            Contender.THRESHOLD: Goal(Contender.FLOOR, plus=2 if SCENARIOS[setup.scenario].unlimited_job else 1.5),
+            Contender.THROTTLING: Goal(Contender.PIRISCALE, plus=0.5),
+        }
+        return goals.get(contender) if what == SUMMED else None
     if setup.scenario.startswith(("duet", "ensemble")):
         above = 4 if setup.probed else 1.5 if contender is Contender.JOB else 0.5
         goals = {SUMMED: Goal(Contender.SIZED, plus=above), UP_WORST: Goal(Contender.OBSERVE, 2)}
@@ -81,7 +87,7 @@ def measures(run: Run) -> dict[Measure, float]:
             found[Measure(ALL_PEAKS, "s", service)] = first + sum(later)
     if any(run.peaks.values()) and (calm := [name for name, peaks in run.peaks.items() if not peaks]):
         found[Measure(NEIGHBOUR, "s")] = max(sum(run.late_s(name)) for name in calm)
-    found[Measure(SUMMED, "s")] = sum(sum(run.late_s(service)) for service in run.peaks)
+    found[Measure(SUMMED, "s")] = run.all_late_s()
     if run.setup.scenario == "crowd" and run.contender.preallocates:
         found[Measure("CPU limit before its first peak", "CPU", "eighth")] = run.slots["eighth"][0].limit_cpus
     found[Measure(XZ, "CPU")] = run.used_cpus("xz")

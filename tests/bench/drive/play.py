@@ -2,10 +2,11 @@
 
 import math
 import os
+import threading
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from statistics import fmean
 
 import psutil
@@ -24,20 +25,22 @@ from tests.bench.drive.contenders import (
     THRESHOLD_MS,
     Contender,
 )
-from tests.bench.drive.counters import Counters, memory_mib, read_counters
+from tests.bench.drive.counters import Counters, memory_mib, read_counters, weight
 from tests.bench.drive.load import SLOT_S, Users
 from tests.bench.drive.node import await_permit, await_preallocation
 from tests.bench.drive.node import node_under as node_under
+from tests.bench.drive.pipelines import SAMPLES, Frames, Oracle, start_pipeline
 from tests.bench.drive.results import Run, Setup, Slot
 from tests.bench.drive.scenarios import SCENARIOS, Load, Role, Scenario
-from tests.bench.drive.timeline import TOPICS, Messages
+from tests.bench.drive.timeline import PERMITS, TOPICS, Messages
 from tests.bench.relief.controllers import LOOKS_A_SECOND, Amount, Look, ThrottleRatio
 from tests.fixtures import programs
-from tests.fixtures.broker import free_port
+from tests.fixtures.broker import free_port, running_broker
 from tests.fixtures.plain import PlainClient
 from tests.fixtures.podman import Box
 
 PEAK_HEADROOM = 1.4
+KERNEL_EVERY_S = 0.02
 SETTLE_S = 3
 """The load is calm for two more seconds at least. By then xz has taken the free CPU, which is the hard case."""
 LEAK = """
@@ -77,8 +80,13 @@ def start_containers(
     *,
     probed: bool = True,
     seed: int = 1,
+    broker: int | None = None,
 ) -> list[Box]:
-    """Start a service on each port, and then xz. Unless they are `probed`, the services have only one label."""
+    """Start a service on each port, and then xz. Unless they are `probed`, the services have only one label.
+
+    A pipeline needs no port and no probe. It publishes to the port `broker`.
+    """
+    probed = probed or contender.has_threshold
     roles = dict(zip(ports, scenario.roles(seed), strict=False))
     shared = scenario.capacity_cpus - CREATED_CPUS * (scenario.leak + scenario.programs.count("proxied"))
     even = (shared - CREATED_CPUS) / len(ports)
@@ -90,15 +98,20 @@ def start_containers(
         return even if contender is Contender.FIT else min(PEAK_HEADROOM * role.peak_cpus, even)
 
     def start(name: str, role: Role) -> list[Box]:
-        program, sized, kb = role.program, fixed_cpus(role), _page_kb(role, page_kb)
+        program, sized = role.program, fixed_cpus(role)
         port, priority, mib = ports[name], role.priority or PRIORITIES[name], services.MEMORY_MIB[program]
         watched = {"latency_ms": THRESHOLD_MS, "probe": f":{port}/health"}
+        if program == "pipeline":
+            watched, priority = {"latency_ms": THRESHOLD_MS}, role.priority or DEFAULT_PRIORITY
         if program != "proxied":
             how = contender.container(priority, mib, sized, scenario.created_cpus, **watched)
             if not probed:
                 how = contender.container(role.priority or DEFAULT_PRIORITY, mib, sized, scenario.created_cpus)
                 how["labels"] = ONE_LABEL | ({"piriscale.priority": role.priority} if role.priority else {})
-            return [services.SERVERS[program](podman, name, port, page_kb=kb, **how)]
+            if program == "pipeline":
+                told = broker if probed or contender is Contender.FLOOR else None
+                return [start_pipeline(podman, name, scenario, role, seed=seed, broker=told, **how)]
+            return [services.SERVERS[program](podman, name, port, page_kb=page_kb, **how)]
         upstream, unlabelled = free_port(), contender.container(priority, mib, sized) | {"labels": {}}
         server = programs.nginx(podman, "server", upstream, page_kb=page_kb, **unlabelled)
         front = contender.container(priority, mib, depends_on="server", **watched)
@@ -107,11 +120,28 @@ def start_containers(
     with ThreadPoolExecutor() as pool:
         boxes = [box for started in pool.map(start, roles, roles.values()) for box in started]
     rest = contender.job(64 * CPUS, shared - sum(map(fixed_cpus, roles.values())), probed=probed)
-    return [*boxes, programs.xz(podman, "xz", threads=CPUS, **rest)]
+    return [*boxes, programs.xz(podman, "xz", threads=CPUS, **({} if scenario.unlimited_job else rest))]
 
 
-def _page_kb(role: Role, of_run: int) -> int:
-    return programs.page_kb_for(role.request_ms) if role.request_ms else of_run
+@contextmanager
+def _kernel_changes(boxes: list[Box], messages: Messages) -> Iterator[None]:
+    """Put each change of a CPU limit or a weight on the time line, whoever made it."""
+    ended = threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(KERNEL_EVERY_S):
+            for box in boxes:
+                quota, period = box.quota_and_period
+                limit = f"{quota / period:.3f}" if quota > 0 else "none"
+                messages.note(f"kernel {box.name}", f"limit {limit}, weight {weight(box)}")
+
+    with ThreadPoolExecutor() as pool:
+        watching = pool.submit(watch)
+        try:
+            yield
+        finally:
+            ended.set()
+        watching.result()
 
 
 def _sample(
@@ -139,12 +169,14 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
     loads = dict(zip(PRIORITIES, scenario.loads(seed, traces), strict=False))
     ports = {name: free_port() for name in loads}
     roles = dict(zip(loads, scenario.roles(seed), strict=False))
-    for role in roles.values():
-        _page_kb(role, page_kb)  # it is measured while nothing else runs
     with node_under(contender, **_capacity(scenario)) as (podman, up), ExitStack() as stack:
-        if up:
-            stack.enter_context(PlainClient("127.0.0.1", up.port, "timeline", messages.record, TOPICS))
-        boxes = start_containers(podman, scenario, contender, ports, page_kb, probed=setup.probed, seed=seed)
+        broker = stack.enter_context(running_broker()).port if contender is Contender.FLOOR else up and up.port
+        if broker:
+            topics = (*TOPICS, PERMITS, SAMPLES)
+            stack.enter_context(PlainClient("127.0.0.1", broker, "timeline", messages.record, topics))
+        boxes = start_containers(
+            podman, scenario, contender, ports, page_kb, probed=setup.probed, seed=seed, broker=broker
+        )
         if up:
             await_permit(contender, up)
         if contender.preallocates:
@@ -153,14 +185,20 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
         list(_sample(boxes, captains, time.monotonic() + (SETTLE_S if up or captains else 0), time.monotonic()))
         leak = programs.python(podman, "leak", LEAK, **contender.container(0, 64)) if scenario.leak else None
         samples, leaked_mib = [], memory_mib(leak) if leak else 0
+        if contender is Contender.FLOOR:
+            stack.enter_context(PlainClient("127.0.0.1", broker, "oracle", Oracle(boxes).hear, (SAMPLES,)))
+        if scenario.has_pipelines:
+            stack.enter_context(_kernel_changes(boxes, messages))
         began, spent, users, costs = time.monotonic(), _spent_s(up), {}, {}
         own, own_s = with_children(up.pid) if up else (), []
         for name, role in roles.items():
-            cost_s = (role.request_ms or setup.request_ms) / 1000
-            costs[name] = RequestCost(cost_s, "server" if role.program == "proxied" else name)
-            users[name] = services.users_of(
-                role.program, podman, ports[name], lambda at, name=name: loads[name](at) / costs[name].seconds
-            )
+            costs[name] = RequestCost(setup.request_ms / 1000, "server" if role.program == "proxied" else name)
+            if role.fps:
+                users[name] = Frames(podman, name, role.fps, began, setup.seconds)
+            else:
+                users[name] = services.users_of(
+                    role.program, podman, ports[name], lambda at, name=name: loads[name](at) / costs[name].seconds
+                )
             stack.enter_context(users[name])
         for sample in _sample(boxes, captains, began + setup.seconds, began):
             samples.append(sample)
@@ -185,7 +223,7 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
         up_cpus=up_s / setup.seconds,
         up_worst_cpus=_worst_second(own_s),
         leaked_mib=leaked_mib,
-        measured_request_ms=1000 * used_s[costs["first"].container] / max(answered, 1),
+        measured_request_ms=1000 * used_s[costs["first"].container] / answered if answered else 0,
         foreign_cpus=max(0, rest_s - sum(used_s.values())) / setup.seconds,
     )
 

@@ -10,7 +10,7 @@ from pydantic import BaseModel, ValidationError
 
 from tests.bench.drive.contenders import THRESHOLD_MS, Contender
 from tests.bench.drive.load import SLOT_S
-from tests.bench.drive.scenarios import Peaks
+from tests.bench.drive.scenarios import SCENARIOS, Peaks
 
 SETTLED_S = 2.0
 
@@ -41,6 +41,8 @@ class Setup(NamedTuple):
     """Each service has a priority, and a probe with a threshold. Otherwise it has only `piriscale.class`."""
 
     def __str__(self) -> str:
+        if SCENARIOS[self.scenario].has_pipelines:
+            return f"{self.scenario}, {self.seconds:g} s{', thresholds' * self.probed}"
         labels = "probes" if self.probed else "one label"
         return f"{self.scenario}, {self.request_ms} ms, {self.seconds:g} s, {labels}"
 
@@ -71,6 +73,9 @@ class Run(BaseModel):
             late[sum(start // SLOT_S <= number for start in starts)] += SLOT_S * slot.late
         return late
 
+    def all_late_s(self) -> float:
+        return sum(sum(self.late_s(service)) for service in self.peaks)
+
     def swings(self) -> int:
         """How often a service's limit changed although no load had changed for `SETTLED_S`."""
         edges = [edge for peaks in self.peaks.values() for peak in peaks for edge in peak]
@@ -89,11 +94,12 @@ class Run(BaseModel):
 
     def __str__(self) -> str:
         late = ", ".join(f"{name} {' + '.join(f'{s:g}' for s in self.late_s(name))}" for name in self.peaks)
+        request = f"; a request took {self.measured_request_ms:.1f} ms" if self.measured_request_ms else ""
         return (
-            f"{self.setup}, {self.contender}, seed {self.seed}: seconds late by peak: {late}; "
+            f"{self.setup}, {self.contender}, seed {self.seed}: {self.all_late_s():g} s late; by peak: {late}; "
             f"{self.scalings} scalings, {self.swings()} swings; CPU: xz {self.used_cpus('xz'):.2f}, "
             f"up {self.up_cpus:.3f} and {self.up_worst_cpus:.2f} at worst, "
-            f"foreign {self.foreign_cpus:.2f}; a request took {self.measured_request_ms:.1f} ms"
+            f"foreign {self.foreign_cpus:.2f}{request}"
         )
 
 

@@ -74,8 +74,8 @@ class Role(NamedTuple):
     peak_cpus: float
     priority: int | None = None
     """None: it has one label, or with a probe the priority of its place."""
-    request_ms: int | None = None
-    """None: that of the run."""
+    fps: int | None = None
+    """Only a pipeline has it."""
 
 
 def duet(*priorities: int, programs: Sequence[str] = ("nginx", "nginx")) -> Callable[[Random], list[Role]]:
@@ -91,8 +91,16 @@ def duet(*priorities: int, programs: Sequence[str] = ("nginx", "nginx")) -> Call
     return draw
 
 
+def ecu(chance: Random) -> list[Role]:
+    """One pipeline needs 0.7 CPU from about second 3 to 15, and the other 0.55 from about 7 to 18."""
+    return [
+        Role("pipeline", [(start + chance.uniform(-0.5, 0.5), end)], cpus, fps=fps)
+        for start, end, cpus, fps in ((3, 15, 0.7, 30), (7, 18, 0.55, 50))
+    ]
+
+
 def ensemble(chance: Random) -> list[Role]:
-    """Two to five services whose peaks overlap, and then fill 60 to 90 % of what the job's baseline leaves."""
+    """Two to five pipelines whose peaks overlap, and then fill 60 to 90 % of what the job's baseline leaves."""
     count, together = chance.randint(2, 5), chance.uniform(0.6, 0.9) * (CAPACITY_CPUS - CREATED_CPUS)
     needs = [math.inf]
     while max(needs) > ONE_THREAD_CPUS or sum(max(one, CREATED_CPUS) for one in needs) > together * 1.001:
@@ -101,11 +109,11 @@ def ensemble(chance: Random) -> list[Role]:
         count -= count * CREATED_CPUS * 1.05 > together  # so many baselines alone would exceed the needs
     return [
         Role(
-            "nginx",
+            "pipeline",
             [(chance.uniform(2, 8), chance.uniform(14, 19))],
             round(need, 3),
             chance.choice((25, 50, 50, 100)),
-            chance.randint(2, 30),
+            chance.randint(25, 100),
         )
         for need in needs
     ]
@@ -128,6 +136,14 @@ class Scenario:
     """Draws services that differ, in place of `programs`, `peak_cpus` and `peaks`."""
     capacity_cpus: float = CAPACITY_CPUS
     """What the limits may add up to."""
+    samples_a_second: int = 1
+    """Of a pipeline."""
+    unlimited_job: bool = False
+    """xz has no label, no limits, and the default weight."""
+
+    @property
+    def has_pipelines(self) -> bool:
+        return self.roles(1)[0].program == "pipeline"
 
     def roles(self, seed: int) -> list[Role]:
         """The services of one run."""
@@ -157,12 +173,19 @@ def _drawn(cast: Callable[[Random], list[Role]], seconds: float = 25, **fields: 
     return Scenario((), seconds, 0, None, request_ms=8, cast=cast, **fields)
 
 
+def _pipelines(cast: Callable[[Random], list[Role]], **fields: float) -> Scenario:
+    return _drawn(cast, 20, calm_cpus=0.04, **fields)
+
+
 SCENARIOS = {
+    "ecu": _pipelines(ecu),
+    "ecu-fast": _pipelines(ecu, samples_a_second=5),
+    "ecu-unlimited": _pipelines(ecu, unlimited_job=True),
     "duet": _drawn(duet(100, 50)),
     "duet-reversed": _drawn(duet(50, 100)),
     "duet-equal": _drawn(duet(50, 50)),
     "duet-programs": _drawn(duet(50, 50, programs=("postgres", "ffmpeg"))),
-    "ensemble": _drawn(ensemble, 20),
+    "ensemble": _pipelines(ensemble),
     "clash": _drawn(duet(50, 100), capacity_cpus=1.2),
     "clash-equal": _drawn(duet(50, 50), capacity_cpus=1.2),
     "again": Scenario(("nginx", "nginx"), 54, 0.5, peaks_together),

@@ -110,4 +110,12 @@ SERVERS = {
     "postgres": postgres,
     "ffmpeg": ffmpeg,
 }
-MEMORY_MIB = {"nginx": 64, "proxied": 64, "uvicorn": 128, "node": 512, "postgres": 256, "ffmpeg": 256}
+MEMORY_MIB = {
+    "nginx": 64,
+    "proxied": 64,
+    "uvicorn": 128,
+    "node": 512,
+    "postgres": 256,
+    "ffmpeg": 256,
+    "pipeline": 64,
+}

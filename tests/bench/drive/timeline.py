@@ -3,7 +3,9 @@
 import json
 import time
 from collections import Counter
+from collections.abc import Sequence
 
+from tests.bench.drive.contenders import THRESHOLD_MS
 from tests.bench.drive.load import SLOT_S
 from tests.bench.drive.results import Run, Slot
 from tests.system.foreign import read
@@ -17,9 +19,10 @@ TOPICS = (
     "scaling/demand/#",
     "node/+/instant",
 )
+PERMITS = "node/+/permit/#"
 _FIELDS = {
     "node/instant": ("before", "after", "for_workload", "used_memory", "growth_mib_s", "throttled_ms"),
-    "perf/degraded": (),
+    "perf/degraded": ("indicators", "strain"),
     "perf/recovered": ("reason", "message"),
     "perf/effect": ("helped", "verdict", "message"),
     "scaling/action": ("target", "cause"),
@@ -46,11 +49,20 @@ class Messages:
 
     def __init__(self) -> None:
         self._heard: list[tuple[float, str, bytes]] = []
+        self._notes: list[tuple[float, str]] = []
+        self._noted: dict[str, str] = {}
 
     def record(self, topic: str, payload: bytes, _retained: bool) -> None:
         if payload:
-            kind = "node/instant" if topic.startswith("node/") else "/".join(topic.split("/")[:2])
+            first, *rest = topic.split("/")
+            kind = "/".join((first, *(rest[1:] if first in ("node", "metrics") else rest[:1])))
             self._heard.append((time.monotonic(), kind, payload))
+
+    def note(self, subject: str, state: str) -> None:
+        """Put a state on the time line, unless it is the same as before."""
+        if self._noted.get(subject) != state:
+            self._noted[subject] = state
+            self._notes.append((time.monotonic(), f"{subject} {state}"))
 
     def scalings(self, began: float, ended: float) -> int:
         return self.scalings_by_workload(began, ended).total()
@@ -75,15 +87,32 @@ class Messages:
         return [read(body) for at, topic, body in self._heard if topic == kind and began <= at < ended]
 
     def events(self, began: float) -> list[tuple[float, str]]:
-        events = []
+        events, permits = list(self._notes), {}
         for at, topic, payload in self._heard:
             body = read(payload)
-            if topic != "scaling/status" or "outcome" in body:
-                told = json.dumps({key: body[key] for key in _FIELDS[topic] if key in body}, ensure_ascii=False)
-                events.append(
-                    (round(at - began, 3), f"{topic} {body['workload_id']} {told[1:-1]}".replace('"', ""))
-                )
-        return events
+            if topic.startswith("metrics/"):
+                if body["latency_ms"] > THRESHOLD_MS:
+                    events.append((at, f"late sample {topic.rpartition('/')[2]} {body['latency_ms']} ms"))
+            elif topic.startswith("node/permit"):
+                if permits.get(topic) != (told := _cpu_permit(body)):
+                    permits[topic] = told
+                    events.append((at, f"{topic} {told}"))
+            elif topic != "scaling/status" or "outcome" in body:
+                events.append((at, f"{topic} {body['workload_id']} {_told(body, _FIELDS[topic])}"))
+        return sorted((round(at - began, 3), text) for at, text in events)
+
+
+def _told(body: dict, keys: Sequence[str]) -> str:
+    return json.dumps({key: body[key] for key in keys if key in body}, ensure_ascii=False)[1:-1].replace('"', "")
+
+
+def _cpu_permit(body: dict) -> str:
+    """What a permit, or the agent's answer to it, says about CPU."""
+    bounds = (
+        f"{one['workload_id']} [{_told(one | one['most'], ('cpu_limit', 'least_cpu', 'cpu'))}]"
+        for one in body.get("workloads", ())
+    )
+    return " ".join((*bounds, _told(body, ("owed", "unwatched", "problem"))))
 
 
 def render(run: Run) -> str:
@@ -91,7 +120,7 @@ def render(run: Run) -> str:
     for number, slots in enumerate(zip(*run.slots.values(), strict=True)):
         lines.append((number * SLOT_S, " ".join(map(_cell, run.slots, slots))))
     lines.sort(key=lambda line: line[0])
-    return "\n".join([f"# {run}", _LEGEND, *(f"{at:6.2f} {text}" for at, text in lines)])
+    return "\n".join([f"# {run}", _LEGEND, *(f"{at:7.3f} {text}" for at, text in lines)])
 
 
 def _cell(name: str, slot: Slot) -> str:
