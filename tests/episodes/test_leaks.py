@@ -1,4 +1,4 @@
-"""A leak is named with its true rate and a forecast, and nobody advises feeding it. On a simulated clock."""
+"""A leak is named with its true rate and a forecast, and that guess takes nothing away. On a simulated clock."""
 
 import math
 import re
@@ -84,15 +84,48 @@ def test_a_leak_that_begins_late_has_its_own_rate(car):
     assert leak_of(car).mib_per_s == pytest.approx(4, rel=0.1)
 
 
-def test_recommend_names_a_killed_leak_and_keeps_its_limit_also_after_the_warning_has_ended(car):
+def test_recommend_names_a_killed_leak_also_after_the_warning_has_ended(car):
     play(car, 62, app=lambda s: 10 + 4 * s)
     kill(car)
     for seconds in (1, 700):
         play(car, seconds, 4)
         advice = car.retained[f"scaling/recommendation/{NODE}/app"]
-        assert advice.recommended.memory_limit == 64
+        assert advice.recommended.memory_limit == 512
         assert "likely a memory leak" in advice.message
     assert leak_of(car) is None
+
+
+def advice_for(car):
+    return car.retained[f"scaling/recommendation/{NODE}/app"]
+
+
+@pytest.mark.parametrize("seconds", [14, 40])
+def test_the_advice_covers_what_a_service_has_loaded_and_holds(car, seconds):
+    play(car, seconds + 10, app=lambda s: min(215, 10 + 205 * s / seconds))
+    assert advice_for(car).recommended.memory_limit == 280
+
+
+def test_the_advice_is_above_a_created_limit_that_killed_it_before_it_could_level_off():
+    with closing(SmallNode()) as car:
+        car.serve("app", observe="true")
+        play(car, 42, app=lambda s: 10 + 90 * s / 70)
+        kill(car)
+        assert advice_for(car).recommended.memory_limit == 128
+
+
+def test_a_leak_that_has_paused_is_still_reported_after_a_restart(tmp_path):
+    with closing(SmallNode(journal=tmp_path / "journal")) as car:
+        car.serve("app")
+        play(car, 80, app=lambda s: min(220, 10 + 4 * s))
+        before = leak_of(car)
+        retained, car.retained = car.retained, {}
+        car.restart_policy_manager(away_s=5)
+        manager = car.components[2]
+        car._carry(manager, manager.tick(car.now))  # before the broker has delivered anything
+        for message in retained.values():
+            car.publish(message)
+        car.wait(30)
+        assert before and leak_of(car) == before
 
 
 def test_a_leak_of_10_mib_an_hour_is_forecast_beside_a_cache_that_warms_up_and_stays():

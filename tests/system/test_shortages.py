@@ -246,7 +246,7 @@ def test_a_go_service_at_its_soft_limit_is_told_that_its_collector_may_be_the_ca
     assert "collector" in printed(system, "GOMEMLIMIT", "recommend", name)
 
 
-def test_a_leak_is_forecast_and_after_its_kill_nobody_advises_feeding_it(system, podman):
+def test_a_leak_is_forecast_and_named_after_its_kill(system, podman):
     box = programs.python(podman, "leak", LEAKS, memory_mib=64, labels=SERVICE)
     assert re.search(
         r"grew by (9[.0-9]*|10) MiB/s", printed(system, "will reach its maximum of 256 MiB", "status")
@@ -256,7 +256,7 @@ def test_a_leak_is_forecast_and_after_its_kill_nobody_advises_feeding_it(system,
     print(*answer["text"], sep="\n")
     assert "cause: likely a memory leak" in answer["text"] and "memory-max" not in str(answer)
     printed(system, "likely a memory leak", "recommend", "leak")
-    assert "--memory=64m" in printed(system, "--memory", "recommend", "leak", "--format", "podman")
+    assert "--memory=512m" in printed(system, "--memory", "recommend", "leak", "--format", "podman")
 
 
 def test_a_short_ramp_that_is_killed_at_its_maximum_is_not_called_a_leak(system, podman):

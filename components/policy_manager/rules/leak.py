@@ -37,7 +37,10 @@ NEWS_SHARE: Final = 0.05
 def judge(facts: Facts) -> Record:
     """The record with the workload's likely leak, or without one."""
     record = facts.record
-    growth = _growth(facts, record.growth) if MEMORY_LIMIT in facts.limits else None
+    if MEMORY_LIMIT in facts.limits:
+        growth = _growth(facts, record.growth)
+    else:  # after a restart of PolicyManager, the limits are not known yet
+        growth = record.growth and _after_its_end(facts, record.growth)
     return record if growth == record.growth else replace(record, growth=growth)
 
 

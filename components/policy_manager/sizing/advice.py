@@ -94,9 +94,6 @@ def _memory_advice(record: Profile) -> tuple[int, str]:
     """MiB, and why; 0: no limit is advised."""
     usage, own = record.usage, record.baseline.memory_limit
     memory, why = _memory(record)
-    if own and memory > own and _leaks(record):  # its maximum follows its limit, so that stays too
-        kills = _kills(usage)
-        return own, f"likely a memory leak{f', with {kills}' if kills else ''}: mend it, and keep its memory limit"
     if usage.highest("foreign_kills") or usage.highest("cache_unseen") or _shm_was_full(record):
         memory = max(memory, own or 0)  # something other than its need has bounded its usage
     if memory and record.heap is not None and memory < (own or math.inf):
@@ -106,10 +103,6 @@ def _memory_advice(record: Profile) -> tuple[int, str]:
     if 0 < memory < reserved:
         return reserved, f"{why}; Podman accepts no limit below its --memory-reservation"
     return memory, why
-
-
-def _leaks(record: Profile) -> bool:
-    return record.leaks or bool(record.usage.highest("leak_killed"))
 
 
 def _with_heap(memory: int, own: int | None, heap: Heap) -> tuple[int, str]:
@@ -132,11 +125,11 @@ def _with_heap(memory: int, own: int | None, heap: Heap) -> tuple[int, str]:
 
 def _doubts(record: Profile) -> Iterator[str]:
     """What was not seen, so that the limits may be too low."""
-    if record.leak_mib:
+    if record.leaks or record.usage.highest("leak_killed"):
+        yield "likely a memory leak: if it is one, no limit is safe"
+    elif record.leak_mib:
         time = f"{record.leak_s} s" if record.leak_s < 120 else f"{record.leak_s // 60} min"
         yield f"it may leak: it grew steadily by {MEMORY.words(record.leak_mib)} in {time}, so no limit is safe"
-    elif _leaks(record):
-        yield "it may leak, so no limit is safe"
     if record.cache_grows:
         yield "its peak was not seen: its working set still grows"
     if record.usage.highest("foreign_kills"):
