@@ -78,6 +78,7 @@ missing_tools() {
     has collectd || echo collectd-core libmosquitto1 libcurl3-gnutls
     has crun || echo crun
     has gcc || echo gcc libc6-dev
+    has gunicorn || echo gunicorn
     has ip || echo iproute2
     has_mosquitto_headers || echo libmosquitto-dev
     has nginx || echo nginx-light

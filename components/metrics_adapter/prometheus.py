@@ -10,7 +10,8 @@ from typing import Final
 
 from components.common.component import Instant
 from components.metrics_adapter.histogram import Observations, quantile
-from components.metrics_adapter.scrape import SERIES_MAX, Labels, Series
+from components.metrics_adapter.processes import Processes, Seen
+from components.metrics_adapter.scrape import SERIES_MAX, Labels, Series, start_time
 from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped, choose_metric, select
 from components.metrics_adapter.source import (
     LATENCY,
@@ -27,6 +28,10 @@ from components.metrics_adapter.source import (
 
 GAP_INTERVALS: Final = 10
 """After a gap of this many intervals the last scrape is too old to compare with."""
+PER_PROCESS: Final = (
+    "per-process counters: each scrape reaches one of several processes, so it misses the others' requests; let "
+    "the server add them up (in Python, with PROMETHEUS_MULTIPROC_DIR), or use a probe"
+)
 _STATISTICS: Final = {"gauge": "value", "counter": "rate", "ratio": "ratio", "summary": "mean"}
 
 
@@ -36,7 +41,7 @@ class Prometheus(Polled):
     def __init__(self, spec: Spec) -> None:
         super().__init__(spec)
         self._name = self.settings.metric
-        self._before: tuple[float, Scraped] | None = None
+        self._processes = Processes()
         if self._name:
             self.name_after(self._name, unit_in(self._name))
 
@@ -44,7 +49,8 @@ class Prometheus(Polled):
         """Pick the wanted series out of an answer."""
         name, is_guess = (self._name, False) if self._name else choose_metric(body, self.spec, self.reads)
         as_latency = published_as(self.spec, name, unit_in(name)) == LATENCY
-        return select(body, name, self.settings, as_latency=as_latency)._replace(is_guess=is_guess)
+        found = select(body, name, self.settings, as_latency=as_latency)
+        return found._replace(is_guess=is_guess, started=start_time(body))
 
     def keeps_its_name(self, name: str) -> bool:
         """A well-known metric that was chosen for a label is nothing but the latency."""
@@ -53,19 +59,20 @@ class Prometheus(Polled):
     def read(self, parsed: Scraped, now: Instant) -> Reading | None:
         """The value of a gauge, or of the time since the last scrape. No requests is no sample."""
         if parsed.name != self.reads:
-            self._before = None
+            self._processes = Processes()
         if not parsed.is_guess:
             self._name = self._name or parsed.name
         self.name_after(parsed.name, None if parsed.kind == "counter" else parsed.unit)
         self.statistic = _STATISTICS.get(parsed.kind, f"p{100 * self.settings.quantile:g}")
         doubt = self._check_duration(parsed) if self.metric == LATENCY else None
-        before, self._before = self._before, (now.monotonic, parsed)
         value = None
         if parsed.kind == "gauge":
             known = [value for value in parsed.values.values() if not math.isnan(value)]
             value = self.worst(known) if known else None
-        elif before and 0 < (span_s := now.monotonic - before[0]) <= GAP_INTERVALS * self.settings.interval_s:
-            value = self._since(before[1], parsed, span_s)
+        elif before := self._processes.earlier(Seen(now.monotonic, parsed)):
+            value = self._since(before.scraped, parsed, now.monotonic - before.at)
+        if self._processes.are_several:
+            self.add_note(PER_PROCESS)
         if value is None:
             self.note = self.note or ("nothing new since the last scrape" if parsed.values else "no series yet")
         if parsed.is_guess:
@@ -89,6 +96,8 @@ class Prometheus(Polled):
         return f"read as ms, which is a guess: {ask}"
 
     def _since(self, before: Scraped, after: Scraped, span_s: float) -> float | None:
+        if not 0 < span_s <= GAP_INTERVALS * self.settings.interval_s:
+            return None
         pairs = ((before.values, after.values), (before.counts, after.counts), (before.buckets, after.buckets))
         values, counts, buckets = (_increase(*pair, from_zero=after.kind in DISTRIBUTIONS) for pair in pairs)
         if values is None or counts is None or buckets is None:
@@ -96,6 +105,8 @@ class Prometheus(Polled):
             return None
         total, count = sum(values.values()), sum(counts.values())
         if after.kind == "counter":
+            if self._processes.are_several:  # the rate of one process is not the application's
+                return None
             # A pipeline without frames has stalled. A service without requests is only idle.
             return total / span_s if values and (total or self.metric != THROUGHPUT) else None
         if buckets:

@@ -25,6 +25,7 @@ _QUOTED: Final = re.compile(r'\n\{ *+"([^"\\\n]++)" *+(?:, *+|(?=\}))')
 """A UTF-8 name stands inside the braces. It is moved before them, where all other names are."""
 _REST: Final = r'[ \t]*+(\{(?:[^"}\n]++|"(?:[^"\\\n]++|\\.)*+")*+\})?[ \t]*+(\S*+)'
 """The labels and the value, which follow a name. A time stamp or an exemplar may follow them."""
+_START_TIME: Final = re.compile(rb"\nprocess_start_time_seconds(?:\{[^}\n]*+\})? ++(\S{1,40})")
 _PARTS: Final = ("_bucket", "_sum", "_count")
 
 Labels = tuple[tuple[str, str], ...]
@@ -98,6 +99,12 @@ def lines_about(body: bytes, names: Iterable[str]) -> bytes:
     first = min(body.find(stem) for stem in stems)
     end = body.find(b"\n", max(body.rfind(stem) for stem in stems))
     return body if first < 0 else body[body.rfind(b"\n", 0, first) + 1 : end if end >= 0 else None]
+
+
+def start_time(body: bytes) -> bytes | None:
+    """When the process that answered was started, as it writes that; None: it does not say."""
+    found = _START_TIME.search(body)
+    return found[1] if found else None
 
 
 def _written(name: str) -> str:

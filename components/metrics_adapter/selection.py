@@ -40,6 +40,8 @@ class Scraped(NamedTuple):
     """The labels by which series were left out."""
     note: str | None = None
     is_guess: bool = False
+    started: bytes | None = None
+    """The start time of the process that answered."""
 
 
 def choose_metric(body: bytes, spec: Spec, earlier_guess: str | None = None) -> tuple[str, bool]:

@@ -60,6 +60,14 @@ def chunks(wrong_in, body):
     return case(wrong_in, f"{SCRAPED} metric=a_ms", "", server={"pages": pages}, faulty=False, latency_ms=4)
 
 
+def scraped(wrong_in, *counts, **right):
+    """The scrapes of a summary find so many requests of 900 ms."""
+    texts = (f"# TYPE a_ms summary\na_ms_sum {900 * count}\na_ms_count {count}\n" for count in counts)
+    pages = {"/metrics": [page(200, 0, f"Content-Length: {len(text)}", (0, text)) for text in texts]}
+    server = {"pages": pages}
+    return case(wrong_in, f"{SCRAPED} metric=a_ms", "", server=server, seconds=len(counts), faulty=False, **right)
+
+
 def beside_probe(wrong_in, name, value, latency_ms):
     """A duration that is far above the threshold, beside a probe of 10 ms."""
     return case(
@@ -211,6 +219,8 @@ CASES = {
         server={"tls": True, "starved": True},
         latency_ms=5000,
     ),
+    "workers with their own counters": scraped("0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0", 0, 1, 0, 1, 0, 1),
+    "a restart": scraped("", 7, 7, 0, 1, latency_ms=900),
     "chunk sizes with a bare LF": chunks("0.5.0", "7\na_ms 4\n\r\n0\n\n"),
     "chunk sizes with spaces": chunks("0.5.0", "   7  \r\na_ms 4\n\r\n   0\r\n\r\n"),
 }

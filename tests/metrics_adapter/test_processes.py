@@ -1,0 +1,151 @@
+"""Workers with their own counters answer in turns. No request may count twice, and a restart stays a restart."""
+
+import os
+import shutil
+import subprocess
+import sys
+import urllib.request
+from random import Random
+
+import pytest
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Summary, generate_latest
+
+from components.metrics_adapter.processes import REMEMBERED_SCRAPES
+from tests.fixtures.broker import free_port
+from tests.metrics_adapter.driver import URL, AdapterDriver
+from tests.requirements import require
+
+NOTE = "per-process counters"
+each_kind = pytest.mark.parametrize("kind", [Histogram, Summary])
+with_and_without_start_time = pytest.mark.parametrize("tells_start", [True, False])
+
+
+class Worker:
+    def __init__(self, started, kind=Histogram):
+        self.registry = CollectorRegistry()
+        self.took = kind("request_seconds", "", ["route"], registry=self.registry)
+        self.served = Counter("requests", "", registry=self.registry)
+        if started:
+            Gauge("process_start_time_seconds", "", registry=self.registry).set(started)
+
+    def serve(self, *seconds):
+        for one in seconds:
+            self.took.labels("/").observe(one)
+            self.served.inc()
+        return self
+
+    @property
+    def text(self):
+        return generate_latest(self.registry).decode()
+
+
+def three(tells_start, kind=Histogram):
+    return [Worker(tells_start and 100 + number, kind) for number in range(3)]
+
+
+def latencies(adapter, text):
+    return [round(sample["latency_ms"]) for sample in adapter.poll(text)]
+
+
+@each_kind
+@with_and_without_start_time
+@pytest.mark.parametrize("seed", range(4))
+def test_one_slow_request_of_an_idle_server_counts_once_at_most(kind, tells_start, seed):
+    chance, workers = Random(seed), three(tells_start, kind)
+    adapter = AdapterDriver(prometheus=URL, metric="request_seconds")
+    workers[1].serve(0.9)
+    assert [ms for _ in range(40) for ms in latencies(adapter, chance.choice(workers).text)] in ([], [900])
+    assert NOTE in adapter.status.note
+    assert adapter.status.error is None
+
+
+@with_and_without_start_time
+@pytest.mark.parametrize("seed", range(4))
+def test_under_load_an_old_slow_request_stays_old_and_new_ones_are_seen(tells_start, seed):
+    chance, workers = Random(seed), three(tells_start)
+    adapter = AdapterDriver(prometheus=URL, metric="request_seconds")
+
+    def seconds_of(count, took):
+        found = []
+        for _ in range(count):
+            for _ in range(6):
+                chance.choice(workers).serve(took * chance.uniform(0.9, 1.1))
+            found += latencies(adapter, chance.choice(workers).text)
+        return found
+
+    workers[1].serve(0.9)
+    fast = seconds_of(60, 0.02)
+    assert len(fast) > 30 and sum(ms > 100 for ms in fast) <= 1
+    assert sum(ms > 100 for ms in seconds_of(10, 0.6)) >= 5
+
+
+@with_and_without_start_time
+def test_a_rate_has_no_samples_until_one_process_answers_again(tells_start):
+    first, second, _ = three(tells_start)
+    adapter = AdapterDriver(prometheus=URL, metric="requests_total", as_="throughput")
+    first.serve(*[0.01] * 50)
+    polls = [adapter.poll(one.serve(0.01).text) for one in (first, second) * 6]
+    assert not any(polls[3:]) and NOTE in adapter.status.note
+    polls = [adapter.poll(first.serve(0.01).text) for _ in range(REMEMBERED_SCRAPES + 2)]
+    assert (polls[-1], adapter.status.note) == ([{"throughput": 1}], None)
+
+
+@pytest.mark.parametrize(("tells_start", "lives"), [(True, (2, 3, 4, 4, 2)), (False, (2, 15, 30, 4))])
+def test_a_process_that_restarts_again_and_again_loses_only_the_sample_of_each_restart(tells_start, lives):
+    chance = Random(1)
+    latency = AdapterDriver(prometheus=URL, metric="request_seconds")
+    rate = AdapterDriver(prometheus=URL, metric="requests_total", as_="throughput")
+    for number, scrapes in enumerate(lives):
+        worker = Worker(tells_start and 100 + number)
+        for scrape in range(scrapes):
+            text = worker.serve(chance.uniform(0.8996, 0.9004)).text
+            expected = ([900], [{"throughput": 1}]) if scrape else ([], [])
+            assert (latencies(latency, text), rate.poll(text)) == expected
+            if number:
+                assert latency.status.note == rate.status.note == (None if scrape else "its counters restarted")
+
+
+def test_a_start_time_that_wavers_is_no_sign_of_several_processes():
+    adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    polls = [adapter.poll(f"frames_total {30 * at}\nprocess_start_time_seconds {at % 2}\n") for at in range(6)]
+    assert polls[1:] == [[{"fps": 30}]] * 5
+
+
+APPLICATION = """
+import os, time, prometheus_client
+took = prometheus_client.Histogram("http_request_duration_seconds", "")
+def app(request, answer):
+    if request["PATH_INFO"] == "/slow":
+        took.observe(0.9)
+    answer("200 OK", [("Worker", str(os.getpid()))])
+    return [prometheus_client.generate_latest()]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--preload",)])
+def test_gunicorn_with_three_workers(tmp_path, options):
+    require(shutil.which("gunicorn") is not None, "gunicorn (apt-get install gunicorn)")
+    (tmp_path / "slow.py").write_text(APPLICATION)
+    address, adapter = f"127.0.0.1:{free_port()}", AdapterDriver(prometheus=URL)
+    command = ["gunicorn", "--workers=3", f"--bind={address}", f"--chdir={tmp_path}", *options, "slow:app"]
+    packages = {"PYTHONPATH": os.pathsep.join(path for path in sys.path if path.endswith("site-packages"))}
+
+    def get(path):
+        with urllib.request.urlopen(f"http://{address}{path}", timeout=60) as answer:
+            return answer.headers["Worker"], answer.read().decode()
+
+    with subprocess.Popen(command, env=os.environ | packages, stderr=subprocess.PIPE, text=True) as server:
+        try:
+            assert any("Listening at" in line for line in server.stderr)
+            (slow, _), samples, returns, last = get("/slow"), [], 0, None
+            for _ in range(20_000):
+                worker, text = get("/metrics")
+                samples += latencies(adapter, text)
+                returns, last = returns + (worker == slow != last), worker
+                if returns == 5:
+                    break
+        finally:
+            server.terminate()
+    assert returns == 5 and samples in ([], [900])
+    assert NOTE in adapter.status.note
