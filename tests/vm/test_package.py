@@ -129,6 +129,7 @@ def test_it_installs_with_packages_of_debian_alone_and_starts_nothing(machine: M
     do(machine, f"cd {CHECKOUT}; yes | {install}")
     assert do(machine, "piriscale --version") == f"piriscale {__version__}\n"
     assert set(of_units(machine, "ActiveState")) == {"inactive"}
+    assert "\nbrake = true" in do(machine, f"cat {CONFIGURATION}")
 
 
 @pytest.mark.parametrize("user", ["root", USER])
@@ -221,7 +222,9 @@ def test_a_service_is_exposed_as_little_as_its_work_allows(machine: Machine, uni
 
 
 def test_an_upgrade_keeps_what_is_desired_and_runs_the_new_version(machine: Machine) -> None:
+    configuration = do(machine, f"cat {CONFIGURATION}")
     do(machine, f"apt-get -q -y install {CHECKOUT}/piriscale_{__version__}.1_all.deb")
+    assert do(machine, f"cat {CONFIGURATION}") == configuration
     until_confirmed(machine)
     assert {each["version"] for each in status(machine)["components"]} == {f"{__version__}.1"}
 
