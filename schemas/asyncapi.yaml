@@ -5371,6 +5371,13 @@ components:
           description: 'absent: not measured'
           allOf:
           - $ref: '#/components/schemas/HostMemory'
+        ended_with_full_shm:
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          maxItems: 8
+          type: array
+          description: the newest workloads whose last ended run was seen to leave its /dev/shm full
       type: object
       required:
       - boot_id
@@ -6254,6 +6261,9 @@ components:
           minimum: 0
           type: integer
           description: how many further ones `blocked` has no room for
+        brake:
+          type: boolean
+          description: 'whether its memory brake is switched on; absent: its containers can have none'
       type: object
       required:
       - boot_id

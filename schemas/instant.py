@@ -156,6 +156,9 @@ class PermitStatus(LongMessage):
         None, max_length=REFUSALS_MAX, description="the limits that it could not raise at all; absent: none"
     )
     more_blocked: Count | None = Field(None, description="how many further ones `blocked` has no room for")
+    brake: bool | None = Field(
+        None, description="whether its memory brake is switched on; absent: its containers can have none"
+    )
 
 
 class InstantChange(Message):

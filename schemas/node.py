@@ -15,6 +15,8 @@ from schemas.resources import Attempt, Fence
 CGROUP_PATH_MAX: Final = 1024
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 """Pullpiri's label with the name of the model that a container belongs to."""
+FULL_SHM_MAX: Final = 8
+"""The most workloads that a snapshot names for a full /dev/shm."""
 STATED_MAX: Final = 128
 Stated = Annotated[str, Field(max_length=STATED_MAX)]
 """A limit in its owner's words."""
@@ -262,6 +264,9 @@ class NodeSnapshot(LongMessage):
     left_out: Count | None = Field(None, description="how many containers did not fit; watched ones come first")
     containers: tuple[ContainerReport, ...] = ()
     host_memory: HostMemory | None = Field(None, description="absent: not measured")
+    ended_with_full_shm: Annotated[tuple[Name, ...], Field(max_length=FULL_SHM_MAX)] | None = Field(
+        None, description="the newest workloads whose last ended run was seen to leave its /dev/shm full"
+    )
 
 
 class Capability(Frozen):

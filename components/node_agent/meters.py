@@ -26,6 +26,8 @@ HUGE_PAGE_BYTES: Final = mmap.PAGESIZE**2 // 8
 """What one page of 8-byte page table entries maps: 2 MiB with pages of 4 KiB."""
 READ_BACK_MARGIN: Final = 2
 """One read of a page can take two refaults, because the limit also drops what was read ahead."""
+BRAKE_SLEEP_S: Final = 2.0
+"""The longest time for which the kernel lets a task sleep after it has run into the brake."""
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
 _OF_CPU: Final = ("cpu_throttled_percent", "cpu_pressure_percent")
 _OF_MEMORY: Final = ("memory_pressure_percent", "memory_limit_hits", "memory_refaults")
@@ -197,6 +199,8 @@ class _Last:
     rates: Strain
     """The rates of the last reported strain that were measured entirely under `limits`."""
     limits: Limits
+    held_until: float
+    """Until then, a task may sleep at the brake."""
 
 
 class StrainMeter:
@@ -216,22 +220,29 @@ class StrainMeter:
 
         Signs that may be from an earlier limit are never repeated, because they would raise the new limit again.
         Signs of a memory shortage are left out even the first time, because a single one can cause a raise.
+
+        The kernel counts a hold by the brake as memory pressure. So pressure that a hold may have caused is left
+        out, unless the container has reached its limit too.
         """
         last = self._last.get(container.id)
-        before = last.limits if last else limits
+        before, held_until = last.limits if last else limits, -math.inf
         if last is not None and last.pid == container.pid:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
             too_soon = span_s < SHORTEST_SPAN_S or (span_s < TWO_PERIODS_S and not counts)
             if too_soon:
                 return _without(last.rates, _outdated(before, limits))
             strain = _since(counters, last.counters, span_s * 1_000_000)
+            has_tripped = _risen(counters.brake_trips, last.counters.brake_trips)
+            held_until = at + BRAKE_SLEEP_S if has_tripped else last.held_until
+            if held_until > last.at and not _risen(counters.memory_limit_hits, last.counters.memory_limit_hits):
+                strain = _without(strain, ("memory_pressure_percent",))
         elif last is not None or (container.started_at and epoch_ms - container.started_at <= YOUNG_MS):
             before = container.starts_with or limits
             strain = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED))
         else:
             strain = Strain()
         rates = _without(strain, _COUNTS + _outdated(before, limits))
-        self._last[container.id] = _Last(container.pid, at, counters, rates, limits)
+        self._last[container.id] = _Last(container.pid, at, counters, rates, limits, held_until)
         return strain if before.memory_limit == limits.memory_limit else _without(strain, _OF_MEMORY)
 
     def keep_only(self, container_ids: set[str]) -> None:

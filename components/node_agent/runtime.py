@@ -126,6 +126,8 @@ class Counters:
     """Memory with all page cache, as a share of the limit."""
     io_pressure_us: int | None = None
     """Time in which some of its tasks waited for a disk. It is read once the memory limit has been reached."""
+    brake_trips: int | None = None
+    """How often it has run into the watcher's brake. Those are no `memory_limit_hits`."""
 
 
 NOT_COUNTED: Final = Counters()
@@ -413,6 +415,10 @@ class ContainerRuntime(Protocol):
     def thread_names(self, container: Container) -> frozenset[str]:
         """The names of the first threads of the container's processes; empty: they cannot be seen."""
         return frozenset()
+
+    def ended_with_full_shm(self) -> tuple[str, ...]:
+        """The workloads whose last ended run left its /dev/shm full. Does not block."""
+        return ()
 
     def note_step(self, container_id: str, step: MemoryStep) -> None:
         """Learn of a limit that a kill may end before it is read. Does not block."""

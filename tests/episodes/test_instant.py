@@ -188,6 +188,31 @@ def test_why_says_what_kept_an_instant_raise_from_preventing_a_kill(
     assert ("instant last raised instantly" in text) == (limit > 64)
 
 
+@pytest.mark.parametrize(
+    ("brake", "age_s", "memory", "advice"),
+    [
+        (False, 12, 1024, ["brake = true", "piriscale.preallocate"]),
+        (False, 3, 1024, ["the first 10 s", "piriscale.preallocate"]),
+        (True, 3, 1024, ["the first 10 s", "piriscale.preallocate"]),
+        (True, 0, 1024, ["the first 10 s", "--memory=128m"]),
+        (True, 12, 1024, ["piriscale.preallocate"]),
+        (None, 12, 1024, ["piriscale.preallocate"]),
+        (False, 12, 128, []),
+    ],
+    ids=["off", "off and young", "on and young", "at the start", "on", "cgroup v1", "full node"],
+)
+def test_why_names_the_brake_only_if_it_could_have_held_the_peak(drive, brake, age_s, memory, advice):
+    car = SmallNode(memory=memory)
+    car.serve("other", "app")
+    car.wait(age_s)
+    status = car.all(PermitStatus)[-1]
+    assert status.brake is False
+    car.publish(status.model_copy(update={"brake": brake}))
+    text = killed(drive, car, 64)
+    all_advice = ("brake = true", "the first 10 s", "piriscale.preallocate", "--memory=128m")
+    assert [one for one in all_advice if one in text] == advice
+
+
 @pytest.mark.parametrize(("other_uses", "full"), [(180, True), (10, False)])
 def test_a_node_is_not_called_full_beside_an_unused_raise(drive, other_uses, full):
     car = SmallNode(memory=256)

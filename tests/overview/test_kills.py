@@ -12,7 +12,7 @@ from schemas.enums import SnapshotTrigger, SyncState
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport, NodeSnapshot
-from schemas.performance import PerfDegraded, PerfState, WorkloadHealth
+from schemas.performance import PerfDegraded, PerfState, Watched, WorkloadHealth
 from schemas.resources import ResourceState
 from tests.cli.commands.test_status import printed
 from tests.cli.fleet import NOW_MS, picture, well
@@ -77,6 +77,15 @@ def test_a_full_dev_shm_is_a_note_that_names_the_option(shared_mib, noted):
 def test_a_death_by_sigbus_names_the_option_too(running, code, named):
     (need,) = attention(picture([*well(NODE), holds("redis", 500), snapshot(running=running, exit_code=code)]))
     assert ("--shm-size" in need.text) == named
+
+
+@pytest.mark.parametrize("running", [False, True])
+@pytest.mark.parametrize(("full", "named"), [("redis", True), ("other", False)])
+def test_a_program_that_handles_sigbus_gets_the_option_if_it_left_its_shm_full(running, full, named):
+    seen = snapshot(running=running, exit_code=1).model_copy(update={"ended_with_full_shm": (full,)})
+    watched = WorkloadHealth(**about("redis"), watched=[Watched(metric="latency_ms", threshold=1, fresh=True)])
+    needs = attention(picture([*well(NODE), holds("redis", 500), watched, seen]))
+    assert any("--shm-size" in need.text for need in needs) == named
 
 
 @pytest.mark.parametrize(

@@ -191,6 +191,13 @@ def test_a_dev_shm_that_refuses_postgresql_a_query_is_named(system, podman):
         assert "of the 62 MiB of its /dev/shm" in printed(system, "--shm-size", *command, within_s=15)
 
 
+def test_a_daemon_that_overfills_its_shm_at_its_start_and_handles_sigbus_is_told_the_option(system, podman):
+    programs.program(podman, "fails", "false", labels=SERVICE)
+    programs.program(podman, "roudi", installed("iox-roudi", "iceoryx"), memory_mib=512, labels=SERVICE)
+    assert "was full when it ended" in printed(system, "--shm-size", "why", "roudi", within_s=20)
+    assert system.client.heard(f"node/{NODE}/actual")[-1]["ended_with_full_shm"] == ["roudi"]
+
+
 @pytest.mark.parametrize(
     ("script", "options", "advised"),
     [

@@ -175,14 +175,16 @@ class V2:
     def counters(self, cpu: Sequence[str], memory: str, innermost: str = "") -> Counters:
         """The counters of v1, and pressure if the kernel has PSI. A brake in `innermost` causes no limit hits."""
         events = _fields(_text(f"{memory}/memory.events") or "")
+        trips = None
         if events.get("high") and brake_values(innermost) and not any(map(self.memory_high, (memory, innermost))):
-            del events["high"]
+            trips = events.pop("high")
         return Counters(
             cpu_pressure_us=_waited_us(f"{cpu[-1]}/cpu.pressure"),
             memory_pressure_us=_waited_us(f"{memory}/memory.pressure"),
             io_pressure_us=_waited_us(f"{memory}/io.pressure") if events.get("max") else None,
             memory_limit_hits=events["max"] + events.get("high", 0) if "max" in events else None,
             oom_kills=events.get("oom_kill"),
+            brake_trips=trips,
         )
 
     def cpuset(self, directory: str) -> str | None:

@@ -1,6 +1,7 @@
 """Finds the limits that piriscale does not scale, and that a container has reached.
 
 The kernel counts refused processes. It counts no refusals of /dev/shm or of open files, so their fill is read.
+A program that dies of a full /dev/shm closes its files, and the runtime unmounts it some milliseconds later.
 """
 
 import os
@@ -10,6 +11,7 @@ import time
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +19,7 @@ from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
 from components.node_agent.cgroup.processes import PROCESSES_MAX, processes
 from components.node_agent.runtime import Container, ContainerRuntimeError, Enforced
 from schemas.metrics import OtherLimit, Reached
+from schemas.node import FULL_SHM_MAX
 from schemas.units import BYTES_PER_MIB
 
 LOOK_S: Final = 5.0
@@ -29,7 +32,7 @@ PEAK_SHARE: Final = 2 / 3
 PostgreSQL asks for ever larger files, and frees them all within milliseconds when one is refused.
 """
 EVENTS_PAUSE_MS: Final = 2
-"""New files are collected for this long, so that a program which creates many costs little."""
+"""New and closed files are collected for this long, so that a program which creates many costs little."""
 FEW_FILES: Final = 16
 _SHM_MOUNT: Final = re.compile(r"^\d+ \d+ (\S+) / (\S+) .* - tmpfs shm ", re.MULTILINE)
 _FILES_LIMIT: Final = re.compile(r"^Max open files +(\d+)", re.MULTILINE)
@@ -37,6 +40,7 @@ _FILES_LIMIT: Final = re.compile(r"^Max open files +(\d+)", re.MULTILINE)
 
 @dataclass
 class _Run:
+    workload: str
     pid: int
     shm: str | None
     """Where this process finds the run's /dev/shm; None: nowhere."""
@@ -44,6 +48,8 @@ class _Run:
     watch: int | None = None
     shm_peak: int = 0
     """The most bytes in it at the creation of a file, since the last look."""
+    is_shm_full: bool = False
+    """When it was last read."""
     due_at: float = 0.0
     cpu_time_us: int | None = None
     """At the last look."""
@@ -54,22 +60,24 @@ class OtherLimits:
     """Looks at each run every few seconds. Thread-safe. Its methods block, and raise nothing."""
 
     def __init__(self, proc: Path) -> None:
+        self.ended_with_full_shm: tuple[str, ...] = ()
+        """The workloads whose last ended run left it so, the newest last."""
         self._proc = proc
         self._runs: dict[str, _Run] = {}
         self._inotify: Any = None
         self._closed = False
         self._lock = threading.Lock()
 
+    def begin(self, container: Container) -> None:
+        """Follow a run from before its program, which may fill /dev/shm and end before the first sample."""
+        with self._lock:
+            self._run_of(container)
+
     def reached(self, container: Container, cgroups: Cgroups, reading: Enforced) -> tuple[Reached, ...]:
         """The limits that the container's present run has lately reached. One that rests reaches none."""
         now = time.monotonic()
         with self._lock:
-            run = self._runs.get(container.id)
-            if run is None or run.pid != container.pid:
-                is_young = time.time() - container.started_at / 1000 < SHOWN_S
-                self._forget(container.id)
-                run = self._runs[container.id] = _Run(container.pid, self._shm(container), 0 if is_young else None)
-                run.watch = self._watch(run.shm) if run.shm else None
+            run = self._run_of(container)
             if now >= run.due_at and reading.cpu_time_us != run.cpu_time_us:
                 run.due_at, run.cpu_time_us = now + LOOK_S, reading.cpu_time_us
                 with suppress(OSError, ValueError, ContainerRuntimeError):  # it has ended
@@ -78,19 +86,33 @@ class OtherLimits:
             return tuple(one for one, at in run.reached.values() if now - at < SHOWN_S)
 
     def keep_only(self, container_ids: Collection[str]) -> None:
-        """Forget the containers that no longer run."""
+        """Forget the containers that no longer run. One that has just begun may be missing from the list."""
         with self._lock:
             for key in self._runs.keys() - container_ids:
-                self._forget(key)
+                if self._closed or not (self._proc / str(self._runs[key].pid)).exists():
+                    self._forget(key)
 
     def close(self) -> None:
         """Let its thread end."""
         self._closed = True
         self.keep_only(())
 
+    def _run_of(self, container: Container) -> _Run:
+        run = self._runs.get(container.id)
+        if run is None or run.pid != container.pid:
+            is_young = time.time() - container.started_at / 1000 < SHOWN_S
+            self._forget(container.id)
+            run = _Run(container.name, container.pid, self._shm(container), 0 if is_young else None)
+            self._runs[container.id] = run
+            run.watch = self._watch(run.shm) if run.shm else None
+        return run
+
     def _forget(self, key: str) -> None:
-        run = self._runs.pop(key, None)
-        if run and run.watch is not None and all(one.watch != run.watch for one in self._runs.values()):
+        if (run := self._runs.pop(key, None)) is None:
+            return
+        others = (name for name in self.ended_with_full_shm if name != run.workload)
+        self.ended_with_full_shm = (*others, *[run.workload] * run.is_shm_full)[-FULL_SHM_MAX:]
+        if run.watch is not None and all(one.watch != run.watch for one in self._runs.values()):
             with suppress(OSError):  # the members of a pod share a watch, and an unmount has ended it
                 self._inotify.rm_watch(run.watch)
 
@@ -127,31 +149,42 @@ class OtherLimits:
 
             if self._inotify is None:
                 self._inotify = INotify()
-                threading.Thread(target=self._follow_new_files, name="shm-files", daemon=True).start()
-            return int(self._inotify.add_watch(shm, flags.CREATE))
+                follow = partial(self._follow_files, flags.CREATE)
+                threading.Thread(target=follow, name="shm-files", daemon=True).start()
+            return int(self._inotify.add_watch(shm, flags.CREATE | flags.CLOSE_WRITE))
         return None
 
-    def _follow_new_files(self) -> None:
+    def _follow_files(self, created: int) -> None:
         with self._inotify:
             while not self._closed:
-                watches = {event.wd for event in self._inotify.read(timeout=5000)}
-                for run in (one for one in list(self._runs.values()) if one.shm and one.watch in watches):
+                events = self._inotify.read(timeout=5000)
+                watches, with_new_file = (
+                    {one.wd for one in events},
+                    {one.wd for one in events if one.mask & created},
+                )
+                for run in (one for one in list(self._runs.values()) if one.watch in watches):
                     with suppress(OSError):
-                        run.shm_peak = max(run.shm_peak, _fill(run.shm or "")[0])
+                        used, _ = _read_shm(run)
+                        if run.watch in with_new_file:
+                            run.shm_peak = max(run.shm_peak, used)
                 time.sleep(EVENTS_PAUSE_MS / 1000)
 
 
-def _fill(directory: str) -> tuple[int, int]:
-    """The used bytes and the size of a file system."""
-    found = os.statvfs(directory)
-    return (found.f_blocks - found.f_bfree) * found.f_frsize, found.f_blocks * found.f_frsize
+def _read_shm(run: _Run) -> tuple[int, int]:
+    """Its used bytes and its size. Raises OSError after the unmount, when the path shows the disk below it."""
+    found = os.statvfs(run.shm or "")
+    if not os.path.ismount(run.shm or ""):
+        raise FileNotFoundError(run.shm)
+    used, size = (found.f_blocks - found.f_bfree) * found.f_frsize, found.f_blocks * found.f_frsize
+    run.is_shm_full = size > 0 and used >= FULL_SHARE * size
+    return used, size
 
 
 def _full_shm(run: _Run) -> Iterator[Reached]:
     if run.shm is None:
         return
-    (used, size), peak, run.shm_peak = _fill(run.shm), run.shm_peak, 0
-    if size and (used >= FULL_SHARE * size or peak >= max(PEAK_SHARE * size, 2 * used)):
+    (used, size), peak, run.shm_peak = _read_shm(run), run.shm_peak, 0
+    if run.is_shm_full or (size and peak >= max(PEAK_SHARE * size, 2 * used)):
         yield Reached(limit=OtherLimit.SHM, size=size // BYTES_PER_MIB, used=max(used, peak) // BYTES_PER_MIB)
     elif used >= PEAK_SHARE * size:  # the file that is refused may come after this look
         run.shm_peak = peak

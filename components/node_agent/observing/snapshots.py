@@ -151,6 +151,7 @@ class Snapshots:
             left_out=len(seen.samples) - len(reports) or None,
             containers=reports,
             host_memory=self._observer.host.steady,
+            ended_with_full_shm=self._observer.runtime.ended_with_full_shm() or None,
         )
         consequences = self._seen(seen, now)
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)

@@ -50,6 +50,7 @@ class Permits:
         self._withdrawn, self._runtime = withdrawn, runtime
         self.status: PermitStatus | None = None
         self._node, self._boot_id = settings.node_agent.node, boot_id
+        self._brake = settings.node_agent.brake
         self._pool, self._planner, self._changed = pool, Planner(runtime, pool), changed
         self._saver = Saver(store, self._node)
         stored = self._saver.saved
@@ -232,6 +233,7 @@ class Permits:
         """The status, if it has changed. It describes the plan that the watcher really has."""
         permit, planned = self._installed or (None, None)
         blocked = planned.blocked if planned and self._pool.most else ()
+        can_brake = planned and any(one["place"]["version"] == 2 for one in planned.plan["members"].values())
         status = PermitStatus(
             node=self._node,
             boot_id=self._boot_id,
@@ -244,6 +246,7 @@ class Permits:
             refusals=self._refusals.all,
             blocked=blocked[:REFUSALS_MAX] or None,
             more_blocked=len(blocked[REFUSALS_MAX:]) or None,
+            brake=self._brake if can_brake else None,
         )
         before, self.status = self.status, status
         return [] if status == before else [status]

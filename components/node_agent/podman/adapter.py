@@ -56,6 +56,7 @@ from components.node_agent.runtime import (
     NotRunningError,
     OomKills,
     QuickReading,
+    RunBegins,
     RuntimeInfo,
     RuntimeRefusedError,
     RuntimeTimeoutError,
@@ -114,7 +115,12 @@ class PodmanRuntime(ContainerRuntime):
 
     def watch(self, notify: Callable[[Notice], None]) -> None:
         """Subscribe to Podman's events, and to the kernel's about limits and new cgroups."""
-        beginnings = Beginnings(self._catalog, self._kernel, str(self._proc), notify)
+
+        def runs(run: RunBegins) -> None:
+            notify(run)
+            self._other_limits.begin(run.container)
+
+        beginnings = Beginnings(self._catalog, self._kernel, str(self._proc), runs)
 
         def begins(container_id: str, cgroup: str) -> None:
             beginnings.follow(container_id, cgroup)
@@ -361,6 +367,10 @@ class PodmanRuntime(ContainerRuntime):
             return thread_names(self._proc, container.pid, self._kernel.cgroups.of(container))
         except ContainerRuntimeError:
             return frozenset()
+
+    def ended_with_full_shm(self) -> tuple[str, ...]:
+        """The workloads whose last ended run left its /dev/shm full."""
+        return self._other_limits.ended_with_full_shm
 
     def note_step(self, container_id: str, step: MemoryStep) -> None:
         """Learn of a limit that a kill may end before it is read."""

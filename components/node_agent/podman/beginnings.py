@@ -10,7 +10,7 @@ from typing import Final
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.paths import CRUN_SUBGROUP, read_text
 from components.node_agent.podman.api.catalog import Catalog
-from components.node_agent.runtime import Container, ContainerRuntimeError, ContainerState, Notice, RunBegins
+from components.node_agent.runtime import Container, ContainerRuntimeError, ContainerState, RunBegins
 
 AT_ONCE_MAX: Final = 16
 """Further starts at the same moment are found by the next snapshot."""
@@ -21,7 +21,7 @@ SETUP_MAX_S: Final = 5.0
 class Beginnings:
     """Follows each new cgroup in a short-lived thread."""
 
-    def __init__(self, catalog: Catalog, kernel: Kernel, proc: str, notify: Callable[[Notice], None]) -> None:
+    def __init__(self, catalog: Catalog, kernel: Kernel, proc: str, notify: Callable[[RunBegins], None]) -> None:
         self._catalog, self._kernel, self._proc, self._notify = catalog, kernel, proc, notify
         self._slots = threading.Semaphore(AT_ONCE_MAX)
 

@@ -16,8 +16,9 @@ from typing import Final, Protocol
 
 from components.node_agent.watcher.memory_rule import ROOM_SHARE, SHORTEST_PERIOD_S
 from components.node_agent.watcher.plan import Need
+from schemas._brake import START_S
 
-START_S, REST_S, CALL_S = 10.0, 2.0, 10.0
+REST_S, CALL_S = 2.0, 10.0
 BAND_MIB, LEAST_BAND_SHARE = 32, 1 / 32
 """The band of a large limit. The kernel lets nobody sleep for less than an eightieth above the brake."""
 CLEARANCE_MIB: Final = 2

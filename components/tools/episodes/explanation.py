@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from components.tools.episodes.brake import brake_switch_for, too_early_for_brake
 from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.episode import Change, Episode, EpisodeState
@@ -121,14 +122,16 @@ def lines_of(episode: Episode, cause: Cause) -> Iterator[Line]:
 
 
 def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
-    """The remedy, and preallocation as a second one. Notes say what keeps a next run from getting more memory."""
+    """The remedy, and then the brake and preallocation. Notes say what keeps a next run from being helped."""
     deployment = episode.deployment_of(episode.workload_id)
     if episode.killed and episode.switched_off:
         yield "note", f"{describe_switch(deployment)}, so its memory is not raised"
     if episode.killed and deployment.tool == "pullpiri":
         yield "note", NO_NEXT_RUN
+    if too_early := too_early_for_brake(episode, cause):
+        yield "note", too_early
     yield from advise(remedy_for(episode, cause))
-    if switch := switch_for(episode, cause):
+    for switch in filter(None, (brake_switch_for(episode, cause), switch_for(episode, cause))):
         yield from advise(switch, "or")
 
 

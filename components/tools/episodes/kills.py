@@ -28,6 +28,14 @@ class Obstacle(StrEnum):
     UNKNOWN = "UNKNOWN"
 
 
+class NoBrake(StrEnum):
+    """Why no brake held a peak, on a node that can have one."""
+
+    OFF = "OFF"
+    NOT_YET = "NOT_YET"
+    """The run was too young for a brake, whether that is switched on or not."""
+
+
 class MissedRaise(BaseModel):
     """The obstacle to an instant raise, as a code and in words."""
 
@@ -39,6 +47,8 @@ class MissedRaise(BaseModel):
     """With POOL_EMPTY: the cgroup of the pod, unit or slice that was full; None: the node was."""
     at_start: bool | None = None
     """True if its run had only just begun."""
+    no_brake: NoBrake | None = None
+    """With TOO_FAST; None: the brake was on, the node can have none, or the age of the run is not known."""
 
 
 def describe_kills(

@@ -6,9 +6,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common._refusals import describe
-from components.tools.episodes.kills import MEMORY_LIMIT, MissedRaise, Obstacle
+from components.tools.episodes.kills import MEMORY_LIMIT, MissedRaise, NoBrake, Obstacle
 from components.tools.episodes.unrefused_kills import without_refusal
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
+from schemas._brake import START_S as BRAKE_AFTER_S
 from schemas._room import Bound
 from schemas.codec import Cleared, Decoded
 from schemas.instant import PermitStatus
@@ -55,13 +56,24 @@ class _Agent:
         first = max((place for place, one in enumerate(self.statuses) if one[0] <= at - SLACK_S), default=0)
         statuses = [status for _, status in list(self.statuses)[first:] if status.boot_id == self.boot_id]
         starts = [start for workload, start in self.runs if workload == name]
-        at_start = any(0 <= (kill.killed_at or 0) - start < START_MS for start in starts)
+        killed_at = kill.killed_at or 0
+        age_ms = min((killed_at - start for start in starts if start <= killed_at), default=None)
+        at_start = age_ms is not None and age_ms < START_MS
         witnessed = bool(starts) and at >= max(self.heard_since, now - REPORTED_S)
         missed = _refused(name, limit, statuses)
         if kill.oom_cause is OomCause.PARENT and not (missed and missed.parent):
             return None
         missed = missed or without_refusal(name, limit, statuses, at_start=at_start, witnessed=witnessed)
-        return missed and missed.model_copy(update={"at_start": at_start or None})
+        no_brake = _no_brake(statuses[-1], age_ms) if missed and missed.obstacle is Obstacle.TOO_FAST else None
+        return missed and missed.model_copy(update={"at_start": at_start or None, "no_brake": no_brake})
+
+
+def _no_brake(status: PermitStatus, age_ms: int | None) -> NoBrake | None:
+    if status.brake is None or age_ms is None:
+        return None
+    if age_ms < 1000 * BRAKE_AFTER_S:
+        return NoBrake.NOT_YET
+    return None if status.brake else NoBrake.OFF
 
 
 def _refused(name: str, limit: int, statuses: list[PermitStatus]) -> MissedRaise | None:

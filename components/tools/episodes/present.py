@@ -26,7 +26,7 @@ from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import describe_next_start
-from components.tools.overview.other_limits import reached_limits
+from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import describe_threshold, listed
@@ -110,6 +110,12 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     return [("note", text) for text in notes if text]
 
 
+def _note_on_ending(overview: Overview, key: Key) -> list[Line]:
+    """For a container that does not run. One that has finished its work needs no advice."""
+    is_full = overview.measures.ended_with_full_shm(key) and overview.measures.exit_code_of(key) != 0
+    return [("note", ENDED_WITH_FULL_SHM)] * is_full
+
+
 def is_seen(overview: Overview, key: Key, now_ms: int) -> bool:
     """Whether an open episode is still measured. Its retained state stays when the measurements stop."""
     watched = overview.health[key].watched if key in overview.health else ()
@@ -138,7 +144,7 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
         remedy = Remedy("see what is missing", "piriscale status")
         return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
     if absence := _absence(overview, key, now_ms):
-        return Answer(key, f"{who} is not measured: {absence}", notes)
+        return Answer(key, f"{who} is not measured: {absence}", notes + _note_on_ending(overview, key))
     use = overview.measures.uses.get(key)
     sample = use if isinstance(use, ContainerUse) else None
     notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes, *notes_on_limits(overview, key)]

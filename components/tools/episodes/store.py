@@ -30,6 +30,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",  # there are entries of the kind `peak`, and a missed raise has further keys with defaults
     "SELECT 1",  # a missed raise may name the parent that was full
     # In the same version, an episode and a kill may have a leak and the limit of each kill.
+    "SELECT 1",  # a missed raise may say why no brake held the peak
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

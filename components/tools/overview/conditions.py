@@ -14,7 +14,7 @@ from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, 
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import notes_on
-from components.tools.overview.other_limits import LARGER_SHM
+from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
 from components.tools.overview.relief import Relief
@@ -187,6 +187,8 @@ def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_
 
 
 def _crash_hint(overview: Overview, key: Key, code: int | None) -> str:
+    if overview.measures.ended_with_full_shm(key):
+        return f"; {ENDED_WITH_FULL_SHM}"
     if crash := heap_crash_of(overview, key):
         return f"; {crash.cause}. `piriscale why {key[1]}` names the option"
     return f". SIGBUS often means that /dev/shm was full: {LARGER_SHM}" if code == BY_SIGNAL + SIGBUS else ""

@@ -32,6 +32,7 @@ class _Node:
     unrecorded: dict[str, Limits] = field(default_factory=dict)
     """The instant changes that Podman has not been told of yet."""
     left_out: int = 0
+    ended_with_full_shm: tuple[str, ...] = ()
 
 
 class Measures:
@@ -129,6 +130,10 @@ class Measures:
         """How a container last ended. One that runs has a code only if it lately crashed."""
         return self._nodes[key[0]].exit_codes.get(key[1]) if key[0] in self._nodes else None
 
+    def ended_with_full_shm(self, key: Key) -> bool:
+        """Whether the agent saw a workload's last ended run leave its /dev/shm full."""
+        return key[0] in self._nodes and key[1] in self._nodes[key[0]].ended_with_full_shm
+
     def _take_snapshot(self, snapshot: NodeSnapshot) -> None:
         node, runs = snapshot.node, {one.workload_id: one.running for one in snapshot.containers}
         if node in self._nodes or len(self._nodes) < NODES_MAX:
@@ -177,6 +182,7 @@ def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | N
         heaps,
         unrecorded,
         snapshot.left_out or 0,
+        snapshot.ended_with_full_shm or (),
     )
 
 

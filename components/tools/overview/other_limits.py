@@ -8,6 +8,7 @@ from schemas.metrics import ContainerUse, OtherLimit, Reached
 from schemas.node import ContainerReport
 
 LARGER_SHM: Final = "create it with a larger --shm-size"
+ENDED_WITH_FULL_SHM: Final = f"its /dev/shm was full when it ended. If it failed for that reason, {LARGER_SHM}"
 
 
 class ReachedLimit(NamedTuple):

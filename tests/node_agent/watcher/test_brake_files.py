@@ -8,6 +8,8 @@ import pytest
 
 from components.node_agent.cgroup.formats import V2
 from components.node_agent.cgroup.weights import Weights
+from components.node_agent.meters import StrainMeter
+from components.node_agent.runtime import Container, ContainerState
 from components.node_agent.watcher.brake_files import THAWING, BrakeFiles, remove_abandoned
 from components.node_agent.watcher.cgroup import MIB
 from components.tools.cli.doctor.brakes import check_brakes
@@ -57,6 +59,20 @@ def seen_by_the_agent(inner):
 def test_a_brake_is_no_limit_and_causes_no_limit_hits(inner):
     assert (inner / "memory.high").read_text() == BRAKE
     assert seen_by_the_agent(inner) == (None, 1)
+
+
+@pytest.mark.usefixtures("lever")
+@pytest.mark.parametrize(("limit_hits", "reported"), [(1, [None, None, None, 30]), (2, [30, None, None, 30])])
+def test_a_hold_is_no_memory_pressure_unless_the_limit_was_reached_too(inner, limit_hits, reported):
+    """One trip lets the task sleep for up to 2 s. The pressure after that has another cause."""
+    form, scope, meter, seen = V2(Weights()), inner.parent, StrainMeter(), []
+    for second in range(5):
+        (scope / "memory.events").write_text(f"high 5\nmax {limit_hits}" if second else "high 0\nmax 1")
+        (scope / "memory.pressure").write_text(f"some avg10=0 avg60=0 avg300=0 total={300_000 * second}\n")
+        counters = form.counters([str(scope)], str(scope), str(inner))
+        strain = meter.strain(Container("app", "id", ContainerState.RUNNING), counters, second, 0)
+        seen.append(strain.memory_pressure_percent)
+    assert seen[1:] == reported
 
 
 def test_an_owners_value_stays_and_counts(inner, lever, mounts):
