@@ -17,7 +17,8 @@ from typing import Any, Final, NamedTuple
 
 from components.node_agent.cgroup.formats import UNLIMITED_BYTES, number
 from components.node_agent.cgroup.paths import Cgroups, Levels, read_text
-from components.node_agent.runtime import Container, ContainerRuntimeError
+from components.node_agent.runtime import Container, ContainerRuntimeError, OomKills
+from schemas.limits import Limits
 from schemas.metrics import OomCause
 from schemas.units import BYTES_PER_MIB
 
@@ -41,6 +42,14 @@ class Suspect(NamedTuple):
 
     cause: OomCause
     limit_mib: int | None = None
+
+
+def attributed(
+    container: Container, number: int, limits: Limits, suspects: list[Suspect] | None, at: float
+) -> OomKills:
+    """Kills with their cause, if only one is possible."""
+    cause, parent_limit = suspects[0] if suspects and len(suspects) == 1 else (None, None)
+    return OomKills(container, number, limits, cause, parent_limit, at=at)
 
 
 def _counter(file: str, name: str) -> int | None:

@@ -23,7 +23,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from components.node_agent.meters import YOUNG_MS
-from components.node_agent.oom.causes import TOGETHER_S, Suspect, Witness
+from components.node_agent.oom.causes import TOGETHER_S, Suspect, Witness, attributed
 from components.node_agent.oom.limits import STALE_S, STEPS_KEPT, limit_at_kill
 from components.node_agent.runtime import (
     NO_LIMITS,
@@ -100,6 +100,8 @@ class _History:
     """In any run. Podman's flag `OOMKilled` is no news then."""
     ended_by_kill: bool = False
     """Whether a kill may have ended the last run, and no other run has been read since."""
+    recalled_kill_at: float = -1.0
+    """Podman's date of a flagged death that no signal caused, and that came while no agent ran."""
 
     def move(self, step_s: float) -> None:
         """Follow a step of the clock."""
@@ -271,13 +273,17 @@ class OomDeaths:
         return min(len(self._unclaimed), run.witness.kills_in_children(run.kills)) if self._unclaimed else 0
 
     def without_stale_flag(self, container: Container) -> Container:
-        """A container as Podman describes it, but not OOM-killed if only an earlier kill has set that flag."""
-        if not container.oom_killed:
+        """A container as Podman describes it, corrected for two flags that outlast their cause.
+
+        `OOMKilled` may be from an earlier kill. `StoppedByUser`, which hides it, may be from a reload by SIGHUP.
+        """
+        if not container.oom_killed and container.exit_code != KILLED:
             return container
         with self._lock:
             history = self._history(container)
             is_stale = history.had_kills and not history.ended_by_kill
-        return replace(container, oom_killed=None) if is_stale else container
+            is_recalled = container.started_at / 1000 <= history.recalled_kill_at
+        return replace(container, oom_killed=is_recalled or (container.oom_killed and not is_stale) or None)
 
     def note_step(self, container_id: str, step: MemoryStep) -> None:
         """Note that the watcher has changed a memory limit."""
@@ -307,7 +313,7 @@ class OomDeaths:
         if missed:  # the counter shows neither their time nor their cause
             self._kills.append(OomKills(container, number, limits))
         else:
-            self._kills.append(_attributed(container, number, limits, run.suspects(now), now))
+            self._kills.append(attributed(container, number, limits, run.suspects(now), now))
         self._missed -= missed
         self._shown += number - missed
         run.killed_at = self._history(container).killed_at = now
@@ -352,6 +358,7 @@ class OomDeaths:
                 if self._earlier.deaths_until < at < self._began:
                     run = replace(container, oom_killed=None) if container.id in self._earlier.runs else container
                     self._note_unwatched(run, container.starts_with or NO_LIMITS, at)
+                    self._history(run).recalled_kill_at = at if run.oom_killed else -1.0
 
     def _note_unwatched(self, container: Container, limits: Limits, at: float) -> None:
         """To the first agent, the machine's kills may be weeks old. So it suspects only a run with a limit."""
@@ -444,11 +451,11 @@ class OomDeaths:
             if evidence.unclaimed:
                 self._unclaimed.remove(evidence.unclaimed[0])
             history.killed_at = death.at
-            self._kills.append(_attributed(container, 1, limits, evidence.suspects, death.at))
+            self._kills.append(attributed(container, 1, limits, evidence.suspects, death.at))
         elif evidence.likely_killed_child and not any(_by_sigkill(other) for other in self._deaths):
             # The kill stays unclaimed, because Podman may yet report a death by SIGKILL that explains it better.
             history.killed_at = evidence.unclaimed[-1]
-            kill = _attributed(container, 1, limits, evidence.suspects, death.at)
+            kill = attributed(container, 1, limits, evidence.suspects, death.at)
             self._kills.append(kill._replace(likely=True))
         elif _by_sigkill(death) and not evidence.run_killed_lately and self._was_missed(last, evidence):
             self._note_unwatched(container, limits, death.at)
@@ -487,11 +494,3 @@ class OomDeaths:
             killed_meanwhile=any(at > max(last.started_at, history.killed_at) for at in unclaimed),
             limited=last.limits.memory_limit is not None,
         )
-
-
-def _attributed(
-    container: Container, number: int, limits: Limits, suspects: list[Suspect] | None, at: float
-) -> OomKills:
-    """Kills with their cause, if only one is possible."""
-    cause, parent_limit = suspects[0] if suspects and len(suspects) == 1 else (None, None)
-    return OomKills(container, number, limits, cause, parent_limit, at=at)

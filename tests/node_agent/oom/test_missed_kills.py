@@ -7,6 +7,7 @@ import pytest
 
 from components.node_agent.oom.kills import KILLED, OomDeaths
 from components.node_agent.oom.store import FILE_NAME, KillStore
+from components.node_agent.podman.api.catalog import from_inspect
 from components.node_agent.runtime import CountedKills
 from schemas.limits import Amount
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -49,6 +50,19 @@ def test_a_death_that_the_last_agent_has_judged_is_not_blamed_for_a_later_kill()
     machine.deaths.recall([(machine.container("a"), 110)])
     machine.deaths.ended()
     assert machine.told() == []
+
+
+@pytest.mark.parametrize(("started_at", "believed"), [("00:01:00", True), ("00:10:00", None)])
+def test_a_reload_does_not_hide_a_later_kill_that_no_agent_saw_but_a_later_run_was_stopped(started_at, believed):
+    """Podman 6 keeps `StoppedByUser` after any signal, such as that of `podman kill -s HUP`."""
+    restart(machine := Machine(), 1)
+    state = {"Status": "exited", "ExitCode": 137, "OOMKilled": True, "StoppedByUser": True}
+    dead = machine.container("a", oom_killed=True)
+    listed = from_inspect(
+        {"Name": "a", "Id": dead.id, "State": state | {"StartedAt": f"1970-01-01T{started_at}Z"}}
+    )
+    machine.deaths.recall([(dead, machine.now - 30)])
+    assert machine.deaths.without_stale_flag(listed).oom_killed is believed
 
 
 def test_a_kill_just_before_the_start_explains_a_death_just_after_it():
