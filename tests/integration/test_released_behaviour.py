@@ -1,4 +1,4 @@
-"""What scripts and users could observe under release 0.6.0 with the default settings, and still can."""
+"""What scripts and users could observe under an earlier release with the default settings, and still can."""
 
 from contextlib import ExitStack, closing
 from dataclasses import replace
@@ -119,18 +119,28 @@ def beside_a_preallocation(node, labels):
 
 
 @pytest.mark.parametrize(
-    ("labels", "sections"),
-    [(SERVICE, {}), (JOB, {}), (SERVICE, NEVER), (PREALLOCATES | {"piriscale.priority": "10"}, {})],
-    ids=["a service", "a job", "never", "a later preallocation"],
+    "labels",
+    [SERVICE, JOB, PREALLOCATES | {"piriscale.priority": "10"}],
+    ids=["a service", "a job", "a later preallocation"],
 )
-def test_a_preallocation_is_back_soon_after_a_neighbours_peak(boot, labels, sections):
-    node = beside_a_preallocation(boot(memory=320, **sections), labels)
+def test_a_preallocation_is_back_soon_after_a_neighbours_peak(boot, labels):
+    node = beside_a_preallocation(boot(memory=320), labels)
     for within_s in (3, 6):
         assert node.fill("app", 170)
         assert min(node.memory("app") for _ in node.run(8)) > 170, "memory in use stays"
         node.fill("app", 10)
         node.until(lambda: node.memory("ready") == 256, within_s)
         node.wait(10)
+
+
+def test_a_raise_that_never_returns_yields_to_a_need_but_not_to_a_preallocation(boot):
+    node = beside_a_preallocation(boot(memory=320, **NEVER), SERVICE)
+    assert node.fill("app", 170)
+    node.fill("app", 10)
+    node.wait(3)
+    raised_to = node.memory("app")
+    assert {node.memory("app") for _ in node.run(90, 0.25)} == {raised_to} and raised_to > 170
+    assert node.fill("ready", 200)
 
 
 def test_a_neighbour_whose_peaks_keep_coming_soon_keeps_its_raise(boot):

@@ -2,7 +2,7 @@
 
 Such a raise steps back as soon as it is unused, because the next peak can take the preallocation again. That is
 not so during the call to Podman that restores the preallocation. So the raise of a workload whose peaks keep
-coming stays longer each time.
+coming stays longer each time. With `restore_after_s = "never"`, it yields only to a need.
 """
 
 from collections.abc import Iterable, Sequence
@@ -68,7 +68,7 @@ def _displaces(plan: Plan, holder: Plan) -> bool:
     facts, own, wanted = plan.facts, plan.claims[MEMORY_LIMIT], holder.claims[MEMORY_LIMIT]
     if not facts.is_left_to_node(MEMORY_LIMIT) or own.spare < facts.limits[MEMORY_LIMIT]:
         return False  # an action takes this limit back
-    if own.preallocation and own.turn <= wanted.turn:
+    if facts.policy.restore_after_s is None or (own.preallocation and own.turn <= wanted.turn):
         return False
     node_is_full = MEMORY_LIMIT in holder.unmet and wanted.preallocation > holder.facts.limits[MEMORY_LIMIT]
     return node_is_full or not _parents(plan).isdisjoint(_parents(holder))
