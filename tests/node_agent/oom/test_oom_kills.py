@@ -11,6 +11,7 @@ import pytest
 
 from components.node_agent.observing.endings import SHOWN_S
 from components.node_agent.oom.kills import KILLED, OomDeaths
+from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.runtime import (
     Container,
     ContainersChanged,
@@ -18,6 +19,7 @@ from components.node_agent.runtime import (
     Counters,
     Enforced,
     MemoryStep,
+    RuntimeTimeoutError,
 )
 from components.tools.cli.demo.private_podman import PrivatePodman
 from schemas.limits import Amount, Limits
@@ -343,6 +345,22 @@ def test_a_real_removed_job_that_aborts_tells_its_exit_code(live, box):
 def test_a_real_container_that_aborts_and_runs_again_still_tells_its_exit_code(live, box):
     script = "[ -e /ran ] && exec /bin/busybox sleep 99; : >/ran; exit 134"
     again = box("aborts-once", "sh", "-c", script, options=["--restart", "always"])
+    live.wait_for_report(again.name, lambda report: report.exit_code == 134 and report.actual is not None)
+
+
+def test_also_if_podman_does_not_answer_the_inspection_of_its_new_run(live, box, monkeypatch):
+    def only_before_the_restart(rest, workload, inspect=PodmanRest.inspect):
+        if (body := inspect(rest, workload))["RestartCount"]:
+            raise RuntimeTimeoutError("no answer")
+        return body
+
+    monkeypatch.setattr(PodmanRest, "inspect", only_before_the_restart)
+    script = (
+        "[ -e /go ] && exec /bin/busybox sleep 99; until [ -e /go ]; do /bin/busybox sleep 0.1; done; exit 134"
+    )
+    again = box("aborts-later", "sh", "-c", script, options=["--restart", "always"])
+    live.wait_for_report(again.name, lambda report: report.actual is not None)
+    Path(f"/proc/{again.pid}/root/go").touch()
     live.wait_for_report(again.name, lambda report: report.exit_code == 134 and report.actual is not None)
 
 
