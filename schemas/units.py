@@ -20,6 +20,11 @@ _NUMBER: Final = r"(?P<number>\d{1,18}(?:\.\d{0,18})?|\.\d{1,18})\s*"
 _CPU = re.compile(_NUMBER + r"(?P<unit>m|(?i:cpus?|cores?)|)")
 _MEMORY = re.compile(_NUMBER + r"(?P<unit>(?P<prefix>[kmgt]?)(?:(?<=[kmgt])i)?b?)", re.IGNORECASE | re.ASCII)
 _DURATION = re.compile(_NUMBER + r"([a-zµ]*)\s*")
+_RATE = re.compile(
+    _NUMBER + r"(?:(?P<kilo>k?)hz|[fqrt]ps|"
+    r"(?:(?:frame|req|request|msg|message|op|item|event)s?)?\s*(?:/|\bper\b)\s*(?P<per>s|sec|second|min|minute))",
+    re.IGNORECASE | re.ASCII,
+)
 _POWERS: Final = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4}
 _DECIMAL: Final = ("k", "M", "G", "T")
 """These count in thousands, as in Kubernetes. Every other spelling counts in 1024s, as all do in Podman."""
@@ -74,6 +79,15 @@ def parse_duration(text: str, unit: str = "s") -> float:
     if not parts or any(written not in _SECONDS for _, written in parts):
         raise ValueError(f"{text!r} is not a duration; write 180ms, 30s, 5m or 1h")
     return round(sum(float(number) * _SECONDS[written] / _SECONDS[unit] for number, written in parts), 9)
+
+
+def parse_rate(text: str) -> float:
+    """A rate such as "30fps", "50 Hz", "100 req/s" or "600/min", per second. Raises ValueError."""
+    match = _RATE.fullmatch(text.strip())
+    if match is None:
+        raise ValueError(f"{text!r} is not a rate; write 30, 30fps, 50Hz, 100/s or 600/min")
+    seconds = 60 if (match["per"] or "").lower().startswith("min") else 1
+    return float(match["number"]) * (1000 if match["kilo"] else 1) / seconds
 
 
 def read_cpu(written: Any) -> int:

@@ -86,6 +86,16 @@ def test_what_would_be_misread_is_refused_with_the_remedy(tmp_path, text, told):
     assert told in mistake(tmp_path, text)
 
 
+def test_a_threshold_takes_the_unit_that_its_name_implies(tmp_path):
+    entry = "[[monitoring.thresholds]]\nworkload = 'a'\n"
+    written = (
+        "fps_min = '30fps'\nthroughput_min = '600/min'\nabove = { fps = '60 Hz', lag_ms = '2s', queue = '7' }"
+    )
+    (found,) = load(tmp_path, entry + written).monitoring.thresholds
+    assert (found.fps_min, found.throughput_min, found.above) == (30, 10, {"fps": 60, "lag_ms": 2000, "queue": 7})
+    assert "write 30, 30fps" in mistake(tmp_path, f"{entry}fps_min = '30ms'")
+
+
 def test_false_is_still_zero_as_in_both_releases(tmp_path):
     assert load(tmp_path, "[metrics]\nport = false").metrics.port == 0
 

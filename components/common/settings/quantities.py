@@ -22,10 +22,11 @@ from pydantic import (
 from schemas.kinds import Setting
 from schemas.limits import KINDS, SETTINGS, Amount, Limits
 from schemas.message import NAME_PATTERN
-from schemas.units import parse_cpu, parse_duration, parse_memory, read_cpu
+from schemas.units import parse_cpu, parse_duration, parse_memory, parse_rate, read_cpu
 
 RESERVED_CPU_MIN: Final = 100
 RESERVED_MEMORY_MIN: Final = 256
+_RATES: Final = ("fps", "fps_min", "throughput", "throughput_min")
 
 Percent = Annotated[float, Field(gt=0, le=1000)]
 Share = Annotated[float, Field(gt=0, le=100)]
@@ -40,7 +41,7 @@ class Section(BaseModel):
     """A part of the configuration: unknown keys are mistakes.
 
     A key's name and type say how it may be written: `_s` and `_ms` as "30s" or "180ms", `_percent` as "80%", a
-    path with `~`. `true` is no number. `false` is 0, as in `port = false`.
+    rate as "30fps", a path with `~`. `true` is no number. `false` is 0, as in `port = false`.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -55,10 +56,21 @@ class Section(BaseModel):
             raise ValueError("a number is needed, not true")
         if Path in types:
             return [_expanded(one) for one in value] if isinstance(value, list) else _expanded(value)
-        unit = name.rpartition("_")[2]
-        if isinstance(value, str) and unit in ("s", "ms") and re.fullmatch(r"\s*[0-9.].*[^0-9.\s]\s*", value):
-            return parse_duration(value, unit)
-        return value.removesuffix("%") if isinstance(value, str) and unit == "percent" else value
+        if isinstance(value, dict) and name in ("above", "below"):  # its keys are the names of metrics
+            return {key: _without_unit(str(key), one) for key, one in value.items()}
+        return _without_unit(name, value)
+
+
+def _without_unit(name: str, value: Any) -> Any:
+    """A value in the unit that its name implies. Raises ValueError if it has a unit of another kind."""
+    if not isinstance(value, str):
+        return value
+    unit, has_unit = name.rpartition("_")[2], re.fullmatch(r"\s*[0-9.].*[^0-9.\s]\s*", value)
+    if has_unit and unit in ("s", "ms"):
+        return parse_duration(value, unit)
+    if has_unit and name in _RATES:
+        return parse_rate(value)
+    return value.removesuffix("%") if unit == "percent" else value
 
 
 def types_in(annotation: Any) -> Iterator[type]:
