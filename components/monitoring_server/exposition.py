@@ -73,8 +73,41 @@ def _workloads(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
         values = ((key, one.app[measure][0] / divisor) for key, one in shown.items() if measure in one.app)
         yield gauges(f"piriscale_app_{name}", text, _LABELS, values)
     text = "1 while the workload is in an episode of degradation, 0 while it is well; absent: it has no thresholds"
-    degraded = ((key, int(one.episode is not None)) for key, one in shown.items() if one.windows and one.measured)
+    judged = {key: one for key, one in shown.items() if one.windows and one.measured}
+    degraded = ((key, int(one.episode is not None)) for key, one in judged.items())
     yield gauges("piriscale_workload_degraded", text, _LABELS, degraded)
+    text = (
+        "1 while a service is late, by its own metric or else by the kernel's counters; absent: it is no service"
+    )
+    late = ((key, int(_is_late(one))) for key, one in judged.items() if one.app_windows or one.rules.kernel_judges)
+    yield gauges("piriscale_workload_late", text, _LABELS, late)
+    yield from _thresholds(judged)
+
+
+def _is_late(workload: Workload) -> bool:
+    """An episode that is only about its usage is no lateness."""
+    about = (window.threshold for window in workload.episode.windows) if workload.episode else ()
+    return any(one.is_app_metric or one.from_kernel for one in about)
+
+
+def _thresholds(judged: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
+    """Each threshold has the labels and the unit of its value, so that a query can compare them."""
+    every = {
+        (*key, window.threshold.metric, "below" if window.threshold.lower_is_worse else "above"): window.threshold
+        for key, workload in judged.items()
+        for window in workload.app_windows
+    }
+    for measure, name, divisor, _ in _OF_APP:
+        usual = (measure, "above" if measure == "latency_ms" else "below")
+        found = [(key, every.pop((*key, *usual)).value / divisor) for key in judged if (*key, *usual) in every]
+        text = f"The workload is late while piriscale_app_{name} is {usual[1]} this"
+        yield gauges(f"piriscale_app_threshold_{name}", text, _LABELS, found)
+    others, labels = dict(islice(every.items(), WORKLOADS_SHOWN_MAX)), (*_LABELS, "metric", "late")
+    values = ((key, last[0]) for key in others if (last := judged[key[0], key[1]].app.get(key[2])))
+    text = "Any other metric of the application that has a threshold, in its own unit"
+    yield gauges("piriscale_app_value", text, labels, values)
+    text = "The workload is late while piriscale_app_value is above or below this, as the label late says"
+    yield gauges("piriscale_app_threshold_value", text, labels, ((key, one.value) for key, one in others.items()))
 
 
 def _containers(

@@ -35,6 +35,18 @@ groups:
             {{ with printf `sum(piriscale_sync_state{node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} workloads of this node.
           runbook: components/docs/observing.md#alerts
 
+      # A share of the time, so that short recoveries do not hide it.
+      - alert: PiriscaleLatenessLasting
+        expr: avg_over_time(piriscale_workload_late[2m]) > 0.5 and piriscale_workload_late
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} stays late"
+          description: >-
+            {{ $labels.workload }} on {{ $labels.node }} was late for {{ $value | humanizePercentage }} of the last 2 minutes.
+          runbook: components/docs/observing.md#alerts
+
       - alert: PiriscaleWorkloadAtMaximum
         expr: >-
           piriscale_workload_at_maximum == 1

@@ -35,6 +35,32 @@ def test_a_workload_is_degraded_from_the_begin_of_an_episode_to_its_end() -> Non
     assert shown(monitor)[DEGRADED, "hpc-1", "nav"] == 0
 
 
+def test_each_threshold_has_the_labels_and_the_unit_of_its_value() -> None:
+    limits = ThresholdSettings(workload="nav", latency_ms=300, fps_min=25, above={"queue": 100, "fps": 60})
+    monitor = MonitorDriver(limits)
+    monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=20, fps=30, values={"queue": 7, "a": 1}))
+    assert {(key[0], *key[3:]): value for key, value in shown(monitor).items() if "_app_" in key[0]} == {
+        ("piriscale_app_latency_seconds",): 0.02,
+        ("piriscale_app_threshold_latency_seconds",): 0.3,
+        ("piriscale_app_fps",): 30,
+        ("piriscale_app_threshold_fps",): 25,
+        ("piriscale_app_value", "queue", "above"): 7,
+        ("piriscale_app_threshold_value", "queue", "above"): 100,
+        ("piriscale_app_value", "fps", "above"): 30,
+        ("piriscale_app_threshold_value", "fps", "above"): 60,
+    }
+
+
+def test_a_service_is_late_by_any_metric_of_its_own_but_not_by_its_usage() -> None:
+    late = ("piriscale_workload_late", "hpc-1", "nav")
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", above={"queue": 100}, cpu_percent=50))
+    for queue, expected in ((5, 0), (500, 1)):
+        for _ in range(6):
+            monitor.use(990)
+            monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", values={"queue": queue}))
+        assert (shown(monitor)[DEGRADED, "hpc-1", "nav"], shown(monitor)[late]) == (1, expected)
+
+
 def test_a_workload_that_nobody_judges_is_neither_well_nor_degraded() -> None:
     monitor = MonitorDriver()
     monitor.hear(AppMetrics(node="hpc-1", workload_id="radio", latency_ms=9000))

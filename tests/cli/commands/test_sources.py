@@ -1,12 +1,17 @@
 """`piriscale sources`: what a URL offers can be pasted, and each source shows its value or its error."""
 
 import json
+import threading
 
 import pytest
 
 from components.common.settings import load_settings
 from components.common.settings.sources import DEFAULT_PORTS
-from tests.cli.system import NODE, configuration, until
+from schemas.performance import Watched, WorkloadHealth
+from schemas.sources import NodeSources, SourceStatus
+from tests.cli.system import NODE, configuration, retained, until
+from tests.fixtures.broker import running_broker
+from tests.fixtures.plain import PlainClient
 from tests.metrics_adapter.endpoint import ok, serving
 
 PAGE = b"""# TYPE go_goroutines gauge
@@ -76,6 +81,53 @@ def test_each_source_shows_its_value_or_its_error(tmp_path):
     assert "no container named typo" in found["typo"]["error"]
     assert "no metric go_routines, but go_goroutines" in table and "sim-1" not in table
     assert "no metric go_routines" in named and "sim-1" not in named
+
+
+def test_what_applications_publish_is_shown_with_its_threshold_and_so_is_a_threshold_without_samples(tmp_path):
+    def health(name, metric, **how):
+        return WorkloadHealth(node=NODE, workload_id=name, watched=[Watched(metric=metric, threshold=25, **how)])
+
+    probe = SourceStatus(workload_id="web", kind="probe", address=":80", metric="latency_ms")
+    known = (
+        health("camera", "fps", below=True, fresh=True, interval_s=0.2),
+        health("slow", "queue", fresh=True, interval_s=120),
+        health("silent", "latency_ms", fresh=False),
+        health("web", "latency_ms", fresh=True),
+        NodeSources(node=NODE, sources=[probe]),
+    )
+    samples = {
+        "camera/fps": b"24",
+        "nav": b'{"latency_ms": 450, "values": {"queue": 12}}',
+        "typo": b'{"latency": 5}',
+        "web": b'{"latency_ms": 3, "source": "metrics_adapter/hpc-1"}',
+    }
+    with running_broker() as broker, retained(broker.port, *known):
+        settings, ended = configuration(tmp_path, port=broker.port), threading.Event()
+
+        def publish():
+            with PlainClient("127.0.0.1", broker.port, "ecu") as ecu:
+                while not ended.wait(0.05):
+                    for name, payload in samples.items():
+                        ecu.publish(f"metrics/{NODE}/app/{name}", payload)
+
+        (publisher := threading.Thread(target=publish)).start()
+        try:
+            result, table = settings.cli("sources", "--json"), settings.cli("sources", "nav").stdout
+        finally:
+            ended.set()
+            publisher.join()
+    body = json.loads(result.stdout)
+    found = {(one["workload_id"], one["metric"]): one for one in body["published"]}
+    assert (result.exit_code, [one["workload_id"] for one in body["sources"]]) == (0, ["web"])
+    assert {key: (one.get("value"), one.get("note"), "error" in one) for key, one in found.items()} == {
+        ("camera", "fps"): (24, "late below 25; a sample every 0.2 s", False),
+        ("nav", "latency_ms"): (450, None, False),
+        ("nav", "queue"): (12, None, False),
+        ("silent", "latency_ms"): (None, "late above 25", True),
+        ("slow", "queue"): (None, "late above 25; a sample every 120 s", False),
+        ("typo", ""): (None, None, True),
+    }
+    assert "450" in table and f"metrics/{NODE}/app/nav" in table and "camera" not in table
 
 
 def test_a_name_that_no_workload_has_is_still_read_as_a_host(tmp_path, monkeypatch):

@@ -169,6 +169,27 @@ tests:
               description: For more than 2 minutes nav on hpc-1 has been degraded, and has not got its demand of 2 cores.
               runbook: components/docs/observing.md#alerts
 
+  - name: lateness that lasts with short recoveries, a late peak, and a late container that is gone
+    interval: 30s
+    input_series:
+      - series: 'piriscale_workload_late{node="hpc-1",workload="nav"}'
+        values: 1 1 1 1 0 1 1 1 1 0 1
+      - series: 'piriscale_workload_late{node="hpc-1",workload="cam"}'
+        values: 0 0 0 1 1 0 0 0 0 0 0
+      - series: 'piriscale_workload_late{node="hpc-1",workload="gone"}'
+        values: 1 1 1 1 1 1 1 stale
+    alert_rule_test:
+      - alertname: PiriscaleLatenessLasting
+        eval_time: 1m
+      - alertname: PiriscaleLatenessLasting
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav}
+            exp_annotations:
+              summary: nav on hpc-1 stays late
+              description: nav on hpc-1 was late for 80% of the last 2 minutes.
+              runbook: components/docs/observing.md#alerts
+
   - name: a likely leak
     interval: 1m
     input_series:

@@ -1,14 +1,17 @@
-"""`sources`: where metrics_adapter reads metrics, and what a URL offers."""
+"""`sources`: the metrics that metrics_adapter reads or applications publish, and what a URL offers."""
 
 import json
 import re
+import time
 from collections.abc import Iterator
+from itertools import chain
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 from rich.text import Text
 
+from broker.bus import Subscription
 from components.common.messaging.aliases import Aliases
 from components.common.messaging.presence import away
 from components.common.settings import Settings
@@ -20,14 +23,20 @@ from components.metrics_adapter.source import TIMEOUT_S, SourceError
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Json, Scope
+from components.tools.cli.published import LISTEN_S, Published
 from components.tools.cli.screen import ago, console, printable, show_table
 from schemas.message import is_name
+from schemas.metrics import AppMetrics, AppValue
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.operations import ComponentStatus
+from schemas.performance import WorkloadHealth
 from schemas.sources import NodeSources, SourceStatus
-from schemas.topics import Role
+from schemas.topics import Role, topic_of
 
-_NONE = "no sources; give a container the label piriscale.probe=:PORT/PATH, or try `piriscale sources URL`"
+_NONE = (
+    f"no sources, and no application published a metric within {LISTEN_S:g} s; give a container the label "
+    "piriscale.probe=:PORT/PATH, or try `piriscale sources URL`"
+)
 
 
 def sources(
@@ -50,27 +59,30 @@ def sources(
         _show_offers(url, workload or "CONTAINER", ca_file, as_json=as_json)
         return
     nodes, workload = nodes or _read_nodes(settings), workload or url
-    rows = [
-        (name, source)
-        for name, source in nodes.sources(settings)
-        if node in (None, name) and workload in (None, source.workload_id)
-    ]
+    rows, published = (
+        [(name, one) for name, one in found if node in (None, name) and workload in (None, one.workload_id)]
+        for found in (nodes.sources(settings), nodes.published())
+    )
     warnings = list(nodes.warnings(node))
     if as_json:
-        listed = [{"node": name} | source.model_dump(exclude_none=True) for name, source in rows]
-        print(json.dumps({"sources": listed, "warnings": warnings}))
+        print(json.dumps({"sources": _listed(rows), "published": _listed(published), "warnings": warnings}))
         return
     screen = console()
     heads = ("NODE", "WORKLOAD", "METRIC", "VALUE", "AGE", "READS", "KIND", "ADDRESS", "REMARK")
-    show_table(screen, "", heads, [_row(*row) for row in rows], none=_NONE)
+    show_table(screen, "", heads, [_row(*row) for row in (*rows, *published)], none=_NONE)
     for warning in warnings:
         screen.print(warning, style="yellow")
 
 
-class _Nodes:
-    """What the retained messages say about the nodes' sources."""
+def _listed(rows: list[tuple[str, SourceStatus]]) -> list[dict[str, Any]]:
+    return [{"node": name} | source.model_dump(exclude_none=True) for name, source in rows]
 
-    def __init__(self, messages: list[object]) -> None:
+
+class _Nodes:
+    """What the retained messages say about the nodes' sources, and what applications have published."""
+
+    def __init__(self, messages: list[object], published: Published) -> None:
+        self._published = published
         self._reports = {one.node: one for one in messages if isinstance(one, NodeSources)}
         self._snapshots = {one.node: one for one in messages if isinstance(one, NodeSnapshot)}
         statuses = (one for one in messages if isinstance(one, ComponentStatus))
@@ -97,14 +109,23 @@ class _Nodes:
             )
             yield entry.node or "", status.model_copy(update={"workload_id": entry.workload})  # may be a pattern
 
+    def published(self) -> list[tuple[str, SourceStatus]]:
+        """Each metric that an application publishes, or that a threshold without a source waits for."""
+        sourced = {(node, s.workload_id, s.metric) for node, one in self._reports.items() for s in one.sources}
+        aliases = {node: _aliases_in(snapshot) for node, snapshot in self._snapshots.items()}
+        return self._published.statuses(aliases, sourced)
+
     def knows(self, workload: str) -> bool:
-        """Whether a container or a source has this name."""
+        """Whether a container, a source or a publishing application has this name."""
         containers = (one for snapshot in self._snapshots.values() for one in snapshot.containers)
         sourced = (one for report in self._reports.values() for one in report.sources)
-        return workload in {one.workload_id for one in containers} | {one.workload_id for one in sourced}
+        published = (one for _, one in self.published())
+        return any(one.workload_id == workload for each in (containers, sourced, published) for one in each)
 
     def warnings(self, only: str | None) -> Iterator[str]:
         """Why the list may not be whole."""
+        if more := self._published.left_out:
+            yield f"{more} samples of further metrics are not listed"
         for node in sorted(self._snapshots.keys() | self._reports.keys()):
             if only not in (None, node):
                 continue
@@ -117,16 +138,28 @@ class _Nodes:
 
     def _containers(self, entry: SourceSettings) -> Iterator[tuple[str, ContainerReport]]:
         for snapshot in self._snapshots.values():
-            aliases = Aliases()
-            aliases.learn(snapshot)
             running = {one.workload_id: one for one in snapshot.containers if one.running}
-            names = workloads_of(entry, snapshot.node, running, aliases)
+            names = workloads_of(entry, snapshot.node, running, _aliases_in(snapshot))
             yield from ((name, running[name]) for name in names if name in running)
 
 
+def _aliases_in(snapshot: NodeSnapshot) -> Aliases:
+    aliases = Aliases()
+    aliases.learn(snapshot)
+    return aliases
+
+
 def _read_nodes(settings: Settings) -> _Nodes:
-    with Session(settings.broker, subscriptions_to(NodeSources, NodeSnapshot, ComponentStatus)) as session:
-        return _Nodes([delivery.decoded for delivery in session.retained()])
+    states, messages, published = (NodeSources, NodeSnapshot, ComponentStatus), list[object](), Published()
+    own = (
+        Subscription(topic_of(one).filter(), 0, optional=True) for one in (AppMetrics, AppValue, WorkloadHealth)
+    )
+    with Session(settings.broker, (*subscriptions_to(*states), *own)) as session:
+        for delivery in chain(session.retained(), session.until(time.monotonic() + LISTEN_S)):
+            published.hear(delivery.decoded, delivery.topic, now_ms(), retained=delivery.retained)
+            if isinstance(delivery.decoded, states):
+                messages.append(delivery.decoded)
+    return _Nodes(messages, published)
 
 
 def _nodes_with(name: str, settings: Settings) -> _Nodes | None:

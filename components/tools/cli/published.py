@@ -1,0 +1,74 @@
+"""The metrics that applications publish themselves, as a command sees them while it listens. Pure."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Final
+
+from components.common.messaging.aliases import Aliases
+from schemas.metrics import AppMetrics, AppValue
+from schemas.performance import WorkloadHealth
+from schemas.sources import SourceStatus
+from schemas.topics import Role
+
+LISTEN_S: Final = 1.5
+"""Samples are not retained. A slower sender is known only from MonitoringServer's report on its threshold."""
+HEARD_MAX: Final = 10_000
+KIND: Final = "application"
+
+Key = tuple[str, str, str]
+"""A node, a workload, and a metric."""
+
+
+class Published:
+    """The newest sample of each metric, and what MonitoringServer says about the thresholds."""
+
+    def __init__(self) -> None:
+        self._heard: dict[Key, SourceStatus] = {}
+        self._health: list[WorkloadHealth] = []
+        self.left_out = 0
+        """The samples of further metrics, for which there was no room."""
+
+    def hear(self, message: object, topic: str, at_ms: int, *, retained: bool) -> None:
+        """Take any message. The samples of metrics_adapter are left out, since it reports its sources itself."""
+        if isinstance(message, WorkloadHealth):
+            self._health.append(message)
+        sample = message.metrics if isinstance(message, AppValue) else message
+        if not isinstance(sample, AppMetrics) or (sample.source or "").startswith(Role.METRICS_ADAPTER):
+            return
+        errors = [*sample.dropped, *(f"{name} is no known metric; put it into values" for name in sample.unread)]
+        errors += ["it is ignored, because it is retained; publish without that flag"] if retained else []
+        measures: Mapping[str, float | None] = sample.measures or {"": None}
+        for metric, value in measures.items():
+            key = (sample.node, sample.workload_id, metric)
+            if key not in self._heard and len(self._heard) >= HEARD_MAX:
+                self.left_out += 1
+                continue
+            at, error = None if retained else at_ms, "; ".join(errors)[:600] or None
+            self._heard[key] = _status(key, topic, value=value, at=at, error=error)
+
+    def statuses(self, aliases: Mapping[str, Aliases], sourced: Collection[Key]) -> list[tuple[str, SourceStatus]]:
+        """Each metric with its node. `aliases` are by node, and `sourced` has the metrics that sources give."""
+        found = {}
+        for (node, given, metric), status in self._heard.items():
+            name = aliases[node].name_of(given) if node in aliases else given
+            found[node, name, metric] = status.model_copy(update={"workload_id": name})
+        for key, remark in dict(self._remarks()).items():
+            if key in found:
+                found[key] = found[key].model_copy(update={"note": remark["note"]})
+            elif key not in sourced:
+                found[key] = _status(key, f"metrics/{key[0]}/app/{key[1]}", **remark)
+        return [(node, status) for (node, _, _), status in sorted(found.items())]
+
+    def _remarks(self) -> Iterator[tuple[Key, dict[str, str]]]:
+        for health in self._health:
+            for one in health.watched:
+                sides = (other for other in health.watched if other.metric == one.metric)
+                note = "late " + " or ".join(f"{'below' if x.below else 'above'} {x.threshold:g}" for x in sides)
+                note += f"; a sample every {round(one.interval_s, 2):g} s" if one.fresh and one.interval_s else ""
+                silent = {} if one.fresh else {"error": "no samples arrive; publish them here, or add a source"}
+                yield (health.node, health.workload_id, one.metric), {"note": note, **silent}
+
+
+def _status(key: Key, topic: str, **more: object) -> SourceStatus:
+    return SourceStatus.model_validate(
+        {"workload_id": key[1], "kind": KIND, "address": topic, "metric": key[2][:128], **more}
+    )
