@@ -5071,6 +5071,13 @@ components:
           description: the part of `allocated` that is held for stopped containers, and yields to running ones
           allOf:
           - $ref: '#/components/schemas/Amount'
+        yielding:
+          maxProperties: 200
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Amount'
+          type: object
+          description: what the holds of stopped containers yield to an instant raise, the largest first
         host_usage:
           maximum: 9007199254740992
           minimum: 0

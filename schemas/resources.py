@@ -12,6 +12,8 @@ from schemas.units import LARGEST_QUANTITY
 
 ATTEMPT_MAX: Final = 1_000_000
 CREDIBLE_MAX: Final = LARGEST_INTEGER // 4
+HOLDS_MAX: Final = 200
+"""The most holds that a message names."""
 
 Attempt = Annotated[int, Field(strict=True, ge=1, le=ATTEMPT_MAX)]
 
@@ -242,6 +244,11 @@ class NodeCapacity(Message):
     )
     held_for_absent: Amount | None = Field(
         None, description="the part of `allocated` that is held for stopped containers, and yields to running ones"
+    )
+    yielding: dict[Name, Amount] | None = Field(
+        None,
+        max_length=HOLDS_MAX,
+        description="what the holds of stopped containers yield to an instant raise, the largest first",
     )
     host_usage: Count | None = Field(
         None, description="memory that is used outside the containers and not reclaimable, MiB; absent: not known"

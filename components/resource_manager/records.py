@@ -271,6 +271,11 @@ class WorkloadRecord:
         """Whether the container was recently OOM-killed. It may be given limits for its next start."""
         return bool(self.oom_killed) and not (self.running or self.dormant)
 
+    def baseline(self, name: str) -> int:
+        """The value that the owner has given a limit; 0: it is not known, or unset."""
+        baseline = (self.baselines or {}).get(name)
+        return baseline.value if baseline else 0
+
     def can_take(self, target: Limits) -> bool:
         """Whether an action may ask for this target.
 

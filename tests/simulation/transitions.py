@@ -355,6 +355,8 @@ class Transitions:
                 and (old.instant or Limits()).memory_limit
             )
             instant = instant or (ended and value == new.baselines[name].value)
+            if name == "cpu_limit" and not old.running:  # others have taken the rest of its raise meanwhile
+                instant = instant or 0 < new.baseline(name) <= value < before.get(name, 0)
             if before.get(name) != value and (key[1], name, value) not in given and not instant:
                 self._fail("12 (lost limits return)", f"{key}: {name} {value} was adopted, nobody gave it")
 

@@ -180,8 +180,8 @@ class Planner:
         """The earlier members that have no reading now.
 
         One whose end was not seen keeps its limits and what it is owed, for however long. One that has ended keeps
-        all but its memory raise until ResourceManager knows of the end, because ResourceManager may hold that
-        capacity, and then lowers the ceiling. A re-created container takes the place of its predecessor.
+        all but its raises until ResourceManager knows of the end, because ResourceManager may hold that capacity,
+        and then lowers the ceiling. A re-created container takes the place of its predecessor.
         """
         unread = earlier.keys() - running.keys()
         names = {member["name"] for member in running.values()}
@@ -203,9 +203,8 @@ def _owed(permit: Permit, name: str) -> Amounts:
 
 
 def _unwatched(member: Member, permit: Permit, *, ended: bool) -> Member:
-    limits = dict(member["limits"])
-    if ended and MEMORY in limits:
-        limits[MEMORY] = min(limits[MEMORY], member["least"].get(MEMORY, limits[MEMORY]))
+    least = member["least"] if ended else {}
+    limits = {name: min(limit, least.get(name, limit)) for name, limit in member["limits"].items()}
     owed = {} if ended else _owed(permit, member["name"])
     return member | {"limits": limits, "most": {}, "least": {}, "owed": owed, "ended": ended}
 

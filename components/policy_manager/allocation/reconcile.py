@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from components.policy_manager.allocation import background, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
+from components.policy_manager.allocation.holds import Holds, holds_on, lowered
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.allocation.watched_cpu import Watch, waits_for_calm, watches
@@ -40,6 +41,16 @@ class _Shortfall(NamedTuple):
     """Whether a lender needs its baseline back."""
 
 
+class _Gain(NamedTuple):
+    """A share that is above the present limit."""
+
+    share: int
+    amount: int
+    """The capacity that it adds to what the workload holds."""
+    is_due: bool
+    """Whether an action asks for it now."""
+
+
 def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float, *, informed: bool = True) -> list[Plan]:
     """The plan for each involved workload of a node. `informed`: all retained messages have arrived."""
     plans = [
@@ -66,11 +77,14 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
     }
     for plan, wanted in (pods.within_parents(node, asked, now) if name == MEMORY_LIMIT else asked).items():
         if free is None or node.in_full_pod(plan.workload, name):  # there is no capacity to share
-            _move(plan, name, max(wanted, min(levels.get(plan, 0), plan.facts.limits[name])))
+            _move(plan, name, _kept(plan, name, wanted, levels))
         else:
             sharing[plan] = wanted
     if free is None:
         return
+    holds = holds_on(node, name, sharing, now)
+    free += holds.size
+    absent = {plan: sharing.pop(plan) for plan in list(sharing) if plan.workload in holds.yielded}
     real = {plan: wanted for plan, wanted in sharing.items() if not plan.dry_run}
     if real != sharing:
         # Observed workloads are planned against copies of the others, so that a proposal moves no real limit.
@@ -78,9 +92,32 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
             replace(plan, moves={}, lacks={}, holders={}, claims={}, unmet={}) if plan in real else plan: it
             for plan, it in sharing.items()
         }
-        _share(node, name, free, stand_ins, {}, now)
-    if real:
-        _share(node, name, free, real, {plan: level for plan, level in levels.items() if plan in real}, now)
+        _share(node, name, free, stand_ins, {}, now, holds=holds)
+    of_real = {plan: level for plan, level in levels.items() if plan in real}
+    gains = _share(node, name, free, real, of_real, now, holds=holds) if real else {}
+    if holds.yielded:
+        for plan, own in zip(absent, _claims(node, name, 0, absent, now), strict=True):
+            plan.claims[name] = own
+        kept = {plan: _kept(plan, name, wanted, levels) for plan, wanted in absent.items()}
+        _take_from_holds(name, free - holds.size, gains, kept)
+
+
+def _kept(plan: Plan, name: str, wanted: int, levels: Mapping[Plan, int]) -> int:
+    """The limit of a workload that competes with nobody: its demand, or the preallocation that it has."""
+    return max(wanted, min(levels.get(plan, 0), plan.facts.limits[name]))
+
+
+def _take_from_holds(name: str, grantable: int, gains: Mapping[Plan, _Gain], kept: Mapping[Plan, int]) -> None:
+    """Make room for the shares that exceed what ResourceManager would grant; see `holds.py`."""
+    rising = [plan for plan, gain in gains.items() if gain.is_due]
+    lacks = sum(gains[plan].amount for plan in rising) - grantable if rising else 0
+    for plan, share in lowered(name, kept, lacks):
+        _move(plan, name, share, gainer=rising[0].facts.name if rising else None)
+        if name in plan.moves and not plan.dry_run:
+            grantable += plan.facts.limits[name] - plan.moves[name].limit
+    if sum(gain.amount for gain in gains.values()) > grantable:
+        for plan, gain in gains.items():
+            plan.unmet.setdefault(name, gain.share)
 
 
 def _return_temporary_limits(plan: Plan, now: float) -> None:
@@ -153,9 +190,16 @@ def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
 
 
 def _share(
-    node: Node, name: str, free: int, wanted: Mapping[Plan, int], levels: Mapping[Plan, int], now: float
-) -> None:
-    """Share one resource, and turn the shares into moves."""
+    node: Node,
+    name: str,
+    free: int,
+    wanted: Mapping[Plan, int],
+    levels: Mapping[Plan, int],
+    now: float,
+    *,
+    holds: Holds,
+) -> dict[Plan, _Gain]:
+    """Share one resource, and turn the shares into moves. `free` includes what the `holds` yield."""
     has = {plan: _held(plan, name, now) for plan in wanted}
     waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
     claims = dict(zip(wanted, _claims(node, name, capacity, wanted, now), strict=True))
@@ -173,8 +217,8 @@ def _share(
     rising = _rising(node, name, claims, needed)
     for plan in rising:
         free -= max(0, needed[plan.facts.name] - has[plan])
-        _move(plan, name, needed[plan.facts.name], waits=free < 0)
-    shortfall = _shortfall(node, name, free, rising, waiting, now)
+        _move(plan, name, needed[plan.facts.name], waits=free < holds.size)
+    shortfall = _shortfall(node, name, free, rising, waiting, now, holds=holds)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
         if share < claims[plan].highest:
@@ -185,8 +229,15 @@ def _share(
             if name == CPU_LIMIT and plan.pinned_with and name not in plan.unmet:
                 gainer = plan.pinned_with[0]
             _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
-    preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, 0 if waiting else free)
-    note_lacks(node, name, wanted, needed, capacity, now)
+    left = 0 if waiting else free - holds.size
+    preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, left)
+    note_lacks(node, name, wanted, needed, capacity, now, yielded=holds.yielded)
+    gainers = {plan: (needed if plan in rising else shares)[plan.facts.name] for plan in (*rising, *levels)}
+    return {
+        plan: _Gain(share, max(0, share - has[plan]), plan in rising)
+        for plan, share in gainers.items()
+        if share > plan.facts.limits[name]
+    }
 
 
 def _next_raises(node: Node, plans: Collection[Plan], now: float) -> dict[str, int]:
@@ -239,14 +290,22 @@ def _rising(node: Node, name: str, claims: Mapping[Plan, Claim], shares: Mapping
 
 
 def _shortfall(
-    node: Node, name: str, free: int, rising: Sequence[Plan], waiting: Sequence[tuple[str, int]], now: float
+    node: Node,
+    name: str,
+    free: int,
+    rising: Sequence[Plan],
+    waiting: Sequence[tuple[str, int]],
+    now: float,
+    *,
+    holds: Holds,
 ) -> _Shortfall:
     newest = node.workloads.get(node.newest or "")
     # If no container has just started, the capacity goes to the containers without a limit.
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
+    unnamed = max(0, node.permitted_holds(name) - holds.size)  # a ResourceManager up to 0.8.0 names no hold
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
-        overdrawn=free + node.permitted_holds(name) < 0 and not node.follows_instant_change(name, now),
+        overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),
         gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else None if by_usage else node.newest,
         for_lender=any(plan.facts.account(name).lent_to for plan in rising),
     )

@@ -8,6 +8,7 @@ from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
+from components.policy_manager.inputs.workload import Workload
 from schemas._capacity import overcommit_for
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.kinds import Kind
@@ -17,7 +18,14 @@ HOLDERS_NAMED: Final = 4
 
 
 def note_lacks(
-    node: Node, name: str, wanted: Mapping[Plan, int], shares: Mapping[str, int], capacity: int, now: float
+    node: Node,
+    name: str,
+    wanted: Mapping[Plan, int],
+    shares: Mapping[str, int],
+    capacity: int,
+    now: float,
+    *,
+    yielded: Mapping[Workload, int],
 ) -> None:
     """Note who lacks a resource, and who holds it. The first words are those of ResourceManager's refusals."""
     if name == CPU_LIMIT:
@@ -30,7 +38,10 @@ def note_lacks(
     if not lacking:
         return
     kind, claims = ROOMS[name], [plan.claims[name] for plan in wanted]
-    limited = {one.name: shares.get(one.name) or one.holds(name, now) for one in node.workloads.values()}
+    limited = {
+        one.name: shares.get(one.name) or one.holds(name, now) - yielded.get(one, 0)
+        for one in node.workloads.values()
+    }
     held = limited | _usage_without_limit(node, name, limited)
     largest = sorted(filter(held.get, held), key=lambda who: (-held[who], who))[: HOLDERS_NAMED + 1]
     exceeded = node.capacity is not None and sum(limited.values()) > kind.room(node.capacity.grantable)

@@ -13,6 +13,8 @@ SETTLES_S: Final = 0.5
 
 A peak takes several raises in a row. A call in between would write a limit that the container has just passed.
 """
+CPU_STEP: Final = 10
+"""In millicores. systemd rounds a CPU quota to whole percents."""
 
 
 def note_report(work: UnitOfWork, key: Key, container: ContainerReport) -> None:
@@ -85,10 +87,23 @@ def follow_new_run(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     if not (limit and baseline and desired and record.instant and record.instant.memory_limit == desired):
         return record
     carried = Limits(memory_limit=min(desired, max(limit, baseline.value)))
-    is_writing = record.reconcile is not None or work.ledger.open_row(record.key) is not None
-    if record.confirmed_start == record.start or is_writing or carried.memory_limit == desired:
+    return record if carried.memory_limit == desired else _for_new_run(work, record, carried)
+
+
+def lower_cpu(work: UnitOfWork, record: WorkloadRecord, most: int) -> WorkloadRecord:
+    """Lower a new run's desired CPU to `most`, but not below its baseline. Others have taken the rest."""
+    desired, baseline = record.desired_limits.cpu_limit or 0, record.baseline("cpu_limit")
+    kept = max(baseline, most - most % CPU_STEP)
+    if not baseline or kept >= desired or record.borrows_above is not None or "cpu_limit" in record.unlimited:
         return record
-    followed = _desiring(work, record, carried)
+    return _for_new_run(work, record, Limits(cpu_limit=kept))
+
+
+def _for_new_run(work: UnitOfWork, record: WorkloadRecord, changes: Limits) -> WorkloadRecord:
+    is_writing = record.reconcile is not None or work.ledger.open_row(record.key) is not None
+    if record.confirmed_start == record.start or is_writing:
+        return record
+    followed = _desiring(work, record, changes)
     is_settled = record.confirmed_generation == record.generation
     return work.save(replace(followed, confirmed_generation=followed.generation) if is_settled else followed)
 

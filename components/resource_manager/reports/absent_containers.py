@@ -1,13 +1,14 @@
 """When the hold of an absent container ends early: it will not return, or a running workload can use the capacity.
 
-Its desired limits stay remembered. If it returns after all, it gets them as soon as they fit.
+Its desired limits stay remembered. If it returns after all, `admit_returned` gives it as much of them as fits.
 """
 
 from typing import Final
 
 from components.resource_manager.capacity import Share
+from components.resource_manager.ownership import instant
 from components.resource_manager.records import WorkloadRecord
-from components.resource_manager.reports.presence import end_hold
+from components.resource_manager.reports.presence import admit_again, end_hold
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas._capacity import margin
 from schemas.allocation import WorkloadDemand
@@ -85,6 +86,39 @@ def _is_idle_hold(work: UnitOfWork, record: WorkloadRecord) -> bool:
     """Whether a workload is in its hold, and no action or write for it is under way."""
     idle = not record.busy and record.reconcile is None and work.ledger.open_row(record.key) is None
     return idle and not (record.running or record.dormant)
+
+
+def admit_returned(work: UnitOfWork, record: WorkloadRecord, *, was_dormant: bool) -> WorkloadRecord:
+    """Admit a managed container that has returned. Running workloads may have taken the CPU of its hold.
+
+    It keeps as much of its CPU raise as fits, and is raised again when it needs more. If its baseline does not
+    fit either, that is withheld until PolicyManager has taken the others' raises back. Memory needs no such check
+    during a hold, because the watcher takes back what is unused.
+    """
+    yields = work.policy(record).reclaim
+    if yields and _has_watcher(work, record.node) and (excess := _excess_cpu(work, record)):
+        record = instant.lower_cpu(work, record, work.allocated(record).cpu - excess)
+    return admit_again(work, record) if was_dormant or (yields and _waits_for_raised(work, record)) else record
+
+
+def _has_watcher(work: UnitOfWork, node: str) -> bool:
+    permit = work.live.permits.get(node)
+    return permit is not None and bool(permit.terms.workloads)
+
+
+def _excess_cpu(work: UnitOfWork, record: WorkloadRecord) -> int:
+    """By how much the CPU of a workload's node is overdrawn, without the holds that yield."""
+    room = work.capacity(work.node(record.node))
+    return room.allocated.less(work.yielding_holds(room) or Amount()).less(room.grantable).cpu
+
+
+def _waits_for_raised(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether a raise is in the way of the desired CPU. If only baselines exceed a node, its owner chose that."""
+    desired, present = record.desired_limits.cpu_limit or 0, record.in_force.cpu_limit
+    if not (present and desired > present and _excess_cpu(work, record)):
+        return False
+    running = (one for one in work.ledger.workloads_of(record.node) if one.running)
+    return any(0 < one.baseline("cpu_limit") < work.allocated(one).cpu for one in running)
 
 
 def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:

@@ -144,7 +144,7 @@ def _apply_report(
     }
     containers = _apply_renames(work, report, stamp)
     # A container that returns comes last, so that it must fit beside the instant raises in the same report.
-    returning = {one.name for one in work.ledger.workloads_of(report.node) if one.dormant or one.withheld}
+    returning = {one.name for one in work.ledger.workloads_of(report.node) if one.withheld or not one.running}
     for container in sorted(containers, key=lambda one: one.workload_id in returning):
         _apply_container_report(work, report.node, container, stamp, cause, known[container.workload_id])
     return cause
@@ -178,8 +178,11 @@ def _apply_container_report(
     record = instant.follow_new_run(work, _check_fence(work, record, known))
     if container.running:
         work.live.absent.pop(key, None)
-    if record.managed and container.running and (was_dormant or (record.withheld and record.confirmed_generation)):
-        record = presence.admit_again(work, record)
+    if record.managed and container.running:
+        if record.withheld and (was_dormant or record.confirmed_generation):
+            record = presence.admit_again(work, record)
+        elif not (was_running or record.withheld):
+            record = absent_containers.admit_returned(work, record, was_dormant=was_dormant)
     if container.running and not was_running:
         work.live.retry_at.pop(key, None)
         cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START

@@ -7,7 +7,7 @@ renewed, but its terms still follow the node.
 from itertools import islice
 from typing import Final
 
-from components.resource_manager.records import WorkloadRecord, replace
+from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
 from schemas._capacity import kept_for_host, margin, usable
@@ -103,7 +103,7 @@ def _start_terms(work: UnitOfWork, request: PermitRequest, refused: set[str]) ->
 
 
 def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> dict[str, Limits]:
-    """The limits that PolicyManager waits for, as far as they fit together, and memory that is granted already."""
+    """The limits that PolicyManager waits for, as far as they fit together, and those that are granted already."""
     owed, left = {}, capacity.grantable
     for record in work.ledger.workloads_of(request.node):
         asked = (request.owed or {}).get(record.name)
@@ -112,32 +112,36 @@ def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> d
         row, limit = work.ledger.open_row(record.key), record.in_force.memory_limit
         if row and limit and (row.target.memory_limit or 0) > limit:
             owed[record.name] = owed.get(record.name, Limits()).merged(row.target.only(["memory_limit"]))
+        if not (regained := _regained(work, record)).empty:
+            owed[record.name] = regained.merged(owed.get(record.name, Limits()))
     return owed
 
 
-def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]) -> Amount:
-    """What a container that does not run takes.
+def _regained(work: UnitOfWork, record: WorkloadRecord) -> Limits:
+    """The limits that a reconcile is giving to a new run. Its hold has ended with its start.
 
-    Its memory is unused, and a peak cannot wait for its hold to end.
+    Memory that may be reclaimed needs no reservation, because the watcher gives it at the moment of need.
     """
-    held = work.allocated(replace(stopped, usage=Amount()))
-    if work.policy(stopped).reclaim:
-        held = Amount(
-            cpu=held.cpu, memory=min(held.memory, _memory_baseline(stopped)) if stopped.awaits_start else 0
-        )
-    return held.larger(amount_of(owed.get(stopped.name, Limits()).numbers))
+    if record.reconcile is None or record.confirmed_start == record.start:
+        return Limits()
+    names = ["cpu_limit"] if work.policy(record).reclaim else ROOMS
+    desired, present = record.desired_limits.only(names), record.in_force.numbers
+    rises = {name for name, limit in desired.numbers.items() if limit > present.get(name, limit)}
+    return desired.only(rises - record.unlimited - ({"cpu_limit"} if record.borrows_above is not None else set()))
 
 
-def _memory_baseline(record: WorkloadRecord) -> int:
-    baseline = (record.baselines or {}).get("memory_limit")
-    return baseline.value if baseline else 0
+def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]) -> Amount:
+    """What the watcher must leave to a container that does not run."""
+    return work.hold(stopped).keeps.larger(amount_of(owed.get(stopped.name, Limits()).numbers))
 
 
 def _allowed(
     work: UnitOfWork, asked: InstantBounds, record: WorkloadRecord | None, capacity: NodeCapacity
 ) -> InstantBounds | None:
     """The part of a request that an ordinary action could get too; None: nothing."""
-    if record is None or record.runtime_id != asked.runtime_id or record.withheld:
+    if record is None or record.runtime_id != asked.runtime_id:
+        return None
+    if record.withheld and record.reason is not Reason.INSUFFICIENT_CPU:  # waiting for CPU must not cause a kill
         return None
     if record.reason is Reason.CONTESTED or (record.policy is not None and record.policy.untouchable):
         return None
@@ -146,14 +150,14 @@ def _allowed(
         *record.unlimited,
         *(record.policy.held if record.policy else ()),
     }
-    if record.borrows_above is not None:
+    if record.borrows_above is not None or record.withheld:
         barred.add("cpu_limit")
     of_node = Limits.model_validate({name: max(1, most) for name, most in rooms(usable(capacity)).items()})
     most = asked.most.only(ROOMS.keys() - barred).at_most(work.policy(record).max).at_most(of_node)
     if (memory := asked.memory) and memory.floor:
         # PolicyManager may not know of a new baseline yet, or of an action that is about to set one.
         row = work.ledger.open_row(record.key)
-        floor = max(memory.floor, _memory_baseline(record), (row and row.target.memory_limit) or 0)
+        floor = max(memory.floor, record.baseline("memory_limit"), (row and row.target.memory_limit) or 0)
         memory = memory.model_copy(update={"floor": floor})
     if asked.cpu and "cpu_limit" in barred:
         asked = asked.model_copy(update={"cpu": None, "least_cpu": None})

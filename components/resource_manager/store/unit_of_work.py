@@ -13,6 +13,7 @@ from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
 from components.resource_manager.capacity import Share, allocated, limits_together
 from components.resource_manager.ceiling import Allowance, with_host
+from components.resource_manager.holding import Hold, hold_of, largest
 from components.resource_manager.records import (
     Key,
     NodeRecord,
@@ -144,8 +145,18 @@ class UnitOfWork:
         allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic)
         self.live.allowances[node.node] = allowance
         ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
+        yielding = largest({name: hold.yields for name, hold in self.holds(node.node).items()})
         more = {"unlimited_usage": usage if room.unlimited else None, "held_for_absent": self.yielding_holds(room)}
-        return room.model_copy(update={"ceiling": ceiling, **more})
+        return room.model_copy(update={"ceiling": ceiling, "yielding": yielding, **more})
+
+    def holds(self, node: str) -> dict[str, Hold]:
+        """The holds of a node, by workload."""
+        stopped = (one for one in self.ledger.workloads_of(node) if not (one.running or one.dormant))
+        return {one.name: self.hold(one) for one in stopped}
+
+    def hold(self, record: WorkloadRecord) -> Hold:
+        """What a container takes while it does not run."""
+        return hold_of(record, self.ledger.active_rows(record.key), reclaim=self.policy(record).reclaim)
 
     def yielding_holds(self, room: NodeCapacity) -> Amount | None:
         """What a node holds for containers that do not run, and gives up for those that do; None: nothing."""

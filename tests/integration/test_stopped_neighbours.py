@@ -1,0 +1,137 @@
+"""A neighbour that was raised and has stopped makes nobody late, and gets back what fits when it returns."""
+
+import pytest
+
+from schemas.enums import SyncState
+from schemas.instant import Permit
+from schemas.limits import Limits
+from schemas.scaling import ScalingAction
+from tests.integration.queues import Service
+from tests.integration.test_instant import Services
+from tests.integration.vehicle import NODE
+
+SERVICE = {"class": "service"}
+ROOM = 1800
+
+
+def after_a_neighbour(end="stop", *, by_hand=False, pause_s=3, **labels):
+    """`old` had at least 1400m when it ended. `front` and `rear` are idle."""
+    car = Services()
+    for name in ("front", "rear"):
+        car.serve(name, labels=SERVICE, load=0.04, threshold_ms=None)
+    old = car.serve("old", labels=SERVICE | labels, load=0.04, threads=2, threshold_ms=None)
+    car.wait(2)
+    if by_hand:
+        car.scale("old", cpu_limit=1400)
+    else:
+        old.load = 1.35
+    car.until(lambda: car.cpu("old") >= 1400, 8)
+    car.wait(1)
+    getattr(car.runtime, end)("old")
+    car.changed()
+    car.wait(pause_s)
+    return car
+
+
+def begin_peaks(car):
+    car.runtime.services["front"].load = 0.7
+    car.wait(1)
+    car.runtime.services["rear"].load = 0.55
+
+
+def state(car, name):
+    return car.retained[f"resources/state/{NODE}/{name}"]
+
+
+@pytest.mark.parametrize(
+    ("end", "by_hand", "pause_s"), [("stop", False, 3), ("remove", False, 0.1), ("stop", True, 3)]
+)
+def test_the_watcher_gets_the_cpu_of_a_hold_at_once_and_without_an_action(end, by_hand, pause_s):
+    car = after_a_neighbour(end, by_hand=by_hand, pause_s=pause_s)
+    began = car.seconds
+    begin_peaks(car)
+    assert car.cpu("front") > 700
+    car.wait(1)
+    assert (car.cpu("front") > 700, car.cpu("rear") > 550) == (True, True)
+    car.wait(4)
+    assert not [one for at, one in car.said if at >= began and isinstance(one, ScalingAction)], car.history()
+
+
+def test_reclaim_false_keeps_the_hold():
+    car = after_a_neighbour(reclaim="false")
+    begin_peaks(car)
+    car.wait(5)
+    assert car.cpu("front") + car.cpu("rear") <= ROOM - 1400
+    car.runtime.restart("old")
+    car.changed()
+    car.until(lambda: car.cpu("old") >= 1400, 1)
+
+
+def test_a_container_whose_hold_nobody_took_gets_its_raise_again():
+    car = after_a_neighbour()
+    car.runtime.restart("old")
+    car.changed()
+    car.until(lambda: car.cpu("old") >= 1400, 0.5)
+
+
+def returns(car, *, with_cpu=None):
+    """The limits of all three during the next seconds. Podman 5.1 and later start it `with_cpu` that it had."""
+    car.runtime.services["old"] = Service(load=0.04, threshold_ms=None)
+    car.runtime.restart("old")
+    if with_cpu:
+        car.runtime.set_limits("old", Limits(cpu_limit=with_cpu))
+    car.changed()
+    seen = [[car.cpu(name) for name in ("old", "front", "rear")] for _ in car.run(3)]
+    assert state(car, "old").sync_state is SyncState.SYNCHRONIZED and sum(seen[-1]) <= ROOM
+    return seen
+
+
+@pytest.mark.parametrize("with_cpu", [None, 1400])
+def test_the_old_raise_of_a_container_that_returns_takes_no_cpu_that_is_in_use(with_cpu):
+    car = after_a_neighbour()
+    begin_peaks(car)
+    car.wait(3)
+    seen = returns(car, with_cpu=with_cpu)
+    assert all(old >= 200 and front > 700 and rear > 550 for old, front, rear in seen), car.history()
+    assert state(car, "old").baselines["cpu_limit"].value == 200
+
+
+def test_a_container_that_returns_gets_as_much_of_its_raise_as_fits():
+    car = after_a_neighbour()
+    car.runtime.services["front"].load = 0.5
+    car.wait(2)
+    left, began = ROOM - car.cpu("front") - car.cpu("rear"), car.seconds
+    assert 200 < left < 1400
+    assert returns(car)[20][0] == left
+    assert not car.actions("old", began)
+
+
+def test_a_baseline_that_was_set_by_hand_returns_as_soon_as_the_others_are_lowered():
+    car = after_a_neighbour(by_hand=True)
+    begin_peaks(car)
+    car.wait(3)
+    began = car.seconds
+    seen = returns(car)
+    assert all(sum(limits) <= ROOM for limits in seen if limits[0] > 200), "lower first, then raise"
+    assert seen[len(seen) // 3][0] == 1400, car.history()
+    permits = [one for at, one in car.said if at >= began and isinstance(one, Permit)]
+    assert not any("old" in one.starts.excluded for one in permits), "its memory is watched meanwhile"
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+def test_a_raise_by_the_chain_gets_a_hold_and_lowers_no_running_neighbour(by_hand):
+    car = after_a_neighbour(by_hand=by_hand)
+    car.runtime.services["front"].load = 0.5
+    car.wait(2)
+    began = car.seconds
+    car.add("job", 100, needs=400)
+    car.until(lambda: car.cpu("job") >= 400, 10)
+    assert not [one for one in car.actions("front", began) if one.cause.for_workload], car.history()
+    is_held = f"resources/state/{NODE}/old" in car.retained
+    assert is_held is not by_hand, "a hold ends only if the baseline is needed"
+
+
+def test_a_manual_action_gets_the_extra_of_a_hold():
+    car = after_a_neighbour()
+    car.scale("front", cpu_limit=1000, wait=True)
+    car.until(lambda: car.cpu("front") == 1000, 2)
