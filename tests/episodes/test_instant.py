@@ -11,6 +11,7 @@ from components.tools.cli.commands.up import EventLog
 from components.tools.dashboard.picture import timeline_row
 from components.tools.overview.attention import attention, notes
 from components.tools.overview.events import Level
+from components.tools.overview.instant import reason_of
 from components.tools.overview.overview import Overview
 from components.tools.overview.timeline import Timelines
 from schemas.enums import SyncState
@@ -154,6 +155,11 @@ def test_an_episode_lists_its_instant_raise_and_what_that_cost(drive):
     assert {"done raised CPU 0.2 → 1", "cost idle CPU 0.9 → 0.2"} <= set(lines)
     (last,) = [line for line in lines if line.startswith("instant last raised instantly at ")]
     assert last.endswith("UTC: CPU 0.2 → 1; it was throttled for 40 ms")
+
+
+def test_a_raise_after_a_very_short_throttling_names_the_quota():
+    change = InstantChange(**about(), before=Limits(cpu_limit=200), after=Limits(cpu_limit=400), throttled_ms=0)
+    assert reason_of(change) == "it used up its quota, although it was throttled for less than 1 ms"
 
 
 def killed(drive, car, limit):

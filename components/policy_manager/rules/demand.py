@@ -108,7 +108,8 @@ def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
     """Raise a service's weight if a lower priority has a raised weight, so that weights follow priorities."""
     if name != WEIGHT or facts.outweighed_by is None or found.limit >= (weight := ceiling(facts, name).limit):
         return found
-    return Demand(weight, CauseType.PERF, f"{facts.outweighed_by}, of a lower priority, gets more weight")
+    why = f"it must not weigh less than {facts.outweighed_by}, which has a lower priority and a raised weight"
+    return Demand(weight, CauseType.PERF, why)
 
 
 def _boosted(facts: Facts, name: str, found: Demand) -> Demand:

@@ -34,6 +34,8 @@ def reason_of(change: InstantChange) -> str:
         return "a service that was held back comes first"
     if change.used_cpu is not None:
         return f"it used only {CPU.words(change.used_cpu)}"
+    if change.throttled_ms == 0:
+        return "it used up its quota, although it was throttled for less than 1 ms"
     return "" if change.throttled_ms is None else f"it was throttled for {change.throttled_ms} ms"
 
 

@@ -253,7 +253,8 @@ def _of_action(one: _Action, why: str) -> _Words:
 def _of_admission(one: _Admission, why: str) -> _Words:
     match one:
         case ValidateRequest():
-            return "capacity requested", joined(describe(one.wanted), _again(one.attempt)), Level.BUSY
+            wanted = "no CPU or memory" if one.wanted.empty else describe(one.wanted)
+            return "capacity requested", joined(wanted, _again(one.attempt)), Level.BUSY
         case ValidateReply():
             room = f"available {describe_amount(one.available)}" if one.available else ""
             if one.allowed:
