@@ -182,6 +182,13 @@ class WorkloadClass(StrEnum):
     BACKGROUND = "background"
 
 
+class RaiseOn(StrEnum):
+    """When a service that has a threshold on its own metric gets more CPU."""
+
+    LATENESS = "lateness"
+    THROTTLING = "throttling"
+
+
 class OnShortage(StrEnum):
     """What happens to an action if capacity is short."""
 

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from schemas.enums import WorkloadClass
+from schemas.enums import RaiseOn, WorkloadClass
 from schemas.limits import SETTINGS
 from schemas.message import Count, Frozen, Text
 
@@ -52,6 +52,7 @@ class OwnPolicy(Frozen):
         None, description="true, cpu or memory: these limits are raised before they are needed"
     )
     instant: bool | None = Field(None, description="false: only the ordinary chain raises its limits")
+    raise_on: RaiseOn | None = Field(None, description="throttling: it gets more CPU before it misses a threshold")
     from_model: bool | None = Field(None, description="true: the labels of its Pullpiri model are included")
     unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(

@@ -97,6 +97,7 @@ class Indicator(Frozen):
     threshold: Annotated[float, Field(allow_inf_nan=False)]
     below: bool | None = Field(None, description="true: a lower value is worse; absent: only for throughput")
     from_kernel: FromKernel = None
+    in_time: bool | None = Field(None, description="true, with from_kernel: its own metric meets its threshold")
 
     @property
     def lower_is_worse(self) -> bool:
@@ -134,6 +135,10 @@ class Trend(Frozen):
     before_at_limit: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
         None, description="its median before the episode, if the workload was saturated then, and yet in time"
     )
+    slope: Annotated[float, Field(allow_inf_nan=False)] | None = Field(
+        None, description="its steady change per second of late; 0: there is none; absent: too few samples"
+    )
+    interval_s: Measure | None = Field(None, description="time between two samples; absent: not known")
 
 
 class PerfEvent(Message):

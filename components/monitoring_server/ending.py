@@ -33,10 +33,10 @@ def late_until(workload: Workload, episode: Episode, now: float) -> float:
     """The time until which the workload was late.
 
     For each metric that is when it came within its threshold, or when its last sample arrived if it never did. The
-    latest of these times counts.
+    latest of these times counts. A kernel's metric has no such time once the application's own has replaced it.
     """
     ends = (min(one.within_since, one.arrived_at) for one in _judged_by(workload, episode))
-    return max((at for at in ends if at >= episode.first_bad_at), default=now)
+    return max((at for at in ends if at >= episode.first_bad_at), default=episode.calm_since or now)
 
 
 def when_calm(workload: Workload, episode: Episode, now: float) -> Ending | None:

@@ -58,6 +58,10 @@ class Episode:
     """The id of the newest event."""
     reported_values: dict[str, float] = field(default_factory=dict)
     """The value of each metric in that event."""
+    reported_late: bool = False
+    """Whether an event has reported that a metric of the application misses its threshold."""
+    calm_since: float | None = None
+    """Since when no metric violates its threshold, while the ending is not known yet."""
     outcome: PerfOutcome | None = None
     """The newest outcome of its events."""
     raised_at: float = NEVER

@@ -42,6 +42,8 @@ class Grade(IntEnum):
     NO_SHORTAGE = auto()
     """No shortage is visible. The samples may have fallen between two bursts, or the load may not have begun."""
     CONCLUSIVE = auto()
+    WAITS = auto()
+    """Neighbours keep it from a processor. Throttling hides that, so it shows only once the limit is raised."""
     CACHE_SHORT = auto()
     """The page cache is too small. That takes time to show, so it is worth an event even after a CPU shortage."""
 

@@ -4,29 +4,19 @@ A container is held back if its CPU limit throttles it, if it waits for a CPU th
 waits for its own files because they do not fit into its memory.
 """
 
-from collections.abc import Callable
 from typing import Final
 
 from components.common.measurement.signs import rereads_its_files
 from components.monitoring_server.confirmation import AFTER_S
-from components.monitoring_server.rivals import weight_of
+from components.monitoring_server.rivals import Rivals, kept_waiting_percent
 from components.monitoring_server.rules import Rules
 from components.monitoring_server.window import Window
-from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse
 
-STARVED_PERCENT: Final = 50.0
-"""A service whose weight is above the default is late only if it waits for this percentage of the time.
-
-Some waiting remains at any weight, so the usual threshold would report such a service for ever.
-"""
 SLOW_START_S: Final = 1.0
 """A start is slow if it uses the whole CPU limit for this long. Nearly every start does so for a moment."""
 PAGES_PER_MIB: Final = 256
 """With larger pages, rereading counts for less than it is."""
-
-Rivals = Callable[[ContainerUse], float]
-"""Returns the percentage of time in which other processes kept a container waiting."""
 
 
 class HeldBack:
@@ -94,8 +84,4 @@ class HeldBack:
             return use.cpu_throttled_percent or 0.0
         if not (signs.waits and self._rules.kernel_judges):
             return 0.0
-        waits = self._rivals(use)
-        raised = CPU_SHARES.exceeds(weight_of(use), use.default_shares)
-        return (
-            round(waits, 2) if waits >= max(self._rules.signs.pressure_percent, raised * STARVED_PERCENT) else 0.0
-        )
+        return kept_waiting_percent(use, self._rivals, self._rules.signs.pressure_percent)

@@ -32,8 +32,12 @@ def _recovered(workload: Workload, episode: Episode, now: float) -> bool:
     The metrics that began the episode may no longer count, such as CPU usage once the application's own metric
     arrives. Then the metrics that count now must show the recovery.
     """
+    # The kernel's windows are empty for a moment after a change of limits. Any other silent one is not awaited.
+    refills = now - workload.changed_at <= workload.rules.settings.stale_s
     deciding = [
-        one for one in workload.deciding_windows(now) if one not in workload.app_windows or one.arrives(now)
+        one
+        for one in workload.deciding_windows(now)
+        if one.arrives(now) or (refills and one not in workload.app_windows)
     ]
     of_episode = [window for window in deciding if window in episode.windows]
     others = [window for window in deciding if window not in of_episode and window.fresh(now)]
@@ -46,7 +50,7 @@ def _recovered(workload: Workload, episode: Episode, now: float) -> bool:
 
 def _awaits_app_metric(workload: Workload, now: float) -> bool:
     """Whether the application publishes a metric, but has not sent a sample since the limits changed."""
-    return any(window.arrives(now) and not window.fresh(now) for window in workload.app_windows)
+    return any(window.arrives(now) and not window.new_count for window in workload.app_windows)
 
 
 def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
@@ -54,28 +58,43 @@ def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
 
     After a change of limits, this needs a full window of new samples, and at least one new sample of each
     application metric. A memory shortage does not wait for the application's metrics, because the container could
-    be killed meanwhile.
+    be killed meanwhile. Limits that keep changing do not put off the regular repetition.
     """
+    if _has_news(workload, episode, now):
+        return True
     changed = workload.changed_at > episode.raised_at
+    is_due = now - episode.raised_at >= workload.rules.settings.repeat_s
     judged = [
         window
         for window in workload.deciding_windows(now)
-        if window in episode.windows and window.fresh(now) and (window.full if changed else window.enough)
+        if window in episode.windows and window.fresh(now)
+        if (window.full or (is_due and window.renewed) if changed else window.enough)
     ]
-    killed = workload.pending_kills is not None and workload.memory_window is not None
-    return killed or any(
-        window is workload.memory_window or not _awaits_app_metric(workload, now) for window in judged
-    )
+    return any(window is workload.memory_window or not _awaits_app_metric(workload, now) for window in judged)
+
+
+def _has_news(workload: Workload, episode: Episode, now: float) -> bool:
+    """Whether something has happened that no event has reported, and that cannot wait for further samples.
+
+    That is an OOM kill, the application's first lateness, or that a late application waits for a processor.
+    """
+    if workload.pending_kills is not None and workload.memory_window is not None:
+        return True
+    late = workload.late_windows(now)
+    if not (late and episode.reported_late):
+        return bool(late)
+    is_still_late = any(window.bad for window in late)
+    return is_still_late and episode.grade < Grade.WAITS and grade(workload, episode, now) is Grade.WAITS
 
 
 def persists(workload: Workload, episode: Episode, now: float) -> bool:
     """Whether another event is due before the regular repetition.
 
     That is the case if a full window after a change of limits is still bad, or if the evidence has improved since
-    an event in which PolicyManager found no cause. It is also the case after an OOM kill that was not reported
-    yet, and when memory begins to run out during an episode.
+    an event in which PolicyManager found no cause. It is also the case if there is news, and when memory begins
+    to run out during an episode.
     """
-    if workload.pending_kills is not None and workload.memory_window is not None:
+    if _has_news(workload, episode, now):
         return True
     if MEMORY not in episode.reported_values and workload.memory_window in workload.breached_windows(now):
         return can_judge(workload, episode, now)
@@ -100,8 +119,10 @@ def grade(workload: Workload, episode: Episode, now: float) -> Grade:
     usage, strain = found
     if cache_is_short(strain):
         return Grade.CACHE_SHORT
-    short = any(workload.rules.signs.cpu(usage.cpu, workload.use.limits.cpu_limit, strain))
-    return Grade.CONCLUSIVE if short else Grade.NO_SHORTAGE
+    signs = workload.rules.signs.cpu(usage.cpu, workload.use.limits.cpu_limit, strain)
+    if signs.waits and not signs.throttled and workload.is_kept_waiting:
+        return Grade.WAITS
+    return Grade.CONCLUSIVE if any(signs) else Grade.NO_SHORTAGE
 
 
 # The contents of an event
@@ -116,7 +137,10 @@ def indicators(workload: Workload, now: float) -> tuple[Indicator, ...]:
     """The metrics that the episode is about, the application's first, followed by its other fresh metrics."""
     about = _reported_windows(workload, now)
     rest = [window for window in workload.app_windows if window.fresh(now) and window not in about]
-    return tuple(window.indicator for window in (*about, *rest))
+    found = tuple(window.indicator for window in (*about, *rest))
+    if not workload.rules.raises_on_throttling or not rest or any(one in workload.app_windows for one in about):
+        return found
+    return tuple(one.model_copy(update={"in_time": True}) if one.from_kernel else one for one in found)
 
 
 def trends(workload: Workload, episode: Episode, now: float) -> tuple[Trend, ...]:

@@ -15,6 +15,7 @@ from components.common.measurement.signs import Signs
 from components.common.settings import Settings
 from components.common.settings.lookup import names_workload
 from components.common.settings.monitoring import MonitoringSettings, ThresholdSettings
+from schemas.enums import RaiseOn
 from schemas.labels import OwnPolicy
 from schemas.performance import HELD_BACK, USE_METRICS, measured_by_app
 
@@ -56,6 +57,8 @@ class Rules:
     polled: bool = False
     """Whether a probe or a Prometheus source polls the workload. Its start then lasts until the first sample."""
     depends_on: tuple[str, ...] = ()
+    raises_on_throttling: bool = False
+    """Whether the kernel's counters also cause events while the workload's own metric is in time."""
 
 
 def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, lends: bool) -> Rules:
@@ -83,6 +86,7 @@ def rules_of(settings: Settings, workload: str, labels: OwnPolicy | None, *, len
         kernel_judges,
         polled,
         policy.depends_on,
+        policy.raise_on is RaiseOn.THROTTLING,
     )
 
 

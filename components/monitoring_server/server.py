@@ -238,6 +238,8 @@ class MonitoringServer(Component):
         change, episode = judgement.new_status(workload, now.monotonic), workload.episode
         if change is PerfStatus.DEGRADED:
             return self._begin(workload, now)
+        if episode:
+            episode.calm_since = (episode.calm_since or now.monotonic) if change else None
         if episode and change is PerfStatus.RECOVERED:
             ending = when_calm(workload, episode, now.monotonic)
             return self._end(workload, ending, now) if ending else []
@@ -272,6 +274,7 @@ class MonitoringServer(Component):
         )
         episode.raised_at = workload.acted_at = now.monotonic
         episode.grade = judgement.grade(workload, episode, now.monotonic)
+        episode.reported_late |= bool(workload.late_windows(now.monotonic))
         late = any(one.tells_lateness and one.over for one in event.indicators)
         if late and event.usage and event.limits and not workload.starting(now.monotonic):
             episode.note_load(event.usage.cpu, event.limits.memory_limit, workload.changed_at)
@@ -352,8 +355,8 @@ class MonitoringServer(Component):
         state = self._open.update(workload, episode, now)
         in_force = message.outcome in (EventOutcome.COMPLETED, EventOutcome.INCONSISTENT)
         if in_force and workload.changed_at < episode.raised_at:
-            # No sample has shown the new limits yet, but the older samples no longer count.
-            workload.reset(now.monotonic)
+            # No sample has shown the new limits yet, but the older samples say nothing about them.
+            workload.note_new_limits(now.monotonic)
         return [state]
 
     # Nodes

@@ -1,13 +1,13 @@
-"""Measures the noise of an application metric, and for how long the metric has been improving. Pure.
+"""Measures the noise and the slope of an application metric, and for how long it has been improving. Pure.
 
-PolicyManager needs both to judge whether a raise helped, or whether the metric changed by chance.
+PolicyManager needs these to judge whether a raise helped, or whether the metric changed by chance.
 """
 
 import math
 from array import array
 from collections.abc import Sequence
 from itertools import dropwhile, takewhile
-from statistics import NormalDist, median_low
+from statistics import NormalDist, median, median_low
 from typing import Final
 
 from components.monitoring_server.pace import NEVER
@@ -36,6 +36,9 @@ With a threshold of 100 ms and a worst latency of 600 ms, the improvement begins
 """
 SAMPLES_BEHIND: Final = 2
 """A metric lags by this many intervals: a sample describes the last one, whose work may have queued earlier."""
+SLOPE_S: Final = 10.0
+"""A slope is measured over at most this time, unless that has too few samples."""
+PART_SAMPLES_MIN: Final = 2
 
 
 def _noise(values: Sequence[float]) -> float:
@@ -57,8 +60,26 @@ def _spread(values: Sequence[float]) -> float:
     return median_low(abs(one - middle) for one in values) / DEVIATION_PER_SIGMA
 
 
+def _slope(newest_first: Sequence[float], interval_s: float) -> float | None:
+    """The change per second of a metric that moves steadily; 0: it does not; None: there are too few samples.
+
+    The newest samples are divided into three parts. The metric moves steadily if their medians differ twice in the
+    same direction, and by more than chance explains. A single step does that only once.
+    """
+    if not interval_s or len(newest_first) < 3 * PART_SAMPLES_MIN:
+        return None
+    noise = _recent_noise(newest_first)
+    size = min(len(newest_first) // 3, max(PART_SAMPLES_MIN, round(SLOPE_S / interval_s / 3)))
+    for part in range(size, PART_SAMPLES_MIN - 1, -max(1, size // 4)):  # it may have begun to move only just now
+        new, middle, old = (median(newest_first[at : at + part]) for at in (0, part, 2 * part))
+        chance = CHANCE_SIGMAS * noise * math.sqrt(math.pi / part)  # the deviation of a difference of two medians
+        if min(new - middle, middle - old) > chance or max(new - middle, middle - old) < -chance:
+            return max(-LARGEST_INTEGER, min(LARGEST_INTEGER, (new - old) / (2 * part * interval_s)))
+    return 0.0
+
+
 class TrendMeter:
-    """Keeps the last 64 samples of a metric. Unlike a `Window`, it is not emptied when the limits change."""
+    """Keeps the last 64 samples of a metric."""
 
     def __init__(self, threshold: Threshold) -> None:
         self._threshold = threshold
@@ -88,14 +109,18 @@ class TrendMeter:
     def _in_time(self, value: float) -> bool:
         return self._miss(value) <= 0
 
-    def begin_episode(self, now: float) -> None:
-        """Record the metric's noise and level before the episode, and forget the earlier worst value."""
+    def begin_episode(self, now: float, interval_s: float = 0.0) -> None:
+        """Record the metric's noise and level before the episode, and forget the earlier worst value.
+
+        A metric that got steadily worse at the limit was not in time there. It had only not reached its threshold.
+        """
         values = self._newest_first()
         self._worst_miss, self._worst_at = max([0.0, *map(self._miss, values[:1])]), now
         before, at_limit = [*dropwhile(lambda one: not self._in_time(one), values)], values[: self._saturated]
         self._noise_before = _recent_noise(before)
         was_in_time = len(at_limit) >= SAMPLES_AT_LIMIT and self._in_time(median_low(at_limit))
-        self._before_at_limit = median_low(at_limit) if was_in_time else None
+        got_worse = (_slope(values, interval_s) or 0) * (-1 if self._threshold.lower_is_worse else 1) > 0
+        self._before_at_limit = median_low(at_limit) if was_in_time and not got_worse else None
 
     def trend(self, now: float, interval_s: float, *, in_time: bool = False) -> Trend:
         """The trend in the open episode. `interval_s` is the time between two samples.
@@ -113,4 +138,6 @@ class TrendMeter:
             crosses_by_chance=noise > 0 and -CHANCE_SIGMAS * noise < self._miss(median_low(values)) <= 0,
             improving_s=round(now - self._worst_at + SAMPLES_BEHIND * interval_s, 3),
             before_at_limit=self._before_at_limit,
+            slope=_slope(values, interval_s),
+            interval_s=round(interval_s, 3) or None,
         )

@@ -54,14 +54,24 @@ class Window:
         self._stale_s = pace.stale_s(self._least_s) if pace else self._least_s
         self._mask = (1 << settings.window) - 1
         self._samples: deque[tuple[float, float]] = deque(maxlen=settings.window)
+        self.new_count = 0
+        """How many samples have arrived under the present limits."""
         self.reset()
 
     def reset(self) -> None:
         """Forget all samples: they are out of date."""
         self._samples.clear()
-        self._over_bits = self._lacks_margin_bits = self._sample_count = self._unreported = 0
+        self._over_bits = self._lacks_margin_bits = self.new_count = self._unreported = self._renewed = 0
         self.over, self.calm = False, True
         self.at = NEVER
+
+    def note_new_limits(self, *, again: bool = False) -> None:
+        """Keep the samples, because a service that was late stays so until `needed` newer ones are all good.
+
+        `again` says that the limits have changed before since the last event.
+        """
+        self.new_count = self._unreported = 0
+        self._renewed = self._renewed if again else 0
 
     def add(
         self, value: float, now: float, *, count_as_good: bool = False, already_reported: bool = False
@@ -88,12 +98,17 @@ class Window:
                 self._within_count + 1,
                 self.within_since if self._within_count else now,
             )
-        self._sample_count += 1
+        self.new_count += 1
         self._unreported = 0 if already_reported else self._unreported + 1
+        self._renewed = 0 if already_reported else self._renewed + 1
         self.at = now
         self._samples.append((now, value))
         self._over_bits = ((self._over_bits << 1) | bad) & self._mask
         self._lacks_margin_bits = ((self._lacks_margin_bits << 1) | lacks_margin) & self._mask
+        if self.new_count == self.needed and not self._lacks_margin_bits & ((1 << self.needed) - 1):
+            self._over_bits = self._lacks_margin_bits = 0
+            while len(self._samples) > self.needed:
+                self._samples.popleft()
         self.over = self._over_bits.bit_count() >= self.needed
         self.calm = not self._over_bits
 
@@ -102,11 +117,11 @@ class Window:
         for _ in range(self.needed):
             self.add(value, now)
 
-    def fill(self) -> None:
-        """Fill the whole window with copies of the newest sample."""
-        at, value = self._samples[-1]
+    def fill(self, value: float | None = None) -> None:
+        """Fill the whole window with copies of the newest sample, or of an earlier `value`."""
+        at, newest = self._samples[-1]
         for _ in range(self._mask.bit_length()):
-            self.add(value, at)
+            self.add(newest if value is None else value, at)
 
     def worsened(self, before: float | None, value: float) -> bool:
         """Whether a value is clearly worse than an earlier one, if there was one."""
@@ -146,19 +161,29 @@ class Window:
         return bool(self._over_bits & 1)
 
     @property
+    def turned_bad(self) -> bool:
+        """Whether the newest sample is over the threshold, and the one before it was not."""
+        return self._over_bits & 0b11 == 1
+
+    @property
     def good(self) -> bool:
         """Whether the newest sample is well under the threshold."""
-        return bool(self._sample_count) and not self._lacks_margin_bits & 1
+        return bool(self._samples) and not self._lacks_margin_bits & 1
 
     @property
     def enough(self) -> bool:
         """Whether there are enough samples to judge by."""
-        return self._sample_count >= self.needed
+        return len(self._samples) >= self.needed
 
     @property
     def full(self) -> bool:
-        """Whether the window holds as many samples as it can, and none that was already reported."""
+        """Whether a whole window of samples is from the present limits, and none was already reported."""
         return self._unreported >= self._mask.bit_length()
+
+    @property
+    def renewed(self) -> bool:
+        """Like `full`, but counted from the first of several changes of the limits."""
+        return self._renewed >= self._mask.bit_length()
 
     @property
     def clear(self) -> bool:
@@ -173,9 +198,15 @@ class Window:
 
     @property
     def indicator(self) -> Indicator:
-        """The median of the last samples, with the threshold. If two samples are in the middle, the worse one."""
+        """The median of the last samples, with the threshold. If two samples are in the middle, the worse one.
+
+        Samples from earlier limits count only if there are no others, or if the others would hide a violation.
+        """
         metric, below = self.threshold.metric, self.threshold.lower_is_worse
-        value = (median_low if below else median_high)(value for _, value in self._samples)
+        median, values = median_low if below else median_high, [value for _, value in self._samples]
+        value = median(values[-self.new_count :])
+        if self.over and value * self._sign <= self._bad:
+            value = median(values)
         unusual = below if below != (metric in LOWER_IS_WORSE) else None
         return Indicator(
             metric=metric,

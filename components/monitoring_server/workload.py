@@ -7,10 +7,12 @@ from components.common.measurement.stated_latency import StatedLatency
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Recent
-from components.monitoring_server.held_back import HeldBack, Rivals
+from components.monitoring_server.held_back import HeldBack
 from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, starves, takes_all
 from components.monitoring_server.memory import Growth, fills
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
+from components.monitoring_server.recurrence import Recurrence, Throttling
+from components.monitoring_server.rivals import Rivals, kept_waiting_percent
 from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
 from components.monitoring_server.trend import TrendMeter
 from components.monitoring_server.window import Window
@@ -95,6 +97,7 @@ class Workload:
         self.starving = Stretch(STARVING_S) if all(one is self.memory_window for one in self.windows) else None
         self.greedy = Stretch(GREEDY_S) if rules.kernel_judges else None
         self._confirmation = Confirmation(rules.signs, rules.settings.stale_s) if rules.confirms else None
+        self._recurrence = Recurrence() if rules.confirms else None
         self.recent: Recent | None = None
         """Container samples are kept only from the first bad sample on. Most workloads never have one."""
         self._growth: Growth | None = None
@@ -151,7 +154,7 @@ class Workload:
             return False
         if changed:
             # This sample was partly measured under the old limits, so it is discarded too.
-            self.reset(now)
+            self.note_new_limits(now)
             return self.pending_kills is not None
         self._add_cpu(use, span, now)
         if self.memory_window is not None and limits.memory_limit:
@@ -177,12 +180,16 @@ class Workload:
             self._throttled.add(use.cpu_throttled_percent, now)
         if self._confirmation is not None:
             self._confirmation.add_use(use, now, span_s)
+        if self._recurrence is not None and self.app_windows:
+            is_throttled = not repeats and (use.cpu_throttled_percent or 0) >= self.rules.signs.throttled_percent
+            if self._recurrence.add_use(Throttling(use, now, span_s) if is_throttled else None, now):
+                self.recent = None  # this sample is the evidence, and the calm ones before it would dilute it
         if self._held_back is not None and self._kernel_decides(now):
             self._held_back.add(use, now, span_s, repeats=repeats)
         elif self._held_back is not None:
             self._held_back.reset()
         if self.greedy is not None:
-            self.greedy.add(now, span_s, shown=takes_all(use) and self._kernel_decides(now))
+            self.greedy.add(now, span_s, shown=takes_all(use) and self._lacks_metric(now))
         throttled = use.cpu_throttled_percent
         self._saturated = bool(
             throttled and self.rules.signs.saturated(use.usage.cpu, use.limits.cpu_limit, throttled)
@@ -245,14 +252,31 @@ class Workload:
                     reported_value = self.episode.reported_values.get(name) if self.episode else None
                     suspect = window.bad and window.worsened(reported_value, measures[name])
                     self._confirmation.add_app(window, now, suspect=suspect, in_episode=self.episode is not None)
+                if self._recurrence is not None and window.turned_bad:
+                    self._add_bad(self._recurrence, window, measures[name], now)
 
-    def reset(self, now: float) -> None:
-        """Drop the samples, because they were measured under other limits."""
+    def _add_bad(self, recurrence: Recurrence, window: Window, value: float, now: float) -> None:
+        if throttling := recurrence.add_bad(window, value, now):
+            self.recent = Recent()
+            self.recent.add(*throttling)
+
+    def note_new_limits(self, now: float) -> None:
+        """Drop the kernel's samples, because they were measured under other limits. The application's stay."""
+        again = self.episode is not None and self.changed_at > self.episode.raised_at
         self.changed_at = self.acted_at = now
         self._growth = self.recent = None
         if self._confirmation is not None:
             self._confirmation.reset()
-        for window in self.windows:
+            self._recurrence = Recurrence()
+        for window in self._usage_windows:
+            window.reset()
+        for window in self.app_windows:
+            window.note_new_limits(again=again)
+
+    def reset(self, now: float) -> None:
+        """Drop all samples."""
+        self.note_new_limits(now)
+        for window in self.app_windows:
             window.reset()
 
     def apply_report(self, report: ContainerReport, now: float) -> None:
@@ -293,10 +317,22 @@ class Workload:
         young = age_s < min(START_MAX_S, now - self.began_at + FIRST_SAMPLE_S)
         return self.rules.polled and young and all(pace.at < self.began_at for pace in self._paces.values())
 
-    def _kernel_decides(self, now: float) -> bool:
+    def _lacks_metric(self, now: float) -> bool:
         return self.starting(now) or (
             self.rules.kernel_judges and not any(one.arrives(now) for one in self.app_windows)
         )
+
+    def _kernel_decides(self, now: float) -> bool:
+        """With `raise_on = "throttling"`, the kernel's counters also count until the application is late."""
+        if self.rules.raises_on_throttling and not (self.episode and self.episode.reported_late):
+            return self.rules.kernel_judges
+        return self._lacks_metric(now)
+
+    @property
+    def is_kept_waiting(self) -> bool:
+        """Whether the newest container sample shows that more CPU weight would get it a processor sooner."""
+        least = self.rules.signs.pressure_percent
+        return self.use is not None and bool(kept_waiting_percent(self.use, self._rivals, least))
 
     def deciding_windows(self, now: float) -> tuple[Window, ...]:
         """The metrics that count now.
@@ -315,6 +351,10 @@ class Workload:
         """The metrics that count now, and are over their threshold."""
         return [window for window in self.deciding_windows(now) if window.over and window.fresh(now)]
 
+    def late_windows(self, now: float) -> list[Window]:
+        """The application's own metrics that are over their threshold."""
+        return [window for window in self.app_windows if window.over and window.fresh(now)]
+
     def just_became_ready(self, now: float) -> bool:
         """Whether the application does well for the first time since its start. Then its boost can end."""
         if not self.awaits_first_good_sample:
@@ -327,8 +367,8 @@ class Workload:
         """Open an episode about the metrics that are over their threshold."""
         self.episode = episode
         episode.windows.update(self.breached_windows(now))
-        for meter in self.meters.values():
-            meter.begin_episode(now)
+        for window, meter in self.meters.items():
+            meter.begin_episode(now, window.interval_s or 0)
 
     def end_episode(self, unreported_ending: Ending | None = None) -> None:
         """Close the open episode, if there is one. Pass its ending if no event has reported that."""

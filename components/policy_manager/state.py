@@ -19,7 +19,7 @@ from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, Record
+from components.policy_manager.inputs.record import Record
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import STALE_S
 from components.policy_manager.measurement.usage import Usage
@@ -32,7 +32,7 @@ from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
 from components.policy_manager.storage.journal import Change, Decided, Journal, Key
 from components.policy_manager.storage.migrations import LegacyRecord
-from schemas.enums import EventOutcome, Reason, WorkloadClass
+from schemas.enums import EventOutcome, RaiseOn, Reason, WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.performance import PerfOutcome
 from schemas.scaling import DECIDER, ScalingAction, signed
@@ -183,7 +183,8 @@ class State:
         thresholds = thresholds_for(self.settings, workload.name, labels)
         workload.watches_memory = watches_memory(thresholds)
         has_metric = thresholds is not None and bool(thresholds.app_thresholds)
-        workload.judged_by_throttling = policy.workload_class is WorkloadClass.SERVICE and not has_metric
+        needs_no_event = not has_metric or policy.raise_on is RaiseOn.THROTTLING
+        workload.raised_on_throttling = policy.workload_class is WorkloadClass.SERVICE and needs_no_event
         workload.watched = thresholds is not None
         workload.declared_service = is_declared_service(self.settings, workload.name, labels)
         workload.latency_ms = thresholds.latency_ms if thresholds else None
@@ -217,8 +218,7 @@ class State:
             serves=workload.is_service,
             preallocates=workload.preallocates,
             instant=frozenset(node.instant_limits(workload)),
-            unclaimed_cpu=partial(node.unclaimed, CPU_LIMIT, at),
-            node_moves_cpu=node.moves_cpu(workload, at),
+            node_moves_cpu=node.moves_cpu(workload),
             node_moves_memory=node.moves_memory(workload),
             refusal=partial(refusals.in_force, node, workload, at),
             can_free_memory=partial(refusals.can_free_memory, node, workload, at),

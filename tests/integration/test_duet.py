@@ -168,9 +168,10 @@ def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkey
     monkeypatch.setattr(agent, "handle", lambda one, now: [] if isinstance(one, Permit) else handle(one, now))
     second.load = 0.7
     car.until(lambda: car.cpu("b") == 400, 3)
-    car.wait(0.4)
-    assert not lowered_by_chain(car) and car.cpu("b") == 400, car.history()
     car.until(lambda: car.cpu("b") > 700, 2)
+    assert [len([one for one in car.actions(name) if one.cause.type == "PERF"]) for name in "ab"] == [1, 2], (
+        car.history()
+    )
 
 
 def test_an_event_right_after_the_first_raise_on_a_full_node_is_left_to_the_watcher(monkeypatch):

@@ -258,7 +258,7 @@ def test_two_services_that_work_off_a_queue_do_not_pull_at_each_other(queues):
     vehicle.wait(4)
     for one in services:
         one.load = 0.65
-    vehicle.wait(12)
-    assert min(vehicle.changes("app-100")[1:]) > 650, vehicle.history()
+    vehicle.until(lambda: vehicle.cpu("app-100") > 650, 2)
+    assert min(vehicle.cpu("app-100") for _ in vehicle.run(10)) > 650, vehicle.history()
     assert len(vehicle.all(ScalingAction)) <= 12, vehicle.history()
     assert max(one.late_s() for one in services) <= 5

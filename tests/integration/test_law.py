@@ -65,7 +65,7 @@ def test_nobody_gets_more_than_their_threads_can_use(queues, threads, most):
     vehicle = queues(8)
     vehicle.serve("app", 100, load=5, threads=threads)
     vehicle.wait(8)
-    assert (vehicle.changes("app")[0], max(vehicle.changes("app"))) == (200, most)
+    assert (vehicle.changes("app")[0], {vehicle.cpu("app") for _ in vehicle.run(3)}) == (200, {most})
     assert vehicle.plan("app").diagnoses[0].bottleneck is Bottleneck.THREADS
 
 
@@ -73,7 +73,7 @@ def test_every_raise_of_an_episode_helped_although_the_queue_grew_meanwhile(queu
     vehicle = queues()
     vehicle.serve("app", 100, load=0.6)
     vehicle.wait(10)
-    assert verdicts(vehicle, "app") == [True] * len(vehicle.changes("app")) == [True] * 2
+    assert verdicts(vehicle, "app") == [True] * len(vehicle.changes("app")) != []
     assert vehicle.plan("app").need.cpu_limit == pytest.approx(750, rel=0.15)
 
 
@@ -321,8 +321,8 @@ def test_bursts_below_their_limit_are_a_peak_need_although_the_mean_is_low(queue
     vehicle.wait(10)
     vehicle.add_job()
     since = vehicle.seconds
-    vehicle.wait(10)
-    assert (vehicle.plan("app").peak_need > 500, vehicle.cpu("app") < 1000, app.late_s(since)) == (True, True, 0)
+    lowest = min(vehicle.cpu("app") for _ in vehicle.run(10))
+    assert (vehicle.plan("app").peak_need > 500, 500 < lowest < 1000, app.late_s(since)) == (True, True, 0)
 
 
 def test_the_members_of_a_model_depend_on_each_other_without_a_label(queues):

@@ -256,13 +256,13 @@ def test_an_open_episode_is_retained_from_its_begin_to_its_end() -> None:
     assert monitor.states == {}
 
 
-def test_an_episode_without_a_sample_since_its_last_scaling_says_so() -> None:
+def test_an_episode_without_a_sample_since_its_last_scaling_is_still_late() -> None:
     monitor = MonitorDriver(SLOW)
     look(monitor, 100, ONE)
     (event,) = monitor.latency(450, 450, 450)
     look(monitor, 100, TWO)
     monitor.answer(event, EventOutcome.COMPLETED)
-    assert monitor.states[KEY].message == "no new samples; COMPLETED"
+    assert monitor.states[KEY].message == "latency_ms 450, threshold 300; COMPLETED"
 
 
 @pytest.mark.parametrize("went", ["node", "workload"])

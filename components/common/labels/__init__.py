@@ -11,7 +11,7 @@ from typing import Final
 
 from components.common.settings.quantities import minutes_warning
 from components.common.settings.sources import DEFAULT_PORTS
-from schemas.enums import WorkloadClass
+from schemas.enums import RaiseOn, WorkloadClass
 from schemas.labels import OwnPolicy, Preallocate
 from schemas.limits import CPU, KINDS, SETTINGS
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
@@ -148,6 +148,12 @@ def _workload_class(text: str) -> WorkloadClass:
     return WorkloadClass(text.lower())
 
 
+def _raise_on(text: str) -> RaiseOn:
+    if text.lower() not in tuple(RaiseOn):
+        raise ValueError(f'{text!r} is neither "lateness" nor "throttling"')
+    return RaiseOn(text.lower())
+
+
 def _priority(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 3 and int(text) <= 100):
         raise ValueError(f"{text!r} is not a whole number from 0 to 100")
@@ -218,6 +224,7 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "class": _workload_class,
     "preallocate": _preallocate,
     "instant": _switch,
+    "raise-on": _raise_on,
 }
 """Each label without its prefix, with the function that reads its value."""
 _FIELDS: Final = {name: name.replace("-", "_") for name in _READ} | {"class": "workload_class"}

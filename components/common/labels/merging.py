@@ -4,7 +4,7 @@ from typing import Final
 
 from components.common.settings import PolicySettings, Settings, StartupSettings, ThresholdSettings
 from components.common.settings.lookup import first_match
-from schemas.enums import WorkloadClass
+from schemas.enums import RaiseOn, WorkloadClass
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 from schemas.performance import USE_METRICS
@@ -20,7 +20,9 @@ _POLICY_LABELS: Final = {
     "workload_class",
     "preallocate",
     "instant",
+    "raise_on",
 }
+_THRESHOLD_LABELS: Final = {"latency_ms", "fps_min", "throughput_min"}
 _OF_BACKGROUND: Final = {"priority": 0, "scale_unit": True}
 """What the class implies, unless it is set. Under its unit's CPU limit a job could borrow nothing."""
 
@@ -37,13 +39,24 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
     if policy.background:
         unset = _OF_BACKGROUND.keys() - policy.model_fields_set
         return policy.model_copy(update={key: _OF_BACKGROUND[key] for key in unset})
-    if policy.preallocate and policy.workload_class is None:
-        # The label alone makes a service. The key of a policy does so only for a workload that is not watched yet,
-        # because a policy for "*" also matches the jobs.
-        by_label = own is not None and bool(own.preallocate)
-        if by_label or settings.thresholds_of(workload, stable_name(own)) is None:
-            return policy.model_copy(update={"workload_class": WorkloadClass.SERVICE})
+    if policy.workload_class is None and _implies_service(settings, workload, own, policy):
+        return policy.model_copy(update={"workload_class": WorkloadClass.SERVICE})
     return policy
+
+
+def _implies_service(settings: Settings, workload: str, own: OwnPolicy | None, policy: PolicySettings) -> bool:
+    """Whether `preallocate` or `raise_on` makes a workload a service, as the class does.
+
+    The label alone does so. The key of a policy needs a further sign, because a policy for "*" also matches jobs.
+    """
+    on_throttling = policy.raise_on is RaiseOn.THROTTLING
+    if not (policy.preallocate or on_throttling):
+        return False
+    labels, found = own or OwnPolicy(), settings.thresholds_of(workload, stable_name(own))
+    if policy.preallocate and (labels.preallocate or found is None):
+        return True
+    has_metric = (found and found.app_thresholds) or any(getattr(labels, name) for name in _THRESHOLD_LABELS)
+    return on_throttling and bool(labels.raise_on is RaiseOn.THROTTLING or has_metric)
 
 
 def _with_labels(found: PolicySettings, own: OwnPolicy) -> PolicySettings:
@@ -69,7 +82,7 @@ def thresholds_for(settings: Settings, workload: str, own: OwnPolicy | None) -> 
     A class alone, or its own `preallocate`, has the usage watched.
     """
     found = settings.thresholds_of(workload, stable_name(own))
-    labels = own.model_dump(include={"latency_ms", "fps_min", "throughput_min"}, exclude_none=True) if own else {}
+    labels = own.model_dump(include=_THRESHOLD_LABELS, exclude_none=True) if own else {}
     gaps = {name: value for name, value in labels.items() if getattr(found, name, None) is None}
     policy = settings.policy_of(workload, stable_name(own))
     if not (gaps or policy_for(settings, workload, own).workload_class):

@@ -6,7 +6,7 @@ from pydantic import BeforeValidator, Field, model_validator
 
 from components.common.settings.broker import Section
 from components.common.settings.quantities import Cpu, Mode, Pattern, Percent, Seconds, Share, WrittenLimits
-from schemas.enums import WorkloadClass
+from schemas.enums import RaiseOn, WorkloadClass
 from schemas.kinds import Kind
 from schemas.labels import Preallocate
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, SETTINGS, Limits
@@ -85,6 +85,8 @@ class PolicySettings(Section):
     """The limits that are raised from the node's free capacity before they are needed."""
     instant: bool = True
     """Whether the agent may raise its limits by itself at the moment of need, within a permit."""
+    raise_on: RaiseOn = RaiseOn.LATENESS
+    """Whether a service with a threshold gets more CPU only when it is late, or as soon as it is held back."""
 
     @property
     def background(self) -> bool:

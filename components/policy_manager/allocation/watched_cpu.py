@@ -51,7 +51,7 @@ def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Work
         has_extra = account is not None and account.given > account.baseline and not other.stopped
         return has_extra and other.is_service and other.policy.reclaim and not (bounds and bounds.cpu)
 
-    raised = {one for one in involved if node.moves_cpu(one, now)}
+    raised = {one for one in involved if node.moves_cpu(one)}
     lowest = min((one.priority for one in set(involved) - raised if only_chain_lowers(one)), default=math.inf)
     is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
     watch = Watch.MOVING if is_moving else Watch.CALM

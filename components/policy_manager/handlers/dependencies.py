@@ -15,7 +15,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules import episodes
+from components.policy_manager.rules import degradation, episodes
 from components.policy_manager.rules.bottlenecks import findings
 from components.policy_manager.state import State, Work
 from schemas.metrics import Strain
@@ -118,5 +118,5 @@ def _follow(facts: Facts, workload: Workload, caller_event: PerfEvent, work: Wor
         if unchanged or facts.now - max(episode.last_event_at, facts.record.ended_at) < tuning.SETTLED_S:
             return
     work.edit(
-        workload, replace(episodes.degraded(facts, event).record, pending_event_id=facts.record.pending_event_id)
+        workload, replace(degradation.decide(facts, event).record, pending_event_id=facts.record.pending_event_id)
     )

@@ -4,7 +4,6 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.messaging.manual_action import RESTORE_ID
-from components.policy_manager.handlers import permits
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import WEIGHT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused
@@ -14,6 +13,7 @@ from components.policy_manager.output.messages import action_id_of, identity_of
 from components.policy_manager.ownership.accounts import valid_record
 from components.policy_manager.ownership.guessing import restored
 from components.policy_manager.rules import episodes
+from components.policy_manager.rules.degradation import Decision, decide
 from components.policy_manager.rules.demand import demand
 from components.policy_manager.state import State, Work
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
@@ -46,20 +46,19 @@ def on_event(state: State, event: PerfEvent, work: Work) -> None:
         work.answer(identity_of(event), EventOutcome.NOT_REQUIRED, decision.reason, decision.message)
 
 
-def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float) -> episodes.Decision:
+def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float) -> Decision:
     record = workload.record if workload else Record()
     if isinstance(event, PerfRecovered):
         facts = state.facts(workload, at) if workload else Facts(name=event.workload_id, now=at, limits={})
-        return episodes.recovered(facts, event, workload.actions.values() if workload else ())
+        record = episodes.recovered(facts, event, workload.actions.values() if workload else ())
+        return Decision(record, None, "recovered, nothing to do")
     if workload is None or (reported := workload.reported) is None:
-        return episodes.Decision(
-            record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}"
-        )
+        return Decision(record, Reason.NO_DATA, f"nothing is known of {event.workload_id} on {event.node}")
     if (labels := reported.state.policy) is not None and labels.untouchable:
-        return episodes.Decision(record, Reason.UNSUPPORTED, labels.refusal(workload.name))
+        return Decision(record, Reason.UNSUPPORTED, labels.refusal(workload.name))
     if reported.state.actual is None:
         if event.limits is None:
-            return episodes.Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
+            return Decision(record, Reason.NO_DATA, f"the limits of {workload.name} are not known")
         workload.reported = replace(reported, last_seen=event.limits)
     # A new event shortens the back-off of refused actions to the cooldown. After an OOM kill they are retried at
     # once, because a container in a crash loop has only a limited number of restarts.
@@ -70,8 +69,7 @@ def _decide(state: State, workload: Workload | None, event: PerfEvent, at: float
     raises = (
         key for key, action in workload.actions.items() if action.target.at_most(action.replaced) != action.target
     )
-    permits.refresh_bounds(state, workload, at)
-    return episodes.degraded(state.facts(workload, at), event, raising=next(raises, None))
+    return decide(state.facts(workload, at), event, raising=next(raises, None))
 
 
 def on_status(state: State, status: ScalingStatus, work: Work) -> None:

@@ -10,7 +10,6 @@ from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
-from components.policy_manager.measurement.tuning import HANDOVER_S
 from components.policy_manager.rules import instant
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
@@ -48,13 +47,6 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
         node.permit_request = request
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
     return repeat(state, node, now)
-
-
-def refresh_bounds(state: State, workload: Workload, at: float) -> None:
-    """Bring one workload's bounds up to date. An event can come between the end of an action and the next pass."""
-    if workload.permitted and at - workload.record.ended_at < HANDOVER_S:
-        node = state.nodes[workload.node]
-        _bounds(state, node, workload, at, shares_cpus=workload in _sharing_cpus(node))
 
 
 def _sharing_cpus(node: Node) -> set[Workload]:
@@ -168,7 +160,7 @@ def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_c
     bounds = instant.bounds(
         facts,
         report.runtime_id,
-        by_throttling=workload.judged_by_throttling,
+        by_throttling=workload.raised_on_throttling,
         by_growth=workload.watches_memory,
         shares_cpus=shares_cpus,
         second=second,

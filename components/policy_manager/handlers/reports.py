@@ -65,7 +65,8 @@ def _same_labels(of_agent: OwnPolicy, of_state: OwnPolicy | None) -> bool:
 
     An older ResourceManager drops labels that it does not know.
     """
-    return of_state in (without(of_agent, ["preallocate"]), without(of_agent, ["preallocate", "workload_class"]))
+    newest_first = ("raise_on", "preallocate", "workload_class")
+    return any(of_state == without(of_agent, newest_first[: known + 1]) for known in range(len(newest_first)))
 
 
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
@@ -121,7 +122,7 @@ def _chain_raises(state: State, workload: Workload, now: float) -> bool:
     A borrowing job follows the idle CPU, and a watched service is left to the watcher until that refuses a raise.
     """
     node = state.nodes[workload.node]
-    if node.moves_cpu(workload, now):
+    if node.moves_cpu(workload):
         return refusals.in_force(node, workload, now, CPU_LIMIT) is not None
     return not (CPU_LIMIT in workload.record.accounts and workload.record.accounts[CPU_LIMIT].borrowing)
 

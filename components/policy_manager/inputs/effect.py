@@ -16,6 +16,8 @@ NOISE_SPAN: Final = 4.0
 
 A raise is triggered by a bad reading, so the next reading tends to be better by chance: by up to about three.
 """
+COURSE_CHANGE: Final = 1 / 3
+"""Two slopes differ clearly if they are this share of the steeper one apart."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,6 +63,18 @@ class Reading:
     def better_than(self, before: Self) -> bool:
         """Whether the metric has moved, and in the right direction."""
         return self.gain(before) > 0 and not self.same(before)
+
+    @property
+    def course(self) -> float | None:
+        """By how much the metric steadily improves each second; negative: it gets worse; None: not known."""
+        slope = self.trend.slope if self.trend else None
+        return None if slope is None else slope * (1 if self.lower_is_worse else -1)
+
+    def has_better_course(self, other: Self) -> bool:
+        """Whether the metric improves clearly faster than in another reading, or gets worse clearly slower."""
+        if self.course is None or other.course is None or self.metric != other.metric:
+            return False
+        return self.course - other.course > COURSE_CHANGE * max(abs(self.course), abs(other.course))
 
 
 def rounded(value: float) -> str:

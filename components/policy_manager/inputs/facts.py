@@ -78,8 +78,6 @@ class Facts:
 
     A search does not jump beyond this, because the other services would have to take the excess back.
     """
-    unclaimed_cpu: Callable[[], int] = lambda: 0
-    """The millicores of its node that are free, or only preallocated."""
     waits_for_extra: bool = False
     """Whether the workload lacks capacity while other workloads hold extra, which they may give back."""
     yields: bool = False
@@ -216,7 +214,7 @@ class Facts:
         return found.peak_need if (found := self.service and self.record.headroom and self.headroom) else 0
 
     @property
-    def helped(self) -> bool:
+    def was_raised(self) -> bool:
         """Whether the workload's CPU limit was raised, and it has not yet returned to its baseline for good."""
         return CPU_LIMIT in self.limits and (self.peak_need > 0 or self.account(CPU_LIMIT).raised)
 

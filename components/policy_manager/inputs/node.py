@@ -9,7 +9,7 @@ from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.inputs.facts import Neighbourhood
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.measurement.tuning import CALM_S, HANDOVER_S
+from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
 from schemas._capacity import allocation, kept_for_host, limits_above, margin, usable
 from schemas._room import Capacity, Holding
@@ -91,22 +91,14 @@ class Node:
         """The limits that the agent raises by itself for this container, each with its bound."""
         return bounds.most.numbers if (bounds := self.confirmed(workload)) else {}
 
-    def moves_cpu(self, workload: Workload, now: float) -> bool:
-        """Whether the agent applies the whole CPU law when this service is held back.
-
-        The permit that follows a first raise counts while it is on its way to an agent that knows that law.
-        """
-        if CPU_LIMIT in self.instant_limits(workload):
-            return self.instant[workload.name].cpu is not None
-        asked = workload.permitted.bounds if workload.permitted else None
-        is_on_its_way = asked and asked.most.cpu_limit and now - workload.record.ended_at < HANDOVER_S
-        is_declined = workload.stopped or self.permit is None or workload.name in self.permit.unwatched
-        return bool(is_on_its_way) and not is_declined and any(bounds.cpu for bounds in self.instant.values())
+    def moves_cpu(self, workload: Workload) -> bool:
+        """Whether the agent has confirmed that it applies the whole CPU law when this service is held back."""
+        return CPU_LIMIT in self.instant_limits(workload) and self.instant[workload.name].cpu is not None
 
     def services_are_calm(self, now: float) -> bool:
         """Whether no service that the watcher raises has got or asked for more CPU within the last seconds."""
         recent = (one for one in self.workloads.values() if now - one.record.searched_at < CALM_S)
-        return not any(self.moves_cpu(one, now) for one in recent)
+        return not any(self.moves_cpu(one) for one in recent)
 
     def moves_memory(self, workload: Workload) -> bool:
         """Whether the node's agent has confirmed that it alone moves this container's memory limit.
@@ -149,12 +141,6 @@ class Node:
         held = self.capacity.held_for_absent if self.capacity and name == MEMORY_LIMIT else None
         is_permitted = self.permit and (self.permit.covers_starts or self.instant)
         return held.memory if held and is_permitted else 0
-
-    def unclaimed(self, name: str, now: float) -> int:
-        """The capacity that is free, or only preallocated."""
-        accounts = (workload.record.accounts.get(name) for workload in self.workloads.values())
-        preallocated = sum(max(0, one.given - one.need) for one in accounts if one and one.preallocated)
-        return (self.free(name, now) or 0) + preallocated
 
     def shared(
         self, name: str, held: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None

@@ -156,6 +156,8 @@ class Episode:
     given_up: frozenset[str] = frozenset()
     """The names of the limits that are no longer raised, because raising them did not help."""
     gave_up: GaveUp = GaveUp()
+    needs_raises: bool = False
+    """Whether the metric got worse when the raises were taken back. They then stay until the episode ends."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -226,8 +228,6 @@ class Record:
 
     It belonged to the container's start, or to a raise that did not help.
     """
-    cpu_unproven: bool = False
-    """Whether the CPU limit was raised from its baseline, and no verdict since has found that this helped."""
     results: tuple[Result, ...] = ()
     """The results of raises whose verdict has not been published yet."""
     last_help: Result | None = None
@@ -283,7 +283,6 @@ class Record:
             accounts=accounts,
             container=container,
             headroom=self.headroom,
-            cpu_unproven=self.cpu_unproven,
             starvation=self.starvation,
             killed_at_mib=self.killed_at_mib,
             growth=self.growth,

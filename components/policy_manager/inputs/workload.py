@@ -64,8 +64,8 @@ class Workload:
     """Whether memory that grows towards the limit causes an event."""
     permitted: Permitted | None = None
     displacement: Displacement | None = None
-    judged_by_throttling: bool = False
-    """Whether it has the class `service`, and no threshold on a metric of its own."""
+    raised_on_throttling: bool = False
+    """Whether it is a service that has no threshold on a metric of its own, or has `raise_on = "throttling"`."""
     declared_service: bool = False
     """Whether the workload's own labels or policy make it a service."""
     latency_ms: float | None = None

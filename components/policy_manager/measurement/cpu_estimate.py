@@ -198,12 +198,12 @@ class CpuEstimator:
         """Estimate the number of busy threads from the time for which the container was throttled.
 
         The estimate can be too high, so the lowest count is kept. It rises only when it has proved too low: when
-        the container is still throttled under a limit of one CPU for each counted thread.
+        the container is still throttled under a limit of one CPU for each counted thread, or uses more than that.
         """
         if self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU:
             proof = self.last(tuning.SATURATED_S if self.saturated else tuning.MEAN_S)
             found = proof and threads.from_throttling(limit, proof.throttled_ms, proof.seconds)
-            self.threads = found or self.threads
+            self.threads = max(found or self.threads, threads.from_peak(round(min(last.used, limit))))
         elif signs.near_limit(last.used, limit) and (
             found := threads.from_throttling(limit, last.throttled_ms, last.seconds)
         ):

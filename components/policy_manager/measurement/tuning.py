@@ -30,11 +30,6 @@ BUSY_MARGIN: Final = 2.0
 
 On a busy node a service waits for a processor, so its usage can be far below its load.
 """
-HANDOVER_S: Final = 0.5
-"""After an action, the watcher has this long to get its permit and to make the next step.
-
-Another action would be slower, and would keep the watcher from the neighbours that it lowers.
-"""
 START_S: Final = 2.0
 """Work that begins this soon after a container's start counts as start-up work, and not as a peak."""
 STALE_S: Final = 60.0

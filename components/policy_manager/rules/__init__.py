@@ -1,7 +1,8 @@
 """Step 3: the limits that one workload should have if it were alone on its node. All rules are pure.
 
-`episodes` and `bottlenecks` interpret a performance event. `control_law` finds the CPU need, and `memory_growth`,
-`startup`, `spare` and `verdict` correct a need over time. `demand` turns the need into a limit within its bounds.
+`degradation` decides on a performance event, with the findings of `bottlenecks`, and `episodes` keeps the record.
+`control_law` finds the CPU need, and `memory_growth`, `startup`, `spare` and `verdict` correct a need over time.
+`demand` turns the need into a limit within its bounds.
 
 `instant` bounds and follows the agent's own raises, `preallocation` sets the target of preallocated limits, and
 `starvation` protects background jobs. `refusals` steps in when the agent cannot raise a memory limit, and

@@ -37,9 +37,9 @@ def phase_of(facts: Facts) -> Phase:
         return Phase.GAVE_UP
     if facts.record.search and not facts.relieved:
         return Phase.SEARCHING
-    if facts.saturated and (facts.late or facts.helped):
+    if facts.saturated and (facts.late or facts.was_raised):
         return Phase.SEARCHING
-    return Phase.READY if facts.helped else Phase.BASELINE
+    return Phase.READY if facts.was_raised else Phase.BASELINE
 
 
 def next_need(facts: Facts) -> Record:
@@ -116,7 +116,7 @@ def _need_to_keep(facts: Facts) -> int:
 def remember_peaks(facts: Facts) -> Record:
     """The record with a service's newest need added to its peaks, and without the peaks that have expired."""
     record, load = facts.record, facts.usage.cpu.load
-    above_baseline = facts.helped or facts.is_preallocated(CPU_LIMIT)
+    above_baseline = facts.was_raised or facts.is_preallocated(CPU_LIMIT)
     if not (record.headroom or above_baseline):
         return record
     counts_as_peak = (
@@ -156,7 +156,6 @@ def step(facts: Facts, name: str, evidence: str, too_low: int = 0) -> Record:
     if name == CPU_LIMIT:
         need = _next_limit(facts, need)
         record = replace(record, search=record.search or Search(from_limit=limit, peak_need=facts.peak_need))
-        record = record if facts.helped else replace(record, cpu_unproven=True)
     need = limit if limit >= ceiling(facts, name).limit else max(need, facts.policy.min.number(name) or 0)
     if need <= facts.account(name).need and record.search is facts.record.search:
         return record

@@ -10,8 +10,9 @@ from dataclasses import replace
 from typing import Final
 
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, Record, Search
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Record, Search
 from components.policy_manager.measurement.usage import Usage
+from components.policy_manager.rules.degradation import gate_is_open
 from components.policy_manager.rules.demand import baseline_in_mode, ceiling
 from schemas.enums import CauseType
 from schemas.instant import CpuBounds, InstantBounds, MemoryBounds
@@ -33,7 +34,7 @@ def bounds(
 ) -> InstantBounds | None:
     """How far the agent may change a workload's limits by itself; None: not at all.
 
-    `by_throttling`: the kernel's counters decide whether it is late. `by_growth`: its memory usage is watched.
+    `by_throttling`: its CPU is raised without an event. `by_growth`: its memory usage is watched.
     `shares_cpus`: another container is pinned to its CPUs, and only PolicyManager can divide those.
     `second`: it ranks as a job, because a service in its pod needs CPU.
     """
@@ -42,7 +43,7 @@ def bounds(
         return None
     moves_cpu = not shares_cpus and _may_move_cpu(facts)
     allowed = {
-        CPU_LIMIT: moves_cpu and not second and _may_raise_cpu(facts, by_throttling=by_throttling),
+        CPU_LIMIT: moves_cpu and facts.service and not second and gate_is_open(facts, by_throttling=by_throttling),
         MEMORY_LIMIT: by_growth,
     }
     # The threads that were busy so far are no bound, because the next peak may start more of them.
@@ -102,13 +103,6 @@ def _memory_bounds(facts: Facts) -> MemoryBounds:
 def _may_move_cpu(facts: Facts) -> bool:
     barred = facts.boosted or facts.has_loan or facts.patience is not None or CPU_LIMIT in facts.episode.given_up
     return CPU_LIMIT in facts.limits and not barred
-
-
-def _may_raise_cpu(facts: Facts, *, by_throttling: bool) -> bool:
-    """A service that meets its own threshold may be throttled without harm, unless CPU has helped it before."""
-    helped = facts.helped and facts.record.useless_until != UNTIL_NEXT_RAISE
-    is_proven = not facts.record.cpu_unproven or (facts.late and not facts.waits_for_metric)
-    return facts.service and (by_throttling or CPU_LIMIT in facts.preallocates or (helped and is_proven))
 
 
 def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:

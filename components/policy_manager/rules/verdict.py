@@ -1,7 +1,9 @@
 """Judges whether the raises of an episode helped, and gives up on those that did not. Pure.
 
 While a queue grows, the metric gets worse after each single raise, even if the raises will help in the end. So all
-raises of an episode get one verdict together.
+raises of an episode get one verdict together. They have helped if they changed the metric's level or its course: a
+queue that grew and now shrinks was helped, and so was a mean that fell and has stopped falling. If the course gets
+worse when they are taken back, they return and stay.
 
 An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
 raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
@@ -64,7 +66,7 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
     if (reading := episode.reading) is None or not steps:
-        return _resumed(record) if reading and _worse_since_giving_up(episode.gave_up, reading) else record
+        return _after_giving_up(facts, reading) if reading else record
     if reading.in_time or (
         not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous)
     ):
@@ -77,15 +79,29 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
 
 def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Reading) -> Record:
     """The record with the result of raises after which the workload is still late. It may give up on them."""
-    better = not reading.is_app_metric or reading.better_than(before)
+    better = not reading.is_app_metric or reading.better_than(before) or _changed_course(steps, reading)
     if _files_never_fit(facts, steps):  # more page cache always helps a little, so require a factor of two
         better = _half_as_good(before, reading)
+    better |= facts.episode.needs_raises
     if better and not facts.episode.steps:  # there is no new raise whose result could be reported
         return facts.record
     record = _with_result(facts, result := _result(facts, steps, reading, better=better))
     if better and not _out_of_patience(facts, reading):
         return record.with_episode(judged=result if reading.is_app_metric else None)
     return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
+
+
+def _changed_course(steps: Sequence[Step], after: Reading) -> bool:
+    """Whether the metric has begun to improve since the raises, or has stopped getting worse when they came.
+
+    The latency of a hung service also stops rising, but only at its time-out, long after the raises.
+    """
+    first, now = steps[0].before, after.course
+    if now is None or now < 0 or (first.course is not None and not after.has_better_course(first)):
+        return False
+    lost = -after.gain(first) * abs(first.value)
+    explained = -(first.course or 0) * (steps[0].at - first.at + TURNS_WITHIN_S)
+    return now > 0 or (explained > 0 and (after.same(first) or lost <= explained))
 
 
 def _with_preallocation_on_trial(facts: Facts) -> Record:
@@ -145,7 +161,7 @@ def _within_noise(steps: Sequence[Step], after: Reading) -> str:
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
     episode, doubt = facts.episode, (_doubt(steps, after) or _barely_used(facts, steps, after)) if better else ""
-    judged = episode.judged
+    judged, steps = episode.judged, _with_instant_raises(facts, steps)
     # No event reports a kill that came between the request for a raise and its arrival, but a sample does.
     sampled_kill_mib = facts.usage.killed_at_mib if facts.usage.killed_at >= steps[0].before.at else 0
     return Result(
@@ -161,11 +177,23 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bo
     )
 
 
+def _with_instant_raises(facts: Facts, steps: tuple[Step, ...]) -> tuple[Step, ...]:
+    """The steps with the CPU limit to which the watcher has continued them, because the verdict is about that."""
+    account = facts.record.accounts.get(CPU_LIMIT)
+    reached = account.given if account and account.instant_at is not None else 0
+    return tuple(
+        replace(step, target={**step.target, CPU_LIMIT: reached})
+        if step.target.get(CPU_LIMIT, reached) < reached
+        else step
+        for step in steps
+    )
+
+
 def _doubt(steps: Sequence[Step], after: Reading) -> str:
     """Why the last reading does not prove that the raises helped; empty: there is no such doubt."""
     if after.from_kernel and not after.better_than(worst_before(steps)):
         return "it is held back no less than before"  # its load may have grown, so the raises stay
-    if (trend := after.trend) is None:
+    if (trend := after.trend) is None or (not after.in_time and _changed_course(steps, after)):
         return ""
     if doubt := _within_noise(steps, after):
         return doubt
@@ -257,15 +285,14 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
         verdict = RaiseVerdict.CANNOT_TELL
     else:
         verdict = RaiseVerdict.HELPED if result.better else RaiseVerdict.DID_NOT_HELP
-    if verdict.in_vain and CPU_LIMIT in result.came_from:
+    is_greedy = result.after.trend is not None and result.after.trend.before_at_limit is not None
+    if (verdict.in_vain or (is_greedy and result.doubt)) and CPU_LIMIT in result.came_from:
         # After the episode, the workload keeps the useless raise as spare. Using that spare is no peak either.
         keeps_raise = record.episode is None and not result.peak_need
         record = record.without_peaks_above(result.peak_need, UNTIL_NEXT_RAISE if keeps_raise else facts.now)
     if result.killed_at_mib:
         verdict = RaiseVerdict.HELPED if returned and result.better else RaiseVerdict.CANNOT_TELL
         return replace(record, results=record.results[1:]), verdict
-    if verdict is RaiseVerdict.HELPED and CPU_LIMIT in result.came_from:
-        record = replace(record, cpu_unproven=False)
     last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
 
@@ -331,10 +358,17 @@ def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
 
-def _worse_since_giving_up(gave_up: GaveUp, reading: Reading) -> bool:
-    """Whether the metric has become twice as bad since giving up. The raises had then helped after all."""
-    then = gave_up.reading
-    return then is not None and then.metric == reading.metric and _half_as_good(reading, then)
+def _after_giving_up(facts: Facts, reading: Reading) -> Record:
+    """The record in which raises are allowed again, if the metric has become worse without them.
+
+    A worse course proves that they had helped. A metric that is only twice as bad may have been on its way there.
+    """
+    record, then = facts.record, facts.episode.gave_up.reading
+    if then is None or then.metric != reading.metric:
+        return record
+    if then.has_better_course(reading) or (then.course == 0 and then.better_than(reading)):
+        return _resumed(record).with_episode(needs_raises=True)
+    return _resumed(record) if _half_as_good(reading, then) else record
 
 
 def _half_as_good(reading: Reading, other: Reading) -> bool:

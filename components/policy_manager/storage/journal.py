@@ -105,6 +105,8 @@ _MIGRATIONS: Final = (
         ELSE json_remove(body, '$.growth') END
     WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.growth') = 'object' END;
     """,
+    # Readings have the metric's slope, and an episode notes raises that have proved necessary.
+    "UPDATE record SET body = json_remove(body, '$.cpu_unproven') WHERE json_valid(body);",
 )
 _RECORD: Final = TypeAdapter(Record)
 

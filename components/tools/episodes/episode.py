@@ -212,7 +212,7 @@ class Episode(BaseModel):
     @property
     def somebody_waited(self) -> bool:
         """Whether a metric showed the workload late, and not only near a limit."""
-        return not self.killed if self.worst is None else self.worst.tells_lateness
+        return not self.killed if self.worst is None else self.worst.tells_lateness and not self.worst.in_time
 
     @property
     def is_late(self) -> bool:

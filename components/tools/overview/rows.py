@@ -243,8 +243,9 @@ def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_rema
         return "OOM kills"
     if condition.word == DEGRADED:
         service = key in overview.health and overview.health[key].watched_by == WatchedBy.KERNEL
-        late = service or any(one.is_app_metric for one in overview.degraded[key].indicators)
-        return "late" if late else "held back"
+        indicators = overview.degraded[key].indicators
+        late = service or any(one.is_app_metric for one in indicators)
+        return "late" if late and not any(one.in_time for one in indicators) else "held back"
     if condition.trouble or not condition.in_force:
         return _PLAIN_TROUBLE.get(condition.word, condition.word.lower().replace("_", " "))
     return _state_of_running(overview, key, condition, has_remarks=has_remarks)

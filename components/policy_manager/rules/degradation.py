@@ -1,0 +1,172 @@
+"""The way from a `perf/degraded` event to a decision. Pure.
+
+An application's metric is a gate. It says whether to act, and is no second law for how.
+
+1. A service with a threshold is left alone while it meets it. MonitoringServer says when it is late.
+2. While it is late and short of CPU, the watcher raises it as it raises a service without a metric. The gate opens
+   with the event that asks for more CPU, and does not wait for that event's action.
+3. The gate stays open while the service keeps a raise, so that it is late once and not twice. With
+   `raise_on = "throttling"` or with preallocation, it is always open.
+4. The event still gets an action. That is the record which the verdict judges, and the fallback if no watcher
+   follows. While the watcher does follow, an episode needs one action for the limit and one for the weight.
+5. Raises that do not change the metric's course are taken back, and the gate closes. `verdict.py` has that rule.
+
+With `patience`, or for a service that was in time while it was saturated, each step waits for another event.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import NamedTuple
+
+from components.common.measurement.signs import exhausts_limit
+from components.policy_manager.inputs.effect import limit_at_kill
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
+from components.policy_manager.measurement.tuning import START_S
+from components.policy_manager.rules import control_law, episodes, memory_growth, refusals, verdict
+from components.policy_manager.rules.bottlenecks import Finding, findings, memory_ran_out
+from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling
+from schemas.enums import Reason
+from schemas.limits import KINDS
+from schemas.performance import PerfEvent
+
+
+class Decision(NamedTuple):
+    """What an event leads to.
+
+    If `record.pending_event_id` names the event, the reconciler answers it. Otherwise no action is needed, and
+    `reason` and `message` are the event's outcome.
+    """
+
+    record: Record
+    reason: Reason | None = None
+    message: str = ""
+
+
+def gate_is_open(facts: Facts, *, by_throttling: bool) -> bool:
+    """Whether the watcher may raise a service's CPU limit (rules 1 to 3). `by_throttling`: it needs no event."""
+    if by_throttling or CPU_LIMIT in facts.preallocates or facts.peak_need:
+        return True
+    keeps_raise = facts.was_raised and facts.record.useless_until != UNTIL_NEXT_RAISE
+    return (facts.record.search is not None or keeps_raise) and not facts.waits_for_metric
+
+
+def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:  # noqa: C901
+    """Decide what an event asks for. `raising` is the id of an open raise, if there is one.
+
+    The event is either the workload's own, or the event of a late caller with this workload's usage filled in.
+    """
+    # A workload has one action at a time. After another OOM kill, the next one asks for more.
+    pending, killed_again = facts.record.pending_event_id, _killed_at_requested_limit(facts, event)
+    if pending is not None or (raising is not None and not killed_again):
+        unanswered = replace(facts, record=replace(facts.record, pending_event_id=None))
+        record = decide(unanswered, event).record if killed_again else episodes.with_event(facts, event)
+        text = f"action {raising or 'for its last event'} has not ended yet"
+        return Decision(replace(record, pending_event_id=pending), Reason.COOLDOWN, text)
+
+    # A lender first gets its baseline back. A later event shows whether it needs more than that.
+    ran_out = memory_ran_out(facts, event)
+    if _is_lending(facts) and (facts.paused is not None or not ran_out):
+        return Decision(replace(facts.record, needed_baseline_at=facts.now, pending_event_id=event.event_id))
+
+    # During a pause the need is only recorded, so that it is met when the pause ends.
+    if facts.paused is not None:
+        noted, text = decide(replace(facts, paused=None), event), f"automatic scaling is paused {facts.paused}"
+        return Decision(replace(noted.record, pending_event_id=None), Reason.PAUSED, text)
+
+    # From here on the episode is open. An action also needs evidence from the present limits.
+    previous = facts.episode.reading
+    facts = replace(facts, record=episodes.with_event(facts, event))
+    if event.usage is None:
+        return Decision(facts.record, Reason.NO_DATA, f"the use of {facts.name} on {event.node} is not known")
+    left_s = facts.record.ended_at + facts.policy.cooldown_s - facts.now
+    if left_s > 0 and not episodes.measured_under(facts.limits, event) and not ran_out:
+        return Decision(facts.record, Reason.COOLDOWN, f"{left_s:.1f} s of {facts.policy.cooldown_s:g} s are left")
+
+    # The kernel's counters say which limits are short. The metric says whether the raises so far were in vain.
+    found = findings(facts, event)
+    facts = replace(facts, record=episodes.with_findings(facts, found))
+    facts = replace(facts, record=verdict.while_late(facts, previous))
+    record, episode, evidence = facts.record, facts.episode, "; ".join(one.text for one in found.values())
+    if not episode.short and not facts.limits.keys() & {CPU_LIMIT, MEMORY_LIMIT}:
+        return Decision(record, Reason.UNLIMITED, f"nothing to raise: {evidence}")
+    short = sorted(episode.short - (episode.given_up - ({MEMORY_LIMIT} if ran_out else set())))
+    if not short and episode.given_up:
+        return Decision(record, Reason.NO_EFFECT, f"{episode.gave_up.why}; now {evidence}")
+    if not short:
+        return Decision(record, Reason.NO_BOTTLENECK, f"neither is short: {evidence}")
+
+    # A limit gets no action if the watcher, a boost or a loan sets it, or if it is at its maximum.
+    left = _left_to_others(facts, event, {name: found[name] for name in short})
+    raisable = [name for name in short if name not in left and facts.limits[name] < ceiling(facts, name).limit]
+    if not raisable and (MEMORY_LIMIT in left or len(left) == len(short)):
+        return Decision(record, *left.get(MEMORY_LIMIT) or left[CPU_LIMIT])
+    if not raisable:
+        text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in short if name not in left)
+        return Decision(record, Reason.AT_MAXIMUM, text)
+
+    # The workload asks for more of the others, which opens the gate. The reconciler makes the action.
+    for name in raisable:
+        record = _with_raise(replace(facts, record=record), event, name, found[name].text)
+    return Decision(replace(record, pending_event_id=event.event_id))
+
+
+def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the container was OOM-killed although it already had the memory limit that was last asked for.
+
+    Such an event must be acted on even while that raise is still open, because no later event would come in time.
+    """
+    account, limit = facts.record.accounts.get(MEMORY_LIMIT), limit_at_kill(event)
+    return bool(account and limit and limit >= account.need)
+
+
+def _is_lending(facts: Facts) -> bool:
+    """Whether one of the workload's limits is below its baseline because it lends to another workload."""
+    return any(
+        facts.account(name).lent_to and limit < baseline_in_mode(facts, name)
+        for name, limit in facts.limits.items()
+    )
+
+
+def _left_to_others(
+    facts: Facts, event: PerfEvent, short: Mapping[str, Finding]
+) -> dict[str, tuple[Reason | None, str]]:
+    """Of the limits that are short, those that something else sets, each with the outcome that says so."""
+    left: dict[str, tuple[Reason | None, str]] = {}
+    if CPU_LIMIT in short and facts.boosted:
+        left[CPU_LIMIT] = Reason.COOLDOWN, "it has just started, and has more for a while"
+    elif CPU_LIMIT in short and facts.has_loan:
+        left[CPU_LIMIT] = Reason.AT_MAXIMUM, BORROWS
+    elif CPU_LIMIT in short and facts.node_moves_cpu and _watcher_follows(facts, event):
+        left[CPU_LIMIT] = Reason.COOLDOWN, f"{short[CPU_LIMIT].text}; its agent is moving that limit"
+    can_grow = MEMORY_LIMIT in short and facts.limits[MEMORY_LIMIT] < ceiling(facts, MEMORY_LIMIT).limit
+    if can_grow and (why := refusals.why_no_action(facts, event, short[MEMORY_LIMIT])):
+        left[MEMORY_LIMIT] = None, why
+    return left
+
+
+def _watcher_follows(facts: Facts, event: PerfEvent) -> bool:
+    """Whether the watcher has moved the CPU limit since the event, or is about to (rule 4).
+
+    It follows a service that uses up its quotas, until it refuses a raise. It ignores a start and short bursts.
+    """
+    limit, sampled = facts.limits[CPU_LIMIT], event.limits.cpu_limit if event.limits else None
+    if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
+        return True
+    by_kernel = event.indicators and not any(one.is_app_metric and one.over for one in event.indicators)
+    has_action = any(CPU_LIMIT in step.target for step in facts.episode.steps)
+    throttled = bool(event.strain and event.strain.cpu_throttled_percent)
+    saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
+    can_rise = not facts.refusal(CPU_LIMIT) and limit < ceiling(facts, CPU_LIMIT).limit
+    is_young = facts.now - facts.running_since < START_S
+    return bool(by_kernel or (has_action and not is_young)) and saturated and can_rise and not facts.starting
+
+
+def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
+    """The record that asks for more of one limit. A weight follows from the priority, so it needs no search."""
+    if name == WEIGHT:
+        return control_law.require(facts, name, ceiling(facts, name).limit, evidence)
+    if name == CPU_LIMIT:
+        return control_law.step(facts, name, evidence)
+    rolled_back_from = (event.limits and event.limits.memory_limit) or 0
+    return memory_growth.on_trial(facts, control_law.step(facts, name, evidence, rolled_back_from), event)
