@@ -41,6 +41,7 @@ from tests.fixtures.podman import Box
 
 PEAK_HEADROOM = 1.4
 KERNEL_EVERY_S = 0.02
+RAISED_WITHIN_S = 20
 SETTLE_S = 3
 """The load is calm for two more seconds at least. By then xz has taken the free CPU, which is the hard case."""
 LEAK = """
@@ -183,6 +184,7 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
             await_preallocation(up)
         captains = {box.name: ThrottleRatio() for box in boxes if contender is Contender.CAPTAIN}
         list(_sample(boxes, captains, time.monotonic() + (SETTLE_S if up or captains else 0), time.monotonic()))
+        _raise_and_end_neighbour(podman, scenario, contender, len(boxes))
         leak = programs.python(podman, "leak", LEAK, **contender.container(0, 64)) if scenario.leak else None
         samples, leaked_mib = [], memory_mib(leak) if leak else 0
         if contender is Contender.FLOOR:
@@ -226,6 +228,21 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
         measured_request_ms=1000 * used_s[costs["first"].container] / answered if answered else 0,
         foreign_cpus=max(0, rest_s - sum(used_s.values())) / setup.seconds,
     )
+
+
+def _raise_and_end_neighbour(podman: PrivatePodman, scenario: Scenario, contender: Contender, others: int) -> None:
+    """A busy service gets all the CPU that the others' baselines leave, and then ends."""
+    if not (scenario.neighbour_ends_by and contender.has_background):
+        return
+    how = Contender.PIRISCALE.container(DEFAULT_PRIORITY, 64 * CPUS) | {"labels": ONE_LABEL}
+    box = programs.xz(podman, "neighbour", threads=CPUS, **how)
+    most, give_up = scenario.capacity_cpus - others * scenario.created_cpus, time.monotonic() + RAISED_WITHIN_S
+    while read_counters(box, 0).limit_cpus < 0.9 * most:
+        if time.monotonic() > give_up:
+            raise TimeoutError(f"the neighbour was not raised to {most:.2f} CPU within {RAISED_WITHIN_S} s")
+        time.sleep(0.1)
+    time.sleep(1)  # until the raise is desired
+    podman.command(*scenario.neighbour_ends_by, "--time=0", box.name)
 
 
 def _capacity(scenario: Scenario) -> dict[str, dict]:

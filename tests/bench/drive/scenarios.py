@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from random import Random
 from statistics import fmean
@@ -140,6 +140,8 @@ class Scenario:
     """Of a pipeline."""
     unlimited_job: bool = False
     """xz has no label, no limits, and the default weight."""
+    neighbour_ends_by: tuple[str, ...] = ()
+    """The Podman command that ends a raised neighbour just before the run; empty: there is no such neighbour."""
 
     @property
     def has_pipelines(self) -> bool:
@@ -181,6 +183,8 @@ SCENARIOS = {
     "ecu": _pipelines(ecu),
     "ecu-fast": _pipelines(ecu, samples_a_second=5),
     "ecu-unlimited": _pipelines(ecu, unlimited_job=True),
+    "ecu-stopped": replace(_pipelines(ecu), neighbour_ends_by=("stop",)),
+    "ecu-removed": replace(_pipelines(ecu), neighbour_ends_by=("rm", "--force")),
     "duet": _drawn(duet(100, 50)),
     "duet-reversed": _drawn(duet(50, 100)),
     "duet-equal": _drawn(duet(50, 50)),
