@@ -179,9 +179,9 @@ class V2:
         if events.get("high") and brake_values(innermost) and not any(map(self.memory_high, (memory, innermost))):
             trips = events.pop("high")
         return Counters(
-            cpu_pressure_us=_waited_us(f"{cpu[-1]}/cpu.pressure"),
-            memory_pressure_us=_waited_us(f"{memory}/memory.pressure"),
-            io_pressure_us=_waited_us(f"{memory}/io.pressure") if events.get("max") else None,
+            cpu_pressure_us=pressure_us(f"{cpu[-1]}/cpu.pressure"),
+            memory_pressure_us=pressure_us(f"{memory}/memory.pressure"),
+            io_pressure_us=pressure_us(f"{memory}/io.pressure") if events.get("max") else None,
             memory_limit_hits=events["max"] + events.get("high", 0) if "max" in events else None,
             oom_kills=events.get("oom_kill"),
             brake_trips=trips,
@@ -261,7 +261,7 @@ def _bounded(text: str) -> int | None:
     return None if value >= UNLIMITED_BYTES else value
 
 
-def _waited_us(path: str) -> int | None:
+def pressure_us(path: str) -> int | None:
     """The time in which some tasks waited, from a PSI file; None: the kernel does not count it here."""
     try:
         text = _text(path) or ""

@@ -44,6 +44,8 @@ class Placement:
 
     version: int
     levels: Mapping[str, Levels]
+    unified: str | None = None
+    """On a hybrid, its cgroup of v2. That has no controllers, but it has the pressure files."""
 
     @property
     def complete(self) -> bool:
@@ -194,7 +196,12 @@ class Cgroups:
             if moved and made.startswith(mount.root) and Path(mount.directory + made[len(mount.root) :]).is_dir():
                 paths[name] = made
         found = {name: _levels(container_id, mount, paths.get(name, "/")) for name, mount in self._v1.items()}
-        return Placement(1, found)
+        # A new container joins the hierarchy of v2 last, so its own line may not name that cgroup yet.
+        own = found["memory"].own[-1:] if "memory" in found else ()
+        unified = (
+            self._v2.directory + own[0].removeprefix(self._v1["memory"].directory) if own and self._v2 else None
+        )
+        return Placement(1, found, unified)
 
 
 def _levels(container_id: str, mount: _Mount, path: str) -> Levels:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.node_agent.cgroup.dirtied import dirtied_pages
-from components.node_agent.cgroup.formats import Format, number, throttling
+from components.node_agent.cgroup.formats import Format, number, pressure_us, throttling
 from components.node_agent.cgroup.huge_pages import HugeFaults
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
 from components.node_agent.cgroup.paths import Levels, Placement, read_text
@@ -154,6 +154,8 @@ class RunReader:
         has_cache = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
         left = has_cache or self._peaks.possible < nearly_full  # else only cache, now deleted, can have filled it
         reached_limit = 0 < nearly_full <= max(use.highest, use.used + use.reclaimable)
+        if reached_limit and self.placement.unified:
+            counters = replace(counters, io_pressure_us=pressure_us(f"{self.placement.unified}/io.pressure"))
         fill = round(100 * (use.used + use.reclaimable) / (most * BYTES_PER_MIB)) if most else None
         return replace(
             seen,

@@ -13,6 +13,7 @@ from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from tests.fixtures.podman import MakeBox
 from tests.node_agent.cgroup.test_cgroups import (
     CONTAINER,
+    ID,
     PID,
     SYSTEMD,
     UNLIMITED_V1,
@@ -21,6 +22,7 @@ from tests.node_agent.cgroup.test_cgroups import (
     V2_USE,
     Tree,
     crun_with_systemd,
+    hybrid,
     unified,
 )
 from tests.node_agent.live import LiveAgent
@@ -64,6 +66,13 @@ class TestCounters:
         meter.strain(container(), Counters(io_pressure_us=0), 100.0, LATER)
         counters = tree.reader().read(CONTAINER).counters
         assert meter.strain(container(), counters, 101.0, LATER).io_pressure_percent == 40
+
+    @pytest.mark.parametrize(("limit_mib", "waited_us"), [(100, 400_000), (500, None)])
+    def test_a_hybrid_has_that_wait_in_its_hierarchy_of_version_2(self, tmp_path, limit_mib, waited_us):
+        tree, path = hybrid(tmp_path), f"libpod_parent/libpod-{ID}"
+        tree.cgroup(f"memory/{path}", memory__limit_in_bytes=str(limit_mib << 20))
+        tree.cgroup(f"unified/{path}", io__pressure=PSI.format(some=400_000))
+        assert tree.reader().read(CONTAINER).counters.io_pressure_us == waited_us
 
     def test_without_psi_pressure_is_not_known_instead_of_none(self, tmp_path: Path) -> None:
         tree = unified(tmp_path, SYSTEMD)
