@@ -20,6 +20,32 @@ class PullpiriPolicy(Frozen):
     cpu_percent: Count | None = Field(None, description="the threshold; absent: no listed file shows this Policy")
 
 
+def _rate(mib_per_s: float) -> str:
+    unit, seconds = next((one for one in _TIMES if mib_per_s * one[1] >= 0.95), _TIMES[-1])
+    mib = mib_per_s * seconds
+    return f"{mib:.0f} MiB/{unit}" if mib >= 10 else f"{mib:.2g} MiB/{unit}"
+
+
+def _as_a_queue(growth: str) -> str:
+    return f"it was short of CPU while {growth}. That may be a queue and no leak, so end the shortage first"
+
+
+class Rising(Frozen):
+    """Memory usage that is still rising steadily. It is too early to tell a leak from a warm-up."""
+
+    mib_per_s: Measure = Field(description="the sustained growth, MiB per second")
+    killed: bool | None = Field(None, description="true: an OOM kill has ended the growth")
+    held_back: bool | None = Field(None, description="true: it is a service that was short of CPU meanwhile")
+
+    def __str__(self) -> str:
+        rate = _rate(self.mib_per_s)
+        if self.held_back:
+            return _as_a_queue(f"its memory usage rose by {rate}")
+        if self.killed:
+            return f"it may leak: its memory usage rose by {rate}, and it was killed before that could level off"
+        return f"its memory usage is still rising by {rate}: it may leak or level off, and it is too early to tell"
+
+
 class Leak(Frozen):
     """A likely memory leak: the usage between the workload's peaks has grown steadily."""
 
@@ -30,6 +56,8 @@ class Leak(Frozen):
         None, description="the highest limit that it can get, MiB; absent: it is not growing towards one"
     )
     killed: bool | None = Field(None, description="true: an OOM kill has ended the growth")
+    held_back: bool | None = Field(None, description="true: it is a service that was short of CPU meanwhile")
+    paused: bool | None = Field(None, description="true: it has stopped growing, but not for long enough to tell")
 
     @property
     def seconds_left(self) -> float | None:
@@ -39,18 +67,15 @@ class Leak(Frozen):
     @property
     def evidence(self) -> str:
         """Its growth in words, and what came or will come of it."""
-        per_s = self.mib_per_s
-        unit, seconds = next((one for one in _TIMES if per_s * one[1] >= 0.95), _TIMES[-1])
-        rate = f"{per_s * seconds:.0f}" if per_s * seconds >= 10 else f"{per_s * seconds:.2g}"
-        text = f"it grew by {rate} MiB/{unit}, from {self.from_mib}Mi to {self.to_mib}Mi"
+        text = f"it grew by {_rate(self.mib_per_s)}, from {self.from_mib}Mi to {self.to_mib}Mi"
         if (left_s := self.seconds_left) is None:
-            return f"{text}, where it was killed" if self.killed else text
+            return text + (", where it was killed" if self.killed else ", and has paused" if self.paused else "")
         unit, seconds = next((one for one in reversed(_TIMES) if left_s >= 2 * one[1]), _TIMES[0])
         left = f"{max(1, left_s / seconds):.0f} {unit}"
         return f"{text}, and will reach its maximum of {self.maximum}Mi in about {left}"
 
     def __str__(self) -> str:
-        return f"likely a memory leak: {self.evidence}"
+        return _as_a_queue(self.evidence) if self.held_back else f"likely a memory leak: {self.evidence}"
 
 
 class WorkloadDemand(Message):
@@ -103,6 +128,10 @@ class WorkloadDemand(Message):
     )
     not_preallocated: Text | None = Field(None, description="why its limits stay below that target")
     outgrown_memory: Count | None = Field(
-        None, description="the memory limit that it was created with, MiB, if its steady usage is above that"
+        None,
+        description="the memory limit that it was created with, MiB, if its usage has levelled off above that",
     )
     leak: Leak | None = Field(None, description="its likely memory leak; `attention` has the same in words")
+    rising: Rising | None = Field(
+        None, description="its memory growth, while that is no likely leak and has not levelled off"
+    )

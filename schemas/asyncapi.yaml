@@ -4928,6 +4928,12 @@ components:
         killed:
           type: boolean
           description: 'true: an OOM kill has ended the growth'
+        held_back:
+          type: boolean
+          description: 'true: it is a service that was short of CPU meanwhile'
+        paused:
+          type: boolean
+          description: 'true: it has stopped growing, but not for long enough to tell'
       required:
       - mib_per_s
       - from_mib
@@ -6647,6 +6653,22 @@ components:
       type: object
       required:
       - sync_state
+    Rising:
+      description: Memory usage that is still rising steadily. It is too early to tell a leak from a warm-up.
+      properties:
+        mib_per_s:
+          description: the sustained growth, MiB per second
+          minimum: 0
+          type: number
+        killed:
+          type: boolean
+          description: 'true: an OOM kill has ended the growth'
+        held_back:
+          type: boolean
+          description: 'true: it is a service that was short of CPU meanwhile'
+      required:
+      - mib_per_s
+      type: object
     RuntimeStatus:
       description: Limits in force (ResourceRuntimeStatus).
       properties:
@@ -7943,11 +7965,15 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: the memory limit that it was created with, MiB, if its steady usage is above that
+          description: the memory limit that it was created with, MiB, if its usage has levelled off above that
         leak:
           description: its likely memory leak; `attention` has the same in words
           allOf:
           - $ref: '#/components/schemas/Leak'
+        rising:
+          description: its memory growth, while that is no likely leak and has not levelled off
+          allOf:
+          - $ref: '#/components/schemas/Rising'
       type: object
       required:
       - priority

@@ -80,8 +80,12 @@ groups:
             demand of {{ $value }} cores.
           runbook: components/docs/observing.md#alerts
 
+      # A leak that nears its maximum, or was killed, has an alert of its own.
       - alert: PiriscaleWorkloadNeedsAttention
-        expr: piriscale_workload_needs_attention == 1
+        expr: >-
+          piriscale_workload_needs_attention == 1
+          unless on (vehicle, node, workload)
+          ALERTS{alertname=~"PiriscaleLeakNearsMaximum|PiriscaleOomKills",alertstate="firing"}
         for: 1m
         labels:
           severity: warning

@@ -9,6 +9,7 @@ import pytest
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.policy_manager.measurement.memory_floor import POINTS_MAX, MemoryFloor
 from components.tools.cli.commands.why import Memory, answer
+from components.tools.overview.attention import notes
 from schemas.allocation import WorkloadDemand
 from schemas.limits import Amount
 from schemas.metrics import ContainerUse
@@ -18,6 +19,7 @@ from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import NODE
 
 GAUGE = "piriscale_leak_remaining_seconds"
+OUTGROWN = "piriscale_outgrown_memory_bytes"
 HOUR_S = 3600
 
 
@@ -111,6 +113,78 @@ def test_the_advice_is_above_a_created_limit_that_killed_it_before_it_could_leve
         play(car, 42, app=lambda s: 10 + 90 * s / 70)
         kill(car)
         assert advice_for(car).recommended.memory_limit == 128
+        assert leak_of(car) is None
+        (line,) = needs(car)
+        for text in (advice_for(car).message, line):
+            assert re.search("it may leak: .* by 1.[23] MiB/s, and it was killed before", text), text
+
+
+def views(car):
+    """What `status`, `why` and `recommend` say."""
+    peak = MemoryPeak(peak_id="p", node=NODE, workload_id="app", since=car.now.epoch_ms, baseline=64, highest=99)
+    status = " ".join((*needs(car), *(one.text for one in notes(seen(car)))))
+    found = answer((NODE, "app"), seen(car), None, memory=Memory(peak=peak))
+    return status, " ".join(text for _, text in found.lines), advice_for(car).message
+
+
+def test_all_views_agree_on_a_leak_from_its_rise_to_its_kill(car):
+    play(car, 75, app=lambda s: 10 + 1.5 * s)
+    for text in views(car):
+        assert re.search("still rising by 1.[456] MiB/s.* too early to tell", text), text
+        assert not re.search("Create it with more|saved it|likely", text), text
+    assert (needs(car), metric(car, OUTGROWN)) == ([], 0)
+    assert len({one.rising for one in car.all(WorkloadDemand)}) <= 3, "a steady rate is not published again"
+    play(car, 75, app=lambda s: 122 + 1.5 * s)
+    for text in views(car):
+        assert "likely a memory leak" in text and not re.search("Create it with more|too early", text), text
+    assert (len(needs(car)), metric(car, OUTGROWN)) == (1, 0)
+    play(car, 15, app=lambda s: 235 + 1.5 * s)
+    car.runtime.oom_kill("app")
+    car.changed()
+    car.wait(3)
+    (line,) = needs(car)
+    assert "killed for lack of memory" in line and "likely a memory leak" in line
+
+
+@pytest.mark.parametrize(("mib", "seconds", "held_s"), [(120, 60, 35), (215, 14, 70)])
+def test_usage_that_has_levelled_off_is_advised_more_memory(car, mib, seconds, held_s):
+    play(car, seconds + held_s, app=lambda s: min(mib, 10 + (mib - 10) * s / seconds))
+    status, why_text, advice = views(car)
+    assert "Create it with more memory" in status and "Create it with more memory" in why_text
+    assert "leak" not in status + why_text + advice
+    assert (needs(car), metric(car, OUTGROWN)) == ([], 64 << 20)
+
+
+def test_a_leak_that_has_paused_may_have_loaded_data(car):
+    play(car, 80, app=lambda s: min(220, 10 + 4 * s))
+    for text in views(car)[:2]:
+        assert "has paused" in text and "only loaded data" in text and "only delay" not in text, text
+
+
+def test_the_growing_queue_of_a_service_that_is_held_back_names_the_shortage_first(drive):
+    with closing(SmallNode()) as car:
+        car.serve("app", cpu_max="100m")
+        car.need("app", cpu=300)
+        for seconds, start in ((30, 10), (26, 130)):
+            play(car, seconds, app=lambda s, start=start: start + 4 * s)
+            for text in views(car):
+                assert "short of CPU" in text and not re.search("likely a memory leak|[Mm]end", text), text
+        assert metric(car, GAUGE) > 0, "the kill is still forecast"
+        play(car, 6, app=lambda s: 234 + 4 * s)
+        kill(car)
+        found = why(car, drive)
+    assert "cause: its CPU limit is at its maximum" in found["text"]
+    assert "cpu-max=200m" in found["remedy"]["paste"]
+
+
+def test_moments_of_throttling_do_not_excuse_a_leak():
+    with closing(SmallNode()) as car:
+        car.serve("app", cpu_max="100m")
+        for start in range(10, 230, 40):
+            for cpu, seconds, offset in ((300, 1, 0), (5, 9, 4)):
+                car.need("app", cpu=cpu)
+                play(car, seconds, app=lambda s, at=start + offset: at + 4 * s)
+        assert str(leak_of(car)).startswith("likely a memory leak")
 
 
 def test_a_leak_that_has_paused_is_still_reported_after_a_restart(tmp_path):
@@ -163,14 +237,23 @@ def why(car, drive):
     return drive.json("why", "app")
 
 
-@pytest.mark.parametrize("labels", [{}, {"memory_max": "64Mi"}], ids=["raised first", "never raised"])
-def test_why_names_a_killed_leak_and_keeps_its_maximum(drive, labels):
+def test_why_does_not_blame_a_leak_for_a_kill_at_the_created_limit(drive):
     with closing(SmallNode()) as car:
-        car.serve("app", **labels)
-        seconds = 54 if labels else 246
-        play(car, 54, app=lambda s: 10 + s * seconds / 54)
+        car.serve("app", memory_max="64Mi")
+        play(car, 54, app=lambda s: 10 + s)
         kill(car)
         found = why(car, drive)
+    assert "likely a memory leak" not in str(found["text"])
+    assert (
+        "if that was a peak and no leak" in found["remedy"]["text"]
+        and "memory-max=128" in found["remedy"]["paste"]
+    )
+
+
+def test_why_names_a_killed_leak_and_keeps_its_maximum(car, drive):
+    play(car, 54, app=lambda s: 10 + s * 246 / 54)
+    kill(car)
+    found = why(car, drive)
     text = "\n".join(found["text"])
     assert "OOM-killed" in found["text"][0] and found["cause"] == "MAXIMUM"
     assert re.search("cause: likely a memory leak\nleak: it grew by .* MiB/s", text), text

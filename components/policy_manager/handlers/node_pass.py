@@ -144,9 +144,11 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
         facts = replace(facts, record=record)
     if facts.record != before:
         work.edit(workload, facts.record)
-    if (growth := facts.record.growth) or before.growth:
+    if before.growth or facts.record.growth:
+        found = leak.course_of(facts).leak
+        leaks = found is not None and not found.held_back
         state.sizing.note_leak(
-            workload.node, workload.name, leaks=bool(growth), killed=bool(growth and growth.killed)
+            workload.node, workload.name, leaks=leaks, killed=bool(leaks and found and found.killed)
         )
     return facts
 

@@ -6,11 +6,14 @@ neither does the sawtooth of a garbage collector. A leak lifts the floor.
 
 import math
 from bisect import bisect_left
+from collections import deque
 from collections.abc import Iterator
 from itertools import pairwise
 from statistics import median
 from typing import Final, NamedTuple
 
+from components.common.measurement._ramps import is_short_ramp
+from components.common.measurement.signs import DEFAULT_SIGNS
 from schemas.metrics import ContainerUse
 
 POINTS_MAX: Final = 96
@@ -24,6 +27,17 @@ NEXT_SPAN: Final = 0.75
 PARTS: Final = 3
 EVERY_PART, LAST_PART = 1 / 3, 2 / 3
 """Growth is steady if the parts of a span have these shares of the median growth. A cache levels off instead."""
+FREED_SHARE: Final = 0.8
+"""Below this share of what it had reached, the memory was freed, or the run has ended."""
+LEVEL_SHARE: Final = 0.25
+"""A rise has levelled off when it has paused for this share of its duration."""
+REPORTED_S: Final = 5.0
+"""A kill is reported within this time."""
+STARVED_PERCENT: Final = 50.0
+"""A container that waits for a processor for this share of the time is short of CPU, like a saturated one."""
+QUEUE_S: Final = 60.0
+"""Growth may be a queue if CPU was short for most of this last part of it."""
+SHORTAGES_MAX: Final = 16
 
 
 class Point(NamedTuple):
@@ -46,6 +60,11 @@ class Rise(NamedTuple):
         """How long it has lasted."""
         return self.end.at - self.start.at
 
+    @property
+    def is_short_ramp(self) -> bool:
+        """Whether it is as short as loading a file."""
+        return is_short_ramp(self.end.mib - self.start.mib, self.mib_per_s)
+
 
 class MemoryFloor:
     """The floor of a workload's present run."""
@@ -62,23 +81,45 @@ class MemoryFloor:
         """The last rise of this run that turned out to be a peak."""
         self.kill: Point | None = None
         """The last OOM kill at its own limit, with that limit."""
+        self.rising: Rise | None = None
+        """The rise of this run that has not levelled off, as of the newest sample. A peak is none."""
+        self.fatal: Rise | None = None
+        """What was `rising` at the last kill."""
+        self._cpu_shortages: deque[tuple[float, float]] = deque(maxlen=SHORTAGES_MAX)
+        """When each began, and when it was last seen."""
+        self._sampled_at = -math.inf
 
     @property
     def rises_for_long(self) -> bool:
         """Whether it has risen for so long that it may be a leak at any usage."""
         return bool(self.rises) and self.rises[0].seconds >= LONG_S
 
+    def repeats_peak(self, rise: Rise, used: int) -> bool:
+        """Whether the last peak looked just the same until it was freed."""
+        freed = self.freed
+        return freed is not None and rise.seconds <= 2 * freed.seconds and FREED_SHARE * used <= freed.end.mib
+
+    def lacked_cpu(self, start: float, end: float) -> bool:
+        """Whether CPU was short while the usage grew from `start` to `end`."""
+        start = max(start, end - QUEUE_S)
+        short_s = sum(max(0, min(end, until) - max(start, since)) for since, until in self._cpu_shortages)
+        return short_s > (end - start) / 2
+
     def add(self, sample: ContainerUse, now: float) -> None:
         """Add a sample, or the report of a kill."""
         if sample.oom_kills:
             if not sample.killed_by_other_limit:
                 self.kill, self.freed = Point(now, sample.limits.memory_limit or 0), None
-                self._points, self.rises = [], ()
+                recent = self.rising or next(iter(self.last_rises), None)
+                is_fatal = recent and now - recent.end.at <= REPORTED_S and not recent.is_short_ramp
+                self.fatal = recent if is_fatal else None
+                self._points, self.rises, self.rising = [], (), None
             return
+        self._note_cpu(sample, now)
         (container, age_ms), self._run = self._run, (sample.runtime_id, sample.age_ms or 0)
         used, points = sample.usage.memory, self._points
         if container != sample.runtime_id or self._run[1] < age_ms / 2:
-            self.freed = None
+            self.freed = self.rising = None
             points.clear()
         elif points and (freed := next((one for one in self.last_rises if _undoes(used, one, points[-1])), None)):
             self.freed = None if self.kill and self.kill.at >= freed.start.at else freed
@@ -91,6 +132,22 @@ class MemoryFloor:
             del points[min(gaps, key=gaps.__getitem__)]
         self.rises = tuple(self._rises(now))
         self.last_rises = self.rises or self.last_rises
+        self.rising = self._still_rising(used, now)
+
+    def _still_rising(self, used: int, now: float) -> Rise | None:
+        """Growth in steps is not steady at every sample, so a rise outlasts a short pause."""
+        lasting = (one for one in self.rises if not (one.is_short_ramp or self.repeats_peak(one, used)))
+        rise = next(lasting, self.rising)
+        goes_on = rise and now - rise.end.at <= LEVEL_SHARE * rise.seconds and used >= FREED_SHARE * rise.end.mib
+        return rise if goes_on else None
+
+    def _note_cpu(self, sample: ContainerUse, now: float) -> None:
+        throttled, shortages = sample.cpu_throttled_percent or 0, self._cpu_shortages
+        waits = (sample.cpu_pressure_percent or 0) >= STARVED_PERCENT
+        if waits or (throttled and DEFAULT_SIGNS.saturated(sample.usage.cpu, sample.limits.cpu_limit, throttled)):
+            goes_on = shortages and shortages[-1][1] >= min(self._sampled_at, now - SHORTEST_S)
+            shortages.append((shortages.pop()[0] if goes_on else now, now))
+        self._sampled_at = now
 
     def _rises(self, now: float) -> Iterator[Rise]:
         points, span_s = self._points, now - self._points[0].at

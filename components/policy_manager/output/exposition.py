@@ -88,7 +88,10 @@ def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metr
     )
     yield gauges("piriscale_workload_needs_attention", text, _WORKLOAD, troubled)
     text = "The memory limit that a workload was created with, bytes; only while its steady usage is above that"
-    outgrown = (((one.node, one.name), one.outgrown_mib * BYTES_PER_MIB) for one in running if one.outgrown_mib)
+    plans = filter(None, (nodes[one.node].demands.get(one.name) for one in running))
+    outgrown = (
+        ((one.node, one.workload_id), one.outgrown_memory * BYTES_PER_MIB) for one in plans if one.outgrown_memory
+    )
     yield gauges("piriscale_outgrown_memory_bytes", text, _WORKLOAD, outgrown)
     yield from _leaks(nodes)
     paused = sum(pause.paused for pause in pauses)

@@ -11,18 +11,20 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.control_law import phase_of
-from components.policy_manager.rules.demand import baseline_in_mode, ceiling
+from components.policy_manager.rules.demand import baseline_in_mode
+from components.policy_manager.rules.leak import course_of
 from components.policy_manager.rules.preallocation import target
-from schemas.allocation import Leak, WorkloadDemand
+from schemas.allocation import Leak, Rising, WorkloadDemand
 from schemas.codec import TEXT_LENGTH_MAX, BadRequest
 from schemas.enums import CauseType, EventOutcome, OnShortage, Reason
 from schemas.limits import KINDS, ROOMS, Limits, amount_of
 from schemas.performance import NEEDLESS, PerfEffect, PerfEvent, PerfOutcome, RaiseVerdict
 from schemas.scaling import LOANS_MAX, PRIORITY_DEFAULT, Loan, ScalingAction
-from schemas.units import LARGEST_QUANTITY
 
 FREED_WITHIN_S: Final = 3.0
 """How long a raise waits for other workloads' limits to be lowered, so that their capacity becomes free."""
+RATE_DEADBAND: Final = 0.2
+"""The rate of rising memory usage is published again when it has changed by this share."""
 ATTENTION_AFTER: Final = 2
 """A limit needs attention after this many refusals in a row.
 
@@ -145,8 +147,9 @@ def demand_of(
     limits = {name: limit - preallocated.get(name, 0) for name, limit in facts.limits.items()}
     wanted = {name: plan.demands[name].limit for name in baseline}
     changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
-    attention = _attention(plan, unknown_dependencies)
-    if not (changed or attention or _is_worth_publishing(plan)):
+    course = course_of(facts, plan.workload.outgrown_mib)
+    attention = _attention(plan, course.leak, unknown_dependencies)
+    if not (changed or attention or course.rising or _is_worth_publishing(plan)):
         return None
     extra, borrowed = _extra_and_borrowed(facts, limits, baseline)
     under_law = CPU_LIMIT in limits and not facts.borrows
@@ -179,22 +182,17 @@ def demand_of(
         preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
         unmet=Limits.model_validate(plan.unmet) if plan.unmet else None,
         not_preallocated=_why_not_preallocated(plan),
-        outgrown_memory=plan.workload.outgrown_mib,
-        leak=_leak(facts),
+        outgrown_memory=course.levelled_above,
+        leak=course.leak,
+        rising=_at_known_rate(course.rising, before.rising if before else None),
     )
 
 
-def _leak(facts: Facts) -> Leak | None:
-    if (growth := facts.record.growth) is None or MEMORY_LIMIT not in facts.limits:
-        return None
-    maximum = ceiling(facts, MEMORY_LIMIT).limit
-    return Leak(
-        mib_per_s=float(f"{max(0, growth.mib_per_s):.3g}"),
-        from_mib=growth.first_mib,
-        to_mib=growth.last_mib,
-        maximum=maximum if growth.goes_on and growth.last_mib < maximum < LARGEST_QUANTITY else None,
-        killed=growth.killed or None,
-    )
+def _at_known_rate(rising: Rising | None, before: Rising | None) -> Rising | None:
+    """Each change costs a message, so small ones are skipped."""
+    if rising and before and abs(rising.mib_per_s - before.mib_per_s) < RATE_DEADBAND * before.mib_per_s:
+        return rising.model_copy(update={"mib_per_s": before.mib_per_s})
+    return rising
 
 
 def _extra_and_borrowed(
@@ -260,10 +258,10 @@ def _is_worth_publishing(plan: Plan) -> bool:
     return bool(plan.facts.limits and (plan.workload.diagnoses or plan.workload.outgrown_mib or standing))
 
 
-def _attention(plan: Plan, unknown_dependencies: Sequence[str]) -> str:
+def _attention(plan: Plan, leak: Leak | None, unknown_dependencies: Sequence[str]) -> str:
     unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
     return "; ".join(
-        (*_application_faults(plan), *_limits_not_applied(plan), *_not_borrowing_texts(plan), *unknown)
+        (*_application_faults(plan, leak), *_limits_not_applied(plan), *_not_borrowing_texts(plan), *unknown)
     )
 
 
@@ -328,9 +326,13 @@ def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
         yield f"it is background work, but borrows no CPU: {why}"
 
 
-def _application_faults(plan: Plan) -> Iterable[str]:
+def _application_faults(plan: Plan, leak: Leak | None) -> Iterable[str]:
     """The signs that the application itself needs repair: a memory leak, or a hang."""
-    if leak := _leak(plan.facts):
+    if leak and leak.held_back:
+        yield str(leak)
+    elif leak and leak.paused:
+        yield f"{leak}. If it has only loaded data, create it with more memory. Otherwise mend the application"
+    elif leak:
         yield f"{leak}. Mend the application: more memory would only delay a kill"
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"

@@ -7,6 +7,7 @@ from typing import Final
 from components.common.measurement._collector import suspect_collector
 from components.common.measurement.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
+from schemas.allocation import Rising
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.metrics import FULL_DEFAULT_SHM_MIB
 from schemas.node import Heap
@@ -23,6 +24,7 @@ MEMORY_MARGIN: Final = 1.3
 MEMORY_MARGIN_MIB: Final = 8
 MEMORY_STEP_MIB: Final = 4
 EXHAUSTED_FACTOR: Final = 2
+MOSTLY: Final = 0.5
 ENOUGH_S: Final = 3600
 NOTABLE_SHARED_MIB: Final = 16
 """With less shared memory than this, a full /dev/shm is too unlikely to be mentioned."""
@@ -128,8 +130,9 @@ def _doubts(record: Profile) -> Iterator[str]:
     if record.leaks or record.usage.highest("leak_killed"):
         yield "likely a memory leak: if it is one, no limit is safe"
     elif record.leak_mib:
-        time = f"{record.leak_s} s" if record.leak_s < 120 else f"{record.leak_s // 60} min"
-        yield f"it may leak: it grew steadily by {MEMORY.words(record.leak_mib)} in {time}, so no limit is safe"
+        rate, killed_at = record.leak_mib / max(1, record.leak_s), record.usage.highest("killed_at_limit")
+        killed = killed_at > 0 and killed_at >= record.memory_peak - 1  # it never got further
+        yield str(Rising(mib_per_s=rate, killed=killed, held_back=record.usage.held_share > MOSTLY))
     if record.cache_grows:
         yield "its peak was not seen: its working set still grows"
     if record.usage.highest("foreign_kills"):

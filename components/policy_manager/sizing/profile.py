@@ -141,7 +141,7 @@ class Profile:
     """The most millicores that the last start which was not seen can have needed."""
     leak_mib: int = 0
     leak_s: int = 0
-    """Memory that cannot be reclaimed grew steadily by `leak_mib` in a run of this length."""
+    """Its usage rose steadily by `leak_mib` in this time, and has not been seen to level off."""
     leaks: bool = False
     """Whether PolicyManager reports a likely leak at present. It needs more evidence than `leak_mib` does."""
     cache_grows: bool = False

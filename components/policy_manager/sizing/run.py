@@ -13,6 +13,7 @@ from components.common.measurement.signs import (
 )
 from components.policy_manager.measurement import threads
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
+from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile
 from components.policy_manager.sizing.start import START_S, Start
 from components.policy_manager.sizing.trend import Trend
@@ -42,7 +43,7 @@ class Run:
     """The memory limit in the previous regular sample."""
     _age_ms: int = 0
     _start: Start = field(default_factory=Start)
-    _unreclaimable: Trend = field(default_factory=Trend)
+    _floor: MemoryFloor = field(default_factory=MemoryFloor)
     _cache: Trend = field(default_factory=Trend)
     _refaulted_at: float | None = None
 
@@ -148,8 +149,10 @@ class Run:
         elapsed_s, before = at - self.began, (record.leak_mib, record.cache_grows)
         if self._cache.add(max(0, self.working_set_mib - use.usage.memory), elapsed_s):
             record.cache_grows = self._cache.growth_mib() > 0
-        if self._unreclaimable.add(use.usage.memory, elapsed_s):
-            growth = self._unreclaimable.growth_mib()
-            if growth or elapsed_s > record.leak_s:  # only a longer run disproves a leak
-                record.leak_mib, record.leak_s = growth, round(elapsed_s) if growth else 0
+        floor = self._floor
+        floor.add(use, at)
+        if rise := floor.fatal if use.oom_kills else floor.rising:
+            record.leak_mib, record.leak_s = round(rise.mib_per_s * rise.seconds), round(rise.seconds)
+        elif at - (floor.kill.at if floor.kill else self.began) > record.leak_s:  # only a longer run disproves it
+            record.leak_mib = record.leak_s = 0
         return before != (record.leak_mib, record.cache_grows)

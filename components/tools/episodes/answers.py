@@ -27,11 +27,12 @@ from schemas.wording import for_people
 
 def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     """The answer for a cause. Without `overview`, nothing is known about the present."""
+    rising = demand.rising if overview and (demand := overview.demands.get(key)) else None
     match cause.subject:
         case Subject.CRASH if facts.crash and overview:
             return _of_crash(key, facts.crash, cause.episode, overview, now_ms)
         case Subject.PEAK if facts.peak:
-            found = _of_peak(key, facts.peak, cause)
+            found = _of_peak(key, facts.peak, cause, rises=bool(rising and not rising.killed))
         case Subject.KILL if facts.kill:
             found = _of_kill(key, facts.kill, cause, overview)
         case Subject.EPISODE if cause.episode:
@@ -44,6 +45,8 @@ def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_
         _add_present(found, overview, now_ms)
     if facts.leak and not cause.leak:
         found.add_line("also", for_people(str(facts.leak)))
+    elif rising and rising.killed:
+        found.add_line("also", str(rising))
     return found
 
 
@@ -70,18 +73,18 @@ def _of_crash(key: Key, crash: HeapCrash, last: Episode | None, overview: Overvi
     return Answer(key, title, lines, "HEAP", remedy, recent)
 
 
-def _of_peak(key: Key, peak: MemoryPeak, cause: Cause) -> Answer:
+def _of_peak(key: Key, peak: MemoryPeak, cause: Cause, *, rises: bool) -> Answer:
     lines, episode = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)], cause.episode
     if episode is not None and not coincides(episode, peak):
         lines.append(("earlier", _in_short(episode)))
     elif episode is not None and not is_part_of(episode, peak):
         lines.append(("also", _in_short(episode, dated=False)))
     remedy = Remedy(
-        "see the limits that it would need without raises",
+        f"{'once it has levelled off, ' * rises}see the limits that it would need without raises",
         f"piriscale recommend --node {key[0]} --workload {key[1]}",
     )
     if cause.leak:
-        remedy = against_leak(key[1])
+        remedy = against_leak(*key, cause.leak)
         lines.append(("cause", for_people(str(cause.leak))))
     title = f"{key[1]} on {key[0]} {describe_peak(peak)}"
     return Answer(key, title, [*lines, *advise(remedy)], cause.bottleneck, remedy, episode, peak)

@@ -135,9 +135,14 @@ def cause_of(episode: Episode) -> Cause:
         others = (*decisive, *(one for finding in longest_first for one in finding.diagnoses))
         leak = _fatal_leak(episode)
         diagnoses, beside = _with_kill_first(episode, decisive), next(filter(_is_about_cpu, others), None)
-        return Cause(Subject.EPISODE, _kind_of_kill(episode, leak), episode, diagnoses, beside, leak)
+        kind = _kind_of_kill(episode, leak)
+        if kind is Kind.LEAK and leak and leak.held_back and beside:  # its queue has filled its memory
+            return Cause(Subject.EPISODE, Kind.BOTTLENECK, episode, (beside, diagnoses[0]), leak=leak)
+        return Cause(Subject.EPISODE, kind, episode, diagnoses, beside, leak)
     fills_memory = any(map(_is_about_usage, decisive[:1]))
     leak = episode.leak if fills_memory and episode.leak and not episode.leak.killed else None
+    if episode.leak and episode.leak.held_back and any(map(_is_about_cpu, decisive)):
+        leak, decisive = None, tuple(sorted(decisive, key=_is_about_cpu, reverse=True))
     diagnosed = {one.bottleneck for finding in episode.findings.values() for one in finding.diagnoses}
     busy = not diagnosed.isdisjoint((Bottleneck.CPU_LIMIT, Bottleneck.THREADS))
     collector = (

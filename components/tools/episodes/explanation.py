@@ -60,9 +60,10 @@ def how_long(episode: Episode) -> str:
 def describe_cause(episode: Episode, cause: Cause) -> str:
     """The cause of an episode in a few words."""
     words = name_bottleneck(cause.diagnoses[0]) if cause.diagnoses else "not recorded"
+    held_back = cause.leak is not None and cause.leak.held_back
     return {
         Kind.NODE_MEMORY: "the node ran out of memory",
-        Kind.LEAK: "likely a memory leak",
+        Kind.LEAK: "its memory grew while it was short of CPU" if held_back else "likely a memory leak",
         Kind.WATCHER_DOWN: "the watcher did not work",
         Kind.NO_ROOM: episode.missed_raise.text if episode.missed_raise else words,
         Kind.SWITCHED_OFF: describe_switch(episode.deployment_of(episode.workload_id)),
@@ -157,7 +158,9 @@ def cause_lines(episode: Episode, cause: Cause, *, brief: bool = False) -> Itera
     """The cause, and what speaks for it. `brief` is for a kill without an episode, which has no diagnoses."""
     words, missed = describe_cause(episode, cause), episode.missed_raise
     yield "cause", words
-    if cause.leak:
+    if cause.leak and cause.leak.held_back:
+        yield "memory", for_people(str(cause.leak))
+    elif cause.leak:
         yield "leak", for_people(cause.leak.evidence)
     if not brief:
         yield from _evidence(episode, cause)

@@ -25,11 +25,14 @@ def duration_of(peak: MemoryPeak) -> str:
 
 
 def lines_of_peak(peak: MemoryPeak) -> Iterator[Line]:
-    """The answer of `why`, below its headline."""
+    """The answer of `why`, below its headline. Until a peak has ended, it may be the beginning of a leak."""
     yield "lasted", duration_of(peak)
     if not peak.oom_kills:
-        baseline = MEMORY.words(peak.baseline)
-        yield "result", f"the raise saved it: at its baseline of {baseline} it would have run out of memory"
+        result = "the raise has kept it running so far" if peak.lasted_ms is None else "the raise saved it"
+        yield (
+            "result",
+            f"{result}: at its baseline of {MEMORY.words(peak.baseline)} it would have run out of memory",
+        )
 
 
 def beside_peaks(episodes: Iterable[Episode], peaks: Sequence[MemoryPeak]) -> list[Episode]:

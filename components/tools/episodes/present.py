@@ -25,7 +25,7 @@ from components.tools.overview.conditions import condition_of, describe_silent_s
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import describe_next_start
+from components.tools.overview.notes import on_memory_usage
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
@@ -106,7 +106,7 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     notes += (one.text for one in reached_limits(use))
     if key in overview.demands and (policy := overview.demands[key].held_for):
         notes.append(describe_risk(policy))
-    notes.append(describe_next_start(overview, key))
+    notes += (one.text for one in on_memory_usage(overview, key))
     return [("note", text) for text in notes if text]
 
 

@@ -9,6 +9,7 @@ from components.tools.episodes.deployed import Remedy, format_of, give_label, gi
 from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.kills import MEMORY_LIMIT
 from components.tools.overview.codes import detail_of, overcommit_of
+from schemas.allocation import Leak
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import ROOMS
 from schemas.node import Deployment
@@ -34,8 +35,8 @@ def remedy_for(episode: Episode, cause: Cause) -> Remedy:
         case Kind.NODE_MEMORY:
             text = f"limit the memory of all that runs on {node}; see what uses most"
             remedy = Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
-        case Kind.LEAK:
-            remedy = against_leak(name)
+        case Kind.LEAK if cause.leak:
+            remedy = against_leak(node, name, cause.leak)
         case Kind.WATCHER_DOWN:
             remedy = Remedy("see whether the watcher works again", f"piriscale status --node {node}")
         case Kind.NO_ROOM if cause.bottleneck is not Bottleneck.PARENT_LIMIT:
@@ -57,8 +58,13 @@ def remedy_for(episode: Episode, cause: Cause) -> Remedy:
     return remedy
 
 
-def against_leak(name: str) -> Remedy:
+def against_leak(node: str, name: str, leak: Leak) -> Remedy:
     """A leak fills any limit, so its maximum is what protects its neighbours."""
+    recommend = f"piriscale recommend --node {node} --workload {name}"
+    if leak.held_back:
+        return Remedy("give it enough CPU, and see whether it still grows; see what it needs", recommend)
+    if leak.paused:
+        return Remedy("if it has only loaded data, create it with the limits that it needs", recommend)
     text = "mend the leak, and keep its maximum: more memory would only delay a kill; see which process grows"
     return Remedy(text, f"podman top {name} pid vsz comm")
 

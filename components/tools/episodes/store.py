@@ -31,6 +31,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",  # a missed raise may name the parent that was full
     # In the same version, an episode and a kill may have a leak and the limit of each kill.
     "SELECT 1",  # a missed raise may say why no brake held the peak
+    # In the same version, a leak may have paused, or have grown while CPU was short.
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

@@ -3,11 +3,20 @@
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from components.common.messaging.presence import CONTROL_PLANE, at_odds, away
-from components.tools.overview.conditions import KILLS, REMOVED, condition_of, presence_of, remarks_on
+from components.tools.overview.conditions import (
+    DEGRADED,
+    KILLS,
+    NODE_LOST,
+    REMOVED,
+    Condition,
+    condition_of,
+    presence_of,
+    remarks_on,
+)
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import THROTTLED, Note, notes_on
@@ -231,15 +240,35 @@ def _unhealthy(overview: Overview) -> Iterable[Need]:
 
 
 def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
-    """One line for each workload that is not well, and one for each remark on a workload."""
     sourced = ((node, one.workload_id) for node, its in overview.sources.items() for one in its.sources)
-    for node, name in in_order({*overview.workloads, *overview.health, *overview.demands, *sourced}):
-        if (node, name) in overview.workloads and (one := condition_of(overview, (node, name), now_ms)).trouble:
-            key = f"{one.word.lower()} {node}/{name}"
-            yield Need(dotted(name, node, one.trouble), one.level, key, node, name, one.why)
-        for remark in remarks_on(overview, (node, name), now_ms):
-            key = f"{remark.kind} {node}/{name}"
-            yield Need(dotted(name, node, remark.text), Level.WARN, key, node, name, remark.why)
+    for key in in_order({*overview.workloads, *overview.health, *overview.demands, *sourced}):
+        yield from _of_workload(overview, key, now_ms)
+
+
+def _of_workload(overview: Overview, key: Key, now_ms: int) -> list[Need]:
+    """One line if it is not well, and one for each remark. All that is about its memory shares one line."""
+    (node, name), demand = key, overview.demands.get(key)
+    found = [
+        Need(remark.text, Level.WARN, remark.kind, node, name, remark.why)
+        for remark in remarks_on(overview, key, now_ms)
+    ]
+    of_memory = [need for need in found if need.key == KILLS or (need.key == "demand" and demand and demand.leak)]
+    if key in overview.workloads and (one := condition_of(overview, key, now_ms)).trouble:
+        found.insert(0, Need(one.trouble, one.level, one.word.lower(), node, name, one.why))
+        of_memory += found[:1] if _is_about_memory(overview, key, one) else ()
+    if of_memory:
+        first, rising = of_memory[0], demand and demand.rising
+        cause = str(rising) if rising and rising.killed and first.key == KILLS else ""
+        whole = replace(first, text=dotted(first.text, cause, *(need.text for need in of_memory[1:])))
+        found = [whole if need is first else need for need in found if need not in of_memory[1:]]
+    return [replace(need, text=dotted(name, node, need.text), key=f"{need.key} {node}/{name}") for need in found]
+
+
+def _is_about_memory(overview: Overview, key: Key, condition: Condition) -> bool:
+    """Whether an OOM kill has stopped the workload, or it is degraded only by the usage of its memory."""
+    if condition.word == DEGRADED:
+        return all(one.metric == "memory_percent" for one in overview.degraded[key].indicators if one.over)
+    return not condition.in_force and condition.word != NODE_LOST and overview.ended_by_oom_kill(key)
 
 
 def _nodes(overview: Overview) -> Iterable[Need]:

@@ -42,8 +42,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
-    if text := describe_next_start(overview, key):
-        yield Note(text, "its next start may depend on piriscale")
+    yield from on_memory_usage(overview, key)
     yield from (Note(*one) for one in reached_limits(use))
     if overview.is_service(key) and state.actual is not None and ROOMS.keys().isdisjoint(state.actual.numbers):
         text = (
@@ -71,16 +70,19 @@ def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:
             yield Note(text, "a duration is read, but not judged")
 
 
-def describe_next_start(overview: Overview, key: Key) -> str:
-    """The note for a workload whose steady usage is above its created memory limit; empty: it is not."""
-    created = overview.demands[key].outgrown_memory if key in overview.demands else None
-    if not created or overview.measures.absence_of(key):
-        return ""
-    return (
-        f"it steadily uses more than the {MEMORY.words(created)} that it was created with, so its next start "
-        "may depend on piriscale. Create it with more memory, or start it from a unit with "
-        "After=piriscale-agent.service"
-    )
+def on_memory_usage(overview: Overview, key: Key) -> Iterator[Note]:
+    """The note on usage that is still rising, or has levelled off above the limit that it was created with."""
+    if (demand := overview.demands.get(key)) is None or overview.measures.absence_of(key):
+        return
+    if demand.rising and not demand.rising.killed:
+        yield Note(str(demand.rising), "its memory usage is still rising")
+    elif demand.outgrown_memory:
+        text = (
+            f"it steadily uses more than the {MEMORY.words(demand.outgrown_memory)} that it was created with, so "
+            "its next start may depend on piriscale. Create it with more memory, or start it from a unit with "
+            "After=piriscale-agent.service"
+        )
+        yield Note(text, "its next start may depend on piriscale")
 
 
 def _throttled(overview: Overview, key: Key, own: OwnPolicy) -> Iterator[Note]:

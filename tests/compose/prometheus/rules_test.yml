@@ -214,7 +214,11 @@ tests:
     input_series:
       - series: 'piriscale_leak_remaining_seconds{node="hpc-1",workload="nav"}'
         values: 36000x2 18000x3
+      - series: 'piriscale_workload_needs_attention{node="hpc-1",workload="nav"}'
+        values: 1x6
     alert_rule_test:
+      - alertname: PiriscaleWorkloadNeedsAttention
+        eval_time: 5m
       - alertname: PiriscaleLeakNearsMaximum
         eval_time: 2m
       - alertname: PiriscaleLeakNearsMaximum
