@@ -11,7 +11,6 @@ from typing import NamedTuple
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
-from schemas.limits import ROOMS
 
 
 class Holds(NamedTuple):
@@ -22,23 +21,17 @@ class Holds(NamedTuple):
     """What they add to the free capacity together. In a full pod, that is less than their sum."""
 
 
-def holds_on(node: Node, name: str, wanted: Mapping[Plan, int], now: float) -> Holds:
-    """No hold ends for a workload that does not run itself, so none yields while such a one asks for more."""
-    yielded = _yielded(node, name, now)
-    if not yielded or any(it.workload.stopped and limit > it.facts.limits[name] for it, limit in wanted.items()):
-        return Holds({}, 0)
-    whole = {one: one.holds(name, now) for one in node.workloads.values()}
-    rest = {one: held - yielded.get(one, 0) for one, held in whole.items()}
-    return Holds(yielded, node.shared(name, whole).total - node.shared(name, rest).total)
+def holds_on(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: float) -> tuple[int, Holds]:
+    """The free capacity for a plan, and the holds within it. `free` is that of the running workloads.
 
-
-def _yielded(node: Node, name: str, now: float) -> dict[Workload, int]:
-    """Holds yield only under a permit, and not to a manual action or a withheld limit."""
-    said = node.capacity.yielding if node.capacity else None
-    if not (said and node.permit and (node.permit.covers_starts or node.instant)) or any(node.waiting(name, now)):
-        return {}
-    stopped = (one for one in map(node.workloads.get, said) if one and one.stopped)
-    return {one: it for one in stopped if (it := min(ROOMS[name].room(said[one.name]), one.holds(name, now)))}
+    No hold ends for a workload that does not run itself, so none yields while such a one asks for more.
+    """
+    if not (yielded := node.yielded(name, now)):
+        return free, Holds({}, 0)
+    unallocated = node.unallocated(name, now)
+    if any(plan.workload.stopped and limit > plan.facts.limits[name] for plan, limit in wanted.items()):
+        return unallocated, Holds({}, 0)
+    return free, Holds(yielded, free - unallocated)
 
 
 def lowered(name: str, kept: Mapping[Plan, int], lacks: int) -> Iterator[tuple[Plan, int]]:

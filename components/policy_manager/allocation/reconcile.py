@@ -82,8 +82,7 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
             sharing[plan] = wanted
     if free is None:
         return
-    holds = holds_on(node, name, sharing, now)
-    free += holds.size
+    free, holds = holds_on(node, name, free, sharing, now)
     absent = {plan: sharing.pop(plan) for plan in list(sharing) if plan.workload in holds.yielded}
     real = {plan: wanted for plan, wanted in sharing.items() if not plan.dry_run}
     if real != sharing:
@@ -302,7 +301,7 @@ def _shortfall(
     newest = node.workloads.get(node.newest or "")
     # If no container has just started, the capacity goes to the containers without a limit.
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
-    unnamed = max(0, node.permitted_holds(name) - holds.size)  # a ResourceManager up to 0.8.0 names no hold
+    unnamed = max(0, node.permitted_holds(name) - holds.size)
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),

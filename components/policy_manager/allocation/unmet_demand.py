@@ -51,7 +51,8 @@ def note_lacks(
         more = plan.demands[name].limit - shares[plan.facts.name]
         text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
         if holders:
-            text += f". Held by {', '.join(f'{who} {kind.show(held[who])}' for who in holders)}"
+            named = (_holder(node.workloads[who], kind.show(held[who])) for who in holders)
+            text += f". Held by {', '.join(named)}"
         if node.capacity and node.kept_for_host(name):
             text += f". The host uses {kind.show(node.capacity.host_usage or 0)} outside the containers"
         could_borrow = headroom and not (exceeded or plan.facts.service or plan.facts.policy.background)
@@ -68,6 +69,10 @@ def note_pinned_lacks(whole: Mapping[Plan, Claim], cut: Mapping[Plan, Claim]) ->
             plan.holders[CPU_LIMIT] = plan.pinned_with[:HOLDERS_NAMED]
             others = ", ".join(plan.holders[CPU_LIMIT])
             plan.lacks[CPU_LIMIT] = f"needs {CPU.show(more)} {CPU.lack}, but shares its cpuset with {others}"
+
+
+def _holder(workload: Workload, amount: str) -> str:
+    return f"{workload.name} {amount}{' (does not run)' * workload.stopped}"
 
 
 def _usage_without_limit(node: Node, name: str, limited: Mapping[str, int]) -> dict[str, int]:

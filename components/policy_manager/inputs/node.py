@@ -131,16 +131,33 @@ class Node:
         return any(one and one.instant_at is not None and now - one.instant_at < FOLLOWS_S for one in accounts)
 
     def free(self, name: str, now: float) -> int | None:
-        """The capacity that nobody holds, negative if the node is overcommitted; None: not known."""
+        """The capacity that running workloads can still get, negative if they exceed the node; None: not known."""
         if self.capacity is None or name not in ROOMS:
             return None
-        return self.shared(name, {one: one.holds(name, now) for one in self.workloads.values()}).free
+        return self.unallocated(name, now, self.yielded(name, now))
+
+    def unallocated(self, name: str, now: float, yielded: Mapping[Workload, int] | None = None) -> int:
+        """The capacity that nobody holds. Without `yielded`, that is what ResourceManager would grant."""
+        less = yielded or {}
+        held = {one: one.holds(name, now) - less.get(one, 0) for one in self.workloads.values()}
+        return self.shared(name, held).free
+
+    def yielded(self, name: str, now: float) -> dict[Workload, int]:
+        """What ResourceManager says that each hold yields. None yields to a manual action or a withheld limit."""
+        said = self.capacity.yielding if self.capacity and self._has_permit else None
+        if not said or any(self.waiting(name, now)):
+            return {}
+        stopped = (one for one in map(self.workloads.get, said) if one and one.stopped)
+        return {one: it for one in stopped if (it := min(ROOMS[name].room(said[one.name]), one.holds(name, now)))}
 
     def permitted_holds(self, name: str) -> int:
-        """The memory that is held for stopped containers, if a permit lets the running ones have it meanwhile."""
+        """The held memory that a permit lets the running containers have. Releases up to 0.8.0 say only this."""
         held = self.capacity.held_for_absent if self.capacity and name == MEMORY_LIMIT else None
-        is_permitted = self.permit and (self.permit.covers_starts or self.instant)
-        return held.memory if held and is_permitted else 0
+        return held.memory if held and self._has_permit else 0
+
+    @property
+    def _has_permit(self) -> bool:
+        return self.permit is not None and bool(self.permit.covers_starts or self.instant)
 
     def shared(
         self, name: str, held: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
