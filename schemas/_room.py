@@ -9,10 +9,11 @@ It imports only the standard library, as the watcher must. The module is private
 - A member without a limit of its own, such as an infra container, counts there with its usage and a margin.
 - If the members' baselines exceed the parent's limit, their owner has overcommitted it. A member that has not been
   raised then counts with its usage too.
+- The margin is a guess at a member's growth. A workload that has run out of memory leaves it only the least one.
 """
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import cached_property
@@ -69,6 +70,8 @@ class Capacity:
     """A container's usage; None: not known. It is asked only for the members of a parent."""
     margin_share: float = 1.0
     """The part of the margin above a member's usage that counts."""
+    ran_out: Collection[str] = ()
+    """The containers that were killed at their own limit, or have failed for lack of memory, in an earlier run."""
 
     def room(self, taker: str, maximum: int | None = None) -> Room:
         """How much a workload can get without lowering another, and what stops it there."""
@@ -84,7 +87,7 @@ class Capacity:
         """What the other members leave in each parent that has a limit, the innermost first."""
         for parent, size in reversed(self.holdings[taker].parents):
             if size is not None:
-                inside = self._inside(parent, size)
+                inside = self._inside(parent, size, taker)
                 yield Room(size - sum(inside.values()) + inside[taker], Bound.PARENT, size, parent)
 
     def on_node(self, taker: str) -> Room | None:
@@ -98,7 +101,8 @@ class Capacity:
         if self.host is None or self._fills_parent_within(taker, self.host):
             return None
         parent, size = next((one for one in self.holdings[taker].parents if one[1]), ("", None))
-        mates = {key: taken for key, taken in self._inside(parent, size).items() if key != taker} if size else {}
+        inside = self._inside(parent, size, taker) if size else {}
+        mates = {key: taken for key, taken in inside.items() if key != taker}
         total = self.having(mates).total if mates else self.total
         return Room(self.holdings[taker].limit + self.host - total, Bound.HOST, self.host)
 
@@ -109,7 +113,8 @@ class Capacity:
         """
         if room.bound is Bound.MAXIMUM:
             return {}
-        held = _largest_first(self._inside(room.parent, room.size)) if room.parent else self._on_node_by_raise
+        inside = self._inside(room.parent, room.size, taker) if room.parent else None
+        held = _largest_first(inside) if inside else self._on_node_by_raise
         return dict(islice(((key, taken) for key, taken in held if key != taker and taken), HOLDERS_NAMED))
 
     def having(self, limits: Mapping[str, int]) -> "Capacity":
@@ -135,8 +140,8 @@ class Capacity:
         most = _lowest(self.holdings[taker].parents)
         return most is not None and self.having({taker: max(most, self.holdings[taker].limit)}).total <= size
 
-    def _inside(self, parent: str, size: int) -> dict[str, int]:
-        """What each member takes of its parent's limit."""
+    def _inside(self, parent: str, size: int, taker: str) -> dict[str, int]:
+        """What each member takes of its parent's limit, when `taker` asks for more."""
         members = {key: one for key, one in self.holdings.items() if any(parent == up for up, _ in one.parents)}
         baselines = {key: one.baseline or one.limit for key, one in members.items()}
         limited = {key: own for key, own in baselines.items() if own < (_lowest(members[key].parents) or size)}
@@ -144,15 +149,15 @@ class Capacity:
         return {
             key: one.limit
             if key in limited and not (is_overcommitted and one.limit <= limited[key])
-            else self._by_usage(key)
+            else self._by_usage(key, 0 if taker in self.ran_out else USAGE_MARGIN)
             for key, one in members.items()
         }
 
-    def _by_usage(self, key: str) -> int:
+    def _by_usage(self, key: str, margin: float) -> int:
         limit, used = self.holdings[key].limit, self.usage(key)
         if used is None:
             return limit
-        return min(limit, used + math.ceil(self.margin_share * max(LEAST_USAGE_MARGIN, USAGE_MARGIN * used)))
+        return min(limit, used + math.ceil(self.margin_share * max(LEAST_USAGE_MARGIN, margin * used)))
 
     @cached_property
     def _on_node_by_raise(self) -> list[tuple[str, int]]:

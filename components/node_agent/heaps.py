@@ -94,6 +94,11 @@ def _configured(name: str, options: Sequence[str]) -> Heap | None:
     return Heap(runtime=name, option=found[0][:STATED_MAX]) if found else None
 
 
+def sizes_heap_by_limit(program: Program) -> bool:
+    """Whether an option tells it to take a share of its memory limit as its heap."""
+    return any(heap.size is None for heap in program.heaps)
+
+
 def heap_of(program: Program, threads: frozenset[str] = frozenset()) -> Heap | None:
     """The heap of a container with this program and these threads; None: they show no such runtime."""
     shown = (name for name, one in _RUNTIMES.items() if not threads.isdisjoint((*one.programs, *one.threads)))

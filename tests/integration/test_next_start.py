@@ -1,5 +1,7 @@
 """A workload's next run, and the node's next boot, at which only the agent is there."""
 
+import json
+
 import pytest
 
 from components.node_agent.agent import NodeAgent
@@ -213,7 +215,7 @@ def test_a_permit_that_the_control_plane_does_not_renew_is_deleted(node, boot, t
 
 
 @pytest.mark.parametrize(
-    "damage", [(b"{", b"\0"), (b'"version":1', b'"version":2'), (b'"factor":2.0', b'"factor":0'), (b"}}", b"")]
+    "damage", [(b"{", b"\0"), (b'"version":2', b'"version":3'), (b'"factor":2.0', b'"factor":0'), (b"}}", b"")]
 )
 def test_a_damaged_file_means_no_permit_and_a_warning(node, boot, tmp_path, caplog, damage):
     file = tmp_path / FILE_NAME
@@ -221,6 +223,14 @@ def test_a_damaged_file_means_no_permit_and_a_warning(node, boot, tmp_path, capl
     node = boot(alone=True)
     node.create("db")
     assert not node.agent.starting and not node.fill("db", 50) and f"{file} is unreadable" in caplog.text
+
+
+def test_the_file_of_the_releases_up_to_0_8_0_opens_whole(node, boot, tmp_path):
+    node.agent.close()
+    stored = json.loads((file := tmp_path / FILE_NAME).read_text())
+    del stored["runs"]["db"]["ran_out_at"]
+    file.write_text(json.dumps(stored | {"version": 1}))
+    assert boot(alone=True).create("db") == 128
 
 
 def test_a_full_disk_stops_neither_a_raise_nor_a_pause(node, tmp_path):

@@ -1,4 +1,4 @@
-"""Four behaviours of release 0.6.0 that 0.7.0 lost, on real containers of 64 MiB.
+"""Behaviours that a later release once lost, on real containers of 64 MiB.
 
 `tests/integration/test_released_behaviour.py` has their variants, and runs at every change.
 """
@@ -109,3 +109,13 @@ def test_why_has_the_last_episode_after_a_harmless_peak(system, start):
     peak(system, box)
     eventually(lambda: why()["peak"] and why()["cause"] == "MEMORY_LIMIT", "the peak is explained")
     assert why()["episode"]["episode_id"] == reports(10, "perf/recovered")[0]["episode_id"]
+
+
+def test_a_raise_that_never_returns_stays_beside_a_preallocation_that_lacks_it(system, start):
+    keeps, ready = start("keeps", 170), start("lacks", 1, {"piriscale.preallocate": "memory"})
+    eventually(lambda: ready.memory == 256 << 20, "it has its preallocation")
+    eventually(lambda: finals(system, ready.name), "the call to Podman has ended, so it can give")
+    peak(system, keeps)
+    eventually(lambda: keeps.memory > 170 << 20, "it has taken a part of the preallocation")
+    time.sleep(25)  # release 0.8.0 had taken the raise back by now
+    assert keeps.memory > 170 << 20

@@ -125,7 +125,7 @@ class Permits:
     def seen(self, seen: Observation, now: Instant) -> list[Output]:
         """Learn the containers of a snapshot."""
         self._seen = (seen, now.epoch_ms)
-        self._runs.note_kills(seen)
+        self._runs.note_endings(seen)
         self._early.follow(seen)
         return self._plan_again(now)
 
@@ -200,7 +200,7 @@ class Permits:
         )
         unnamed = frozenset(one.runtime_id for one in permit.workloads[len(self._permit.workloads) :])
         later = self._runs.later_limits(permit.workloads if permit.starts else (), now.monotonic)
-        starts = Starts(limits, self._early.container_ids, unnamed, is_stored, later)
+        starts = Starts(limits, self._early.container_ids, unnamed, is_stored, later, self._runs.ran_out)
         install = partial(self._install, permit, seen, epoch_ms, starts)
         return [
             *self._poller.poll(install, partial(self._done, self._permit), self._failed),

@@ -45,6 +45,8 @@ class Starts(NamedTuple):
     """Whether the permit is from the file. Its ceiling leaves room for the containers that do not run."""
     later: Mapping[str, int] = {}
     """The memory limits that are carried over once a run has sized its heap."""
+    ran_out: frozenset[str] = frozenset()
+    """Those that have lacked memory in an earlier run."""
 
 
 class Planner:
@@ -107,6 +109,8 @@ class Planner:
     def _start(self, key: str, member: Member, starts: Starts) -> None:
         if key in starts.unnamed:
             member["base"] = None
+        if key in starts.ran_out:
+            member["ran_out"] = True
         if key in starts.later:
             member["later_limit"] = starts.later[key]
         if limit := starts.limits.get(key):

@@ -4,7 +4,8 @@ A run starts with the smallest floor × factor^k that holds what the last run re
 unused is not carried over. Otherwise a program that sizes its heap by its limit would grow with each start.
 
 A program that is told to take a share of its limit as its heap would grow even so, because it fills that heap.
-Such a run starts at its floor, and gets the rest once it has sized itself.
+Such a run starts with its baseline, and gets the rest once it has sized itself. Only a run that has failed for
+lack of memory enlarges the next start, up to the limit that it had at its end.
 """
 
 import math
@@ -12,6 +13,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from components.node_agent.heaps import sizes_heap_by_limit
+from components.node_agent.observing.endings import ORDINARY_EXITS
 from components.node_agent.observing.observe import Observation
 from components.node_agent.permit.store import LastRun, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
@@ -38,6 +41,21 @@ class _Run:
     inherited: int = 0
     """What the run before it needed."""
     sizes_itself: bool = False
+    ran_out_at: int = 0
+    last_raise: int = 0
+    inherited_raise: int = 0
+    """The limit that the watcher has given to this run, and the one with which the run before it ended."""
+
+    def ran_out(self, limit: int) -> None:
+        """A run has needed all of this limit. The next one may have begun already."""
+        needed = min(limit, self.raised_to)
+        self.needed, self.inherited = max(self.needed, needed), max(self.inherited, needed)
+        self.ran_out_at = max(self.ran_out_at, limit)
+
+    def exited(self, code: int | None, last_raise: int) -> None:
+        """A full heap is an ordinary error to the kernel. It is the likely cause if the limit had to be raised."""
+        if self.sizes_itself and code not in ORDINARY_EXITS:
+            self.ran_out(last_raise)
 
 
 class Runs:
@@ -48,14 +66,20 @@ class Runs:
         for name, known in stored.workloads.items() if stored else ():
             if stored and (last := stored.runs.get(name)):
                 origin = (known.identity.image_id, known.identity.created_with)
-                self._runs[name] = _Run(
-                    known.bounds.runtime_id, origin, needed=last.needed, raised_to=last.raised_to
-                )
+                self._runs[name] = _Run(known.bounds.runtime_id, origin, **last.model_dump())
 
     @property
     def last(self) -> dict[str, LastRun]:
         """What each run would leave if it ended now."""
-        return {name: LastRun(needed=run.needed, raised_to=run.raised_to) for name, run in self._runs.items()}
+        return {
+            name: LastRun(needed=run.needed, raised_to=run.raised_to, ran_out_at=run.ran_out_at)
+            for name, run in self._runs.items()
+        }
+
+    @property
+    def ran_out(self) -> frozenset[str]:
+        """The containers that have lacked memory in some run, by id."""
+        return frozenset(run.container_id for run in self._runs.values() if run.ran_out_at)
 
     def measured(self, highest: Mapping[str, int]) -> None:
         """Learn the highest usages, by workload."""
@@ -67,13 +91,17 @@ class Runs:
         """Learn of an instant raise."""
         if run := self._runs.get(name):
             run.needed, run.raised_to = max(run.needed, used), max(run.raised_to, limit)
+            run.last_raise = limit
 
-    def note_kills(self, seen: Observation) -> None:
-        """A run that was killed at its own limit has needed all of it."""
+    def note_endings(self, seen: Observation) -> None:
+        """Learn which runs were killed at their own limit, or have failed with a full heap."""
         for kill in seen.kills:
             if (run := self._runs.get(kill.container.name)) and kill.cause in (None, OomCause.CONTAINER):
-                limit = min(kill.limits.memory_limit or 0, run.raised_to)
-                run.needed, run.inherited = max(run.needed, limit), max(run.inherited, limit)
+                run.ran_out(kill.limits.memory_limit or 0)
+        for ended in seen.ended:
+            if run := self._runs.get(ended.name):
+                is_newest = (ended.id, ended.pid) == (run.container_id, run.pid)
+                run.exited(ended.exit_code, run.last_raise if is_newest else run.inherited_raise)
 
     def start_limits(
         self, permitted: tuple[InstantBounds, ...], seen: Observation, now: float, epoch_ms: int
@@ -96,9 +124,9 @@ class Runs:
         """By container id, the limits that runs should get when they have sized their heaps."""
         runs = ((one, self._runs.get(one.workload_id)) for one in permitted)
         return {
-            bounds.runtime_id: _limit_for(run.inherited, run, bounds)
+            bounds.runtime_id: _limit_for(run.inherited, _floor(run, bounds), bounds)
             for bounds, run in runs
-            if run and run.container_id == bounds.runtime_id and _starts_at_floor(run, bounds)
+            if run and run.container_id == bounds.runtime_id and _heap_base(run, bounds)
             if now - run.began_at < START_MAX_S and run.inherited > run.limit
         }
 
@@ -115,24 +143,31 @@ class Runs:
                 limit,
             )
             run.inherited, run.needed = run.needed, 0 if age_s < STARTS_S else min(run.needed, limit)
+            run.inherited_raise, run.last_raise = run.last_raise, 0
+            run.exited(container.exit_code, run.inherited_raise)
         elif limit < run.limit:
-            run.needed = min(run.needed, limit)
-        run.sizes_itself = any(heap.size is None for heap in container.program.heaps)
+            run.needed, run.last_raise = min(run.needed, limit), min(run.last_raise, limit)
+        run.sizes_itself = sizes_heap_by_limit(container.program)
         run.limit, self._runs[container.name] = limit, run
         return run
 
 
-def _starts_at_floor(run: _Run, bounds: InstantBounds) -> bool:
-    """A raise that must never be taken back stays for the next run, whatever that makes of it."""
-    return run.sizes_itself and bool(bounds.memory and bounds.memory.restore_after_s)
+def _heap_base(run: _Run, bounds: InstantBounds) -> int | None:
+    """The limit by which a run should size its heap; None: it has no such heap, or keeps its raises for ever."""
+    if not (run.sizes_itself and bounds.memory):
+        return None
+    return _floor(run, bounds) if bounds.memory.restore_after_s else None
 
 
 def _created(run: _Run) -> int:
     return (run.origin[1] or NO_LIMITS).memory_limit or run.first_limit
 
 
-def _limit_for(needed: int, run: _Run, bounds: InstantBounds) -> int:
-    limit = (bounds.memory and bounds.memory.floor) or _created(run)
+def _floor(run: _Run, bounds: InstantBounds) -> int:
+    return (bounds.memory and bounds.memory.floor) or _created(run)
+
+
+def _limit_for(needed: int, limit: int, bounds: InstantBounds) -> int:
     while limit < min(needed, bounds.most.memory_limit or 0):
         limit = max(limit + 1, math.ceil(limit * bounds.factor))
     return limit
@@ -142,8 +177,9 @@ def _start_limit(run: _Run, bounds: InstantBounds) -> int | None:
     """None: the run keeps the limit that Podman gave it."""
     if bounds.memory is None:
         return None
-    needed = 0 if _starts_at_floor(run, bounds) else run.inherited
-    limit, created = _limit_for(needed, run, bounds), _created(run)
+    base = _heap_base(run, bounds)
+    needed = min(run.inherited, run.ran_out_at) if base else run.inherited
+    limit, created = _limit_for(needed, base or _floor(run, bounds), bounds), _created(run)
     is_unused_raise = max(limit, created) < run.first_limit <= run.raised_to and bounds.memory.restore_after_s
     is_due = min(run.inherited, limit) > run.first_limit or is_unused_raise
     return limit if is_due and run.limit <= max(limit, run.first_limit) else None

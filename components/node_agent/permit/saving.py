@@ -76,4 +76,5 @@ def _is_outdated(saved: StoredPermit | None, wanted: StoredPermit | None) -> boo
 
 
 def _has_grown(before: LastRun, run: LastRun) -> bool:
-    return run.raised_to > before.raised_to or run.needed > (1 + NOTICEABLE) * before.needed
+    has_new_limit = run.raised_to > before.raised_to or run.ran_out_at > before.ran_out_at
+    return has_new_limit or run.needed > (1 + NOTICEABLE) * before.needed

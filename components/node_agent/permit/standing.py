@@ -35,8 +35,9 @@ class StandingPermit:
         """What the next agent needs."""
         if self._stored is None:
             return None
-        kept = {name: run for name, run in runs.items() if run.raised_to and name in self._stored.workloads}
-        return self._stored.model_copy(update={"runs": kept})
+        known = self._stored.workloads
+        kept = {name: run for name, run in runs.items() if (run.raised_to or run.ran_out_at) and name in known}
+        return self._stored.model_copy(update={"version": 2, "runs": kept})
 
     def learn(self, permit: Permit, seen: Observation) -> None:
         """Follow a permit from ResourceManager."""
@@ -62,7 +63,7 @@ class StandingPermit:
         if before and baselines.keys() <= before.baselines.keys():
             baselines = before.baselines | baselines
         self._stored = StoredPermit(
-            version=1,
+            version=2,
             terms=permit.model_copy(update={**_OF_NO_BOOT, "workloads": (), "owed": None}),
             node_memory=seen.total.memory,
             workloads=known,

@@ -42,12 +42,14 @@ class LastRun(Frozen):
     """Its highest usage, unless its limit has stepped back below that since."""
     raised_to: Count = 0
     """The highest limit that the watcher gave to its container. Podman 5.1 and later may start it with that."""
+    ran_out_at: Count = 0
+    """The highest limit under which a run was killed, or failed for lack of memory. Version 1 lacks it."""
 
 
 class StoredPermit(Frozen):
     """The content of the file."""
 
-    version: Literal[1]
+    version: Literal[1, 2]
     terms: Permit
     """The last permit, without its workloads."""
     node_memory: Count

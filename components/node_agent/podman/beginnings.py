@@ -9,6 +9,7 @@ from typing import Final
 
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.paths import CRUN_SUBGROUP, read_text
+from components.node_agent.heaps import sizes_heap_by_limit
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.runtime import Container, ContainerRuntimeError, ContainerState, RunBegins
 
@@ -34,6 +35,9 @@ class Beginnings:
     def _follow(self, container_id: str, cgroup: str, known: Container | None) -> None:
         try:
             with suppress(OSError, ContainerRuntimeError):  # it has ended, or belongs to another Podman
+                if known is not None and sizes_heap_by_limit(known.program):
+                    # After a quick restart, the stream of events reports the last run's end too late for the heap.
+                    known = replace(known, exit_code=self._catalog.recent_exit_code(known.name))
                 if known is not None and (pid := self._await_setup(cgroup)):
                     began_ms = time.time_ns() // 1_000_000
                     self._report(replace(known, state=ContainerState.RUNNING, pid=pid, started_at=began_ms))

@@ -49,7 +49,9 @@ class Budget:
     @cached_property
     def capacity(self) -> Capacity:
         """The same moment, in the terms that the control plane shares."""
-        return Capacity({key: self._holding(key) for key in self.held}, self.node, self.host, self.usage)
+        holdings = {key: self._holding(key) for key in self.held}
+        ran_out = {key for key in self.held if self.members[key].get("ran_out")} if self.name == MEMORY else ()
+        return Capacity(holdings, self.node, self.host, self.usage, ran_out=ran_out)
 
     def _holding(self, key: str) -> Holding:
         member, limit = self.members[key], self.held[key]

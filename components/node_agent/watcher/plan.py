@@ -45,6 +45,8 @@ class Member(TypedDict):
     """The memory limit that a run which has just begun gets once, as far as it fits."""
     later_limit: NotRequired[int]
     """The same for a run that sizes its heap by its limit. It has done so when it uses half of that limit."""
+    ran_out: NotRequired[bool]
+    """Set if a run was killed at its own memory limit, or has failed for lack of memory."""
     cpu_role: NotRequired[CpuRole]
     """Set if the watcher alone moves CPU between it and the other members that have a role."""
     restore_after_s: float | None

@@ -1,6 +1,7 @@
 """The members of a pod or slice share its limit. `schemas/_room.py` says what each of them takes. Pure."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
@@ -27,6 +28,8 @@ def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[P
             members = (one for one in node.workloads.values() if one is plan.workload or not one.stopped)
             held = {one: _takes(one, plans.get(one), served, now) for one in members}
             capacity = node.shared(MEMORY_LIMIT, held, _baselines(node, MEMORY_LIMIT))
+            if plan.facts.record.killed_at_mib:
+                capacity = replace(capacity, ran_out={plan.facts.name})
             # A parent that nobody shares, or that is the workload's only limit, is left to the agent's refusal.
             rooms = (
                 one

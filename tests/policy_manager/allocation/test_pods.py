@@ -25,7 +25,7 @@ def killed_in_pod(tmp_path, pod_mib):
     return driver, degraded("e", usage=Amount(cpu=10, memory=500), limits=CREATED, strain=Strain(oom_kills=1))
 
 
-@pytest.mark.parametrize(("pod_mib", "raised_to"), [(4096, 1024), (1280, 768), (1000, 896)])
+@pytest.mark.parametrize(("pod_mib", "raised_to"), [(4096, 1024), (1280, 768), (1000, 904)])
 def test_a_raise_gets_what_the_others_leave_by_their_limits_or_in_an_overcommitted_pod_by_their_usage(
     tmp_path, pod_mib, raised_to
 ):

@@ -43,6 +43,9 @@ RETRY_S: Final = 5.0
 """After Podman failed to list its containers, only a fresh listing asks it again within this time."""
 PATIENCE_MAX: Final = 4
 """After each time-out a fresh listing waits twice as long, up to this many time-outs. Else none might ever end."""
+JUST_ENDED_S: Final = 5.0
+EXIT_CODE_WAIT_S: Final = 0.2
+"""A new run is not watched while the end of the last one is looked up."""
 
 _STATES: Final = {
     "running": ContainerState.RUNNING,
@@ -110,6 +113,12 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         further_labels=own_policy(config.get("Annotations") or {}),
         program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
     )
+
+
+def exit_code_in(attributes: Mapping[str, Any]) -> int | None:
+    """The exit code in the attributes of an event."""
+    code = str(attributes.get("containerExitCode", ""))
+    return int(code) if code.isdigit() else None
 
 
 def _oom_killed(state: Mapping[str, Any]) -> bool:
@@ -223,6 +232,14 @@ class Catalog:
         """What Podman last said about a container, even if something has happened to it since."""
         listed, inspected = self._containers.get(container_id), self._starts.get(container_id)
         return replace(inspected, name=listed.name) if listed and inspected else inspected or listed
+
+    def recent_exit_code(self, name: str) -> int | None:
+        """How a run has just ended; None: not known. Unlike an inspection, this does not wait for a start."""
+        with suppress(ContainerRuntimeError):
+            for event in reversed(self._rest.past_events(("died",), time.time() - JUST_ENDED_S, EXIT_CODE_WAIT_S)):
+                if (attributes := (event.get("Actor") or {}).get("Attributes") or {}).get("name") == name:
+                    return exit_code_in(attributes)
+        return None
 
     def listed(self, *, fresh: bool) -> Sequence[Container]:
         """All containers. Unless `fresh`, from the cache if no event reported a change since the last listing."""

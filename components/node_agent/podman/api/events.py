@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from components.node_agent.oom.kills import KILLED, SIGNAL_S, OomDeaths
-from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.catalog import Catalog, exit_code_in
 from components.node_agent.podman.api.rest import EVENTS_OVERLAP_S, PodmanRest
 from components.node_agent.runtime import (
     Container,
@@ -65,13 +65,12 @@ def from_event(event: Mapping[str, Any]) -> Container:
     """What an event tells of its container. Podman 6 deprecates `id`, and is the first to tell `oomKilled`."""
     actor = event.get("Actor") or {}
     container_id, attributes = str(actor.get("ID") or event.get("id") or ""), actor.get("Attributes") or {}
-    code = str(attributes.get("containerExitCode", ""))
     return Container(
         name=workload_name(str(attributes.get("name") or ""), container_id),
         id=container_id,
         state=ContainerState.STOPPED,
         started_at=int(event["timeNano"]) // 1_000_000,
-        exit_code=int(code) if code.isdigit() else None,
+        exit_code=exit_code_in(attributes),
         oom_killed=attributes.get("oomKilled") == "true" or None,
         labels=attributes,
     )

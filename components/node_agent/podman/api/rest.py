@@ -255,17 +255,19 @@ class PodmanRest:
                 ) from error
         raise RuntimeUnavailableError(f"Podman at {self.url} ended its event stream")
 
-    def past_events(self, actions: Sequence[str], since: float) -> list[dict[str, Any]]:
+    def past_events(
+        self, actions: Sequence[str], since: float, timeout_s: float | None = None
+    ) -> list[dict[str, Any]]:
         """The container events from `since` (epoch seconds) until now."""
         filters = json.dumps({"type": ["container"], "event": list(actions)})
         params = {"since": int(since), "stream": "false", "filters": filters}
 
         def question() -> list[dict[str, Any]]:
-            response = self._client.api.get("/events", params=params, timeout=self._timeout_s)
+            response = self._client.api.get("/events", params=params, timeout=timeout_s or self._timeout_s)
             response.raise_for_status()
             return [json.loads(line) for line in response.content.splitlines()]
 
-        return list(self._ask(question))
+        return list(self._ask(question, timeout_s))
 
     def close(self) -> None:
         """Close all connections."""

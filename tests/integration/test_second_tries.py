@@ -1,0 +1,99 @@
+"""A run that has failed for lack of memory gets more at its next try. A run that has not failed gets no more."""
+
+from dataclasses import replace
+
+import pytest
+
+from components.node_agent.heaps import program_of
+from schemas.limits import Limits
+from schemas.node import Parent
+from tests.integration import test_next_start
+
+boot = test_next_start.boot
+
+JVM = program_of(["java", "-XX:MaxRAMPercentage=95"], ())
+BESIDE_THE_HEAP_MIB = 30
+
+
+def exits(node, code):
+    node.runtime.stop("jvm")
+    node.runtime._ended.append(replace(node.runtime.find("jvm"), exit_code=code))
+    node.changed()
+    node.wait(1)
+
+
+def run_with(node, limit, heap_mib):
+    """Fill the heap that a start with this limit has. Returns the exit code."""
+    assert node.fill("jvm", min(heap_mib, limit * 95 // 100) + BESIDE_THE_HEAP_MIB)
+    return int(heap_mib > limit * 95 // 100)
+
+
+@pytest.mark.parametrize("how", ["start", "re-creation", "Podman 5.1", "reboot"])
+def test_a_jvm_whose_heap_was_full_starts_with_more_from_then_on(boot, how):
+    node, codes = boot(memory=4000), []
+    node.wait(3)
+    limits = [node.create("jvm", 320, program=JVM)]
+    for _ in range(3):
+        codes.append(run_with(node, limits[-1], 340))
+        exits(node, codes[-1])
+        if how == "reboot":
+            node.agent.close()
+            node = boot(memory=4000, alone=True)
+        is_new = how in ("re-creation", "reboot")
+        stored = 640 * (how == "Podman 5.1")
+        limits.append(node.create("jvm", 320, program=JVM) if is_new else node.restart("jvm", stored))
+    assert (codes, limits) == ([1, 0, 0], [320, 640, 640, 640])
+
+
+@pytest.mark.parametrize(("code", "limit"), [(1, 640), (3, 640), (0, 320), (143, 320), (None, 320)])
+def test_also_if_only_the_new_run_tells_how_the_last_one_ended(boot, code, limit):
+    node = boot(memory=4000)
+    node.wait(3)
+    run_with(node, node.create("jvm", 320, program=JVM), 340)
+    member = node.runtime._named("jvm")
+    member.container = replace(member.container, exit_code=code)
+    assert node.restart("jvm") == limit
+
+
+def test_a_jvm_that_fails_far_below_its_limit_gets_no_more(boot):
+    node = boot(memory=4000)
+    node.wait(3)
+    run_with(node, node.create("jvm", 320, program=JVM), 340)
+    exits(node, 0)
+    run_with(node, node.restart("jvm"), 50)
+    exits(node, 1)
+    assert node.restart("jvm") == 320
+
+
+def test_one_failure_does_not_let_a_heap_that_is_always_filled_grow_with_each_start(boot):
+    node = boot(memory=4000)
+    node.wait(3)
+    limits = [node.create("jvm", 320, program=JVM)]
+    for code in (1, 143, 143):
+        run_with(node, limits[-1], 4000)
+        exits(node, code)
+        limits.append(node.restart("jvm"))
+    assert limits == [320, 640, 640, 640]
+
+
+def in_an_overcommitted_pod(node):
+    read, pod = node.runtime.read, Parent(id="/pod", limits=Limits(memory_limit=400))
+    node.runtime.read = lambda container: replace(read(container), groups=(pod,))
+    node.create("first", 300)
+    assert node.fill("first", 230)
+    node.create("second", 128)
+    node.wait(5)
+    return node
+
+
+@pytest.mark.parametrize(("needs", "survives"), [(150, True), (165, True), (200, False)])
+def test_after_a_kill_a_member_of_a_pod_gets_what_the_others_do_not_use(boot, needs, survives):
+    node = in_an_overcommitted_pod(boot())
+    assert not node.fill("second", needs), "at first, the other member keeps its margin"
+    node.runtime.oom_kill("second")
+    node.changed()
+    for _ in range(2):
+        node.restart("second")
+        node.wait(5)
+        assert node.fill("second", needs) == survives
+        assert node.memory("second") + 230 < 400

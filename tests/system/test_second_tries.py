@@ -1,0 +1,82 @@
+"""Real programs that fail for lack of memory, and are started again. They have one label, and default settings."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.fixtures import programs
+from tests.fixtures.vehicle_programs import installed
+from tests.fixtures.waiting import eventually
+from tests.node_agent.pods import Pod
+from tests.system.bench import NODE, running
+from tests.system.test_next_start import await_permit
+
+pytestmark = [pytest.mark.alone, pytest.mark.extended, pytest.mark.timeout(240)]
+
+SERVICE = {"piriscale.class": "service"}
+HOLDS = "import time; time.sleep(2); held = [b'x' * 2**20 for _ in range({mib}) if not time.sleep(0.01)]"
+FILLS_ITS_HEAP = """
+public class Main {
+    public static void main(String[] words) throws Exception {
+        System.out.println("heap " + (Runtime.getRuntime().maxMemory() >> 20));
+        var held = new java.util.ArrayList<byte[]>();
+        while (held.size() < 340 * 16) {
+            held.add(new byte[64 << 10]);
+            if (held.size() % 16 == 0) Thread.sleep(5);
+        }
+        Thread.sleep(1000);
+    }
+}
+"""
+
+
+@pytest.fixture
+def system(own_podman):
+    with running({"podman_url": own_podman.url, "metrics_interval_s": 1}) as up:
+        await_permit(up)
+        yield up
+        assert "Traceback" not in up.log
+
+
+@pytest.fixture
+def pod(own_podman):
+    with Pod(own_podman) as made:
+        yield made
+
+
+def exit_codes(podman, name):
+    died = podman.command(
+        "events", "--stream=false", "--filter=event=died", "--format={{.Name}} {{.ContainerExitCode}}"
+    )
+    return [int(code) for code in re.findall(rf"(?m)^{name} (\d+)", died)]
+
+
+def test_the_second_try_of_a_pods_member_gets_what_the_first_member_does_not_use(own_podman, system, pod):
+    def member(name, limit, mib, then):
+        how = {"memory_mib": limit, "labels": SERVICE, "options": ["--pod=pod", f"--memory-swap={limit}m"]}
+        return programs.program(own_podman, name, "python3", "-c", f"{HOLDS.format(mib=mib)}; {then}", **how)
+
+    first = member("first", 300, 225, "time.sleep(999)")
+    first.write_memory(400 << 20, above=1)
+    eventually(lambda: first.memory_in_use > 228 << 20, "the first holds its memory")
+    member("second", 128, 145, "time.sleep(1)")
+    own_podman.command("wait", "second")
+    system.client.await_message("perf/degraded", lambda one: one["workload_id"] == "second")
+    own_podman.command("start", "second")
+    own_podman.command("wait", "second")
+    assert (exit_codes(own_podman, "second"), exit_codes(own_podman, "first")) == ([137, 0], [])
+
+
+@pytest.mark.parametrize("policy", ["no", "on-failure:3"])
+def test_a_jvm_whose_heap_was_full_starts_with_more_from_then_on(own_podman, system, policy):
+    java = (installed("java", "default-jdk-headless"), "-XX:MaxRAMPercentage=95", "/srv/Main.java")
+    options = [f"--restart={policy}", *(f"--volume={one}:{one}:ro" for one in Path("/etc").glob("java-*"))]
+    how = {"files": {"Main.java": FILLS_ITS_HEAP}, "options": options, "memory_mib": 320, "labels": SERVICE}
+    programs.program(own_podman, "jvm", *java, **how)
+    for runs in (1, 2, 3):
+        eventually(lambda runs=runs: len(exit_codes(own_podman, "jvm")) >= runs, "the run has ended")
+        if runs == 2 or (runs, policy) == (1, "no"):
+            own_podman.command("start", "jvm")
+    assert exit_codes(own_podman, "jvm") == [1, 0, 0], own_podman.command("logs", "jvm")
+    assert system.client.heard(f"node/{NODE}/instant")[-1]["after"]["memory_limit"] == 640
