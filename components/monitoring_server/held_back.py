@@ -15,6 +15,8 @@ from schemas.metrics import ContainerUse
 
 SLOW_START_S: Final = 1.0
 """A start is slow if it uses the whole CPU limit for this long. Nearly every start does so for a moment."""
+THRASHING_PERCENT: Final = 50.0
+"""Where the kernel measures no waits, rereading this share of the page cache each second stands in for them."""
 PAGES_PER_MIB: Final = 256
 """With larger pages, rereading counts for less than it is."""
 
@@ -67,14 +69,16 @@ class HeldBack:
 
         Memory pressure has only the waits for pages that were active, and misses a file that is read in a cycle.
         I/O pressure has every wait for a disk, whatever its cause. So it counts only up to the share of the
-        page cache that is reread each second. That share alone decides on cgroup v1, which measures no waits.
+        page cache that is reread each second. Rereading alone is no wait: the kernel reads ahead of a stream.
         """
         if not (self._rules.kernel_judges and rereads_its_files(use)):
             return 0.0
         cache_pages = max(1, (use.limits.memory_limit or 0) - use.usage.memory) * PAGES_PER_MIB
         percent = min(100.0, 100 * (use.memory_refaults or 0) / cache_pages / max(span_s, AFTER_S))
-        if use.memory_pressure_percent is not None:
-            percent = max(use.memory_pressure_percent, min(percent, use.io_pressure_percent or 0.0))
+        if use.memory_pressure_percent is not None or use.io_pressure_percent is not None:
+            percent = max(use.memory_pressure_percent or 0.0, min(percent, use.io_pressure_percent or 0.0))
+        elif percent < THRASHING_PERCENT:
+            return 0.0
         return round(percent, 2) if percent >= self._rules.signs.pressure_percent else 0.0
 
     def _held_back_percent(self, use: ContainerUse) -> float:

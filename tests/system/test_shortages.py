@@ -162,6 +162,32 @@ def test_a_service_whose_code_no_longer_fits_is_late_and_gets_memory(system, pod
     eventually(lambda: sample(system, "ticks").get("memory_refaults") == 0, "it rereads nothing")
 
 
+STREAMS = """
+import os, time
+file, due = os.open("/data/film", os.O_RDONLY), time.monotonic()
+while True:
+    for at in range(120):
+        os.pread(file, 1 << 20, at << 20)
+        due += 0.04
+        time.sleep(max(0, due - time.monotonic()))
+    print("round")
+"""
+
+
+@pytest.mark.parametrize("waits", [False, True], ids=["at its own pace", "from a slow disk"])
+def test_a_service_that_reads_a_file_in_a_loop_gets_memory_only_if_it_waits(system, podman, waits):
+    (folder := podman.directory / (name := f"streams-{waits:d}")).mkdir()
+    subprocess.run(["dd", "if=/dev/zero", f"of={folder}/film", "bs=1M", "count=120", "oflag=direct"], check=True)
+    disk = subprocess.check_output(["findmnt", "--noheadings", "--output=SOURCE", "-T", folder], text=True)
+    options = [f"--volume={folder}:/data:ro", *[f"--device-read-bps={disk.strip()}:12mb"] * waits]
+    box = programs.python(podman, name, STREAMS, memory_mib=64, labels=SERVICE, options=options)
+    if waits:
+        eventually(lambda: box.memory > 64 * MIB, "it is raised", 120)
+    else:
+        eventually(lambda: logs(box).count("round") >= 5, "it has reread its file", 120)
+        assert box.memory == 64 * MIB
+
+
 JOIN = """
 create table rows as select number, md5(number::text) as text from generate_series(1, 1500000) number;
 analyze rows;
