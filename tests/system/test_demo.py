@@ -11,6 +11,7 @@ import time
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
+from statistics import median
 
 import pytest
 
@@ -112,6 +113,10 @@ def test_the_demo_cures_a_cpu_peak_and_survives_a_memory_peak(folder: Path, simu
         one["cpu_limit"] > one["needs"] and one["latency_ms_p50"] < told["threshold_ms"] for one in together
     )
     assert all(f"node/demo-ecu/instant  {one['workload']} " in err for one in together)
+    assert ("navigation publishes its own latency" in err) is not simulated
+    if not simulated:
+        assert len(together[1]["published_ms"]) > 10
+        assert median(together[1]["published_ms"]) < told["threshold_ms"]
     for step in ("perf/degraded", "scaling/action", "capacity granted", "applied and read back", "verified"):
         assert step in err, "the whole chain is shown"
     assert "reconcile requested" not in err, "no instant raise cuts the chain short"
@@ -127,7 +132,7 @@ def test_interrupted_in_the_middle_it_cleans_up(folder: Path, number: signal.Sig
     demo = start(folder)
     assert demo.stdout is not None
     for line in demo.stdout:
-        if "an ECU measures" in line:
+        if "late means above" in line:
             break
     time.sleep(0.3)
     demo.send_signal(number)
@@ -144,7 +149,7 @@ def test_a_reader_who_has_seen_enough_ends_it_and_it_cleans_up(folder: Path) -> 
     assert demo.stdout is not None
     assert demo.stderr is not None
     for line in demo.stdout:
-        if "an ECU measures" in line:
+        if "late means above" in line:
             break
     demo.stdout.close()
     said = demo.stderr.read()

@@ -19,7 +19,15 @@ from schemas.limits import Limits
 
 END_WITHIN_S: Final = 15.0
 CREATED_MILLICORES: Final = 100
-DUET: Final = ("radar", "voice")
+NODE: Final = "demo-ecu"
+THRESHOLD_MS: Final = 180.0
+DUET: Final = {
+    "radar": (LABEL,),
+    "voice": (f"piriscale.latency-ms={THRESHOLD_MS:g}", "piriscale.raise-on=throttling"),
+}
+"""The services of the last part, with their labels."""
+PUBLISHES: Final = "voice"
+"""The one of them that publishes its latency."""
 PYTHON: Final = "/usr/bin/python3"
 SHARED: Final = ("/usr", "/lib", "/lib64")
 """The host's Python and libraries, read-only in the container, so that no image must be fetched."""
@@ -51,8 +59,10 @@ class Application:
     request: Callable[[int, Limits], Response]
     """One request. It gets its CPU time in ms, and the limits that piriscale reports. Raises OSError."""
     twins: Twins
-    duet: Mapping[str, Callable[[int], Response]] = field(default_factory=dict)
-    """Two more such services by name, which piriscale raises instantly. A simulated node has none."""
+    duet: Mapping[str, Callable[[int, float], Response]] = field(default_factory=dict)
+    """Two more such services by name. A request also gets the time when it was due. A simulated node has none."""
+    publishes: bool = False
+    """Whether the application publishes its latency itself. Otherwise the demo does that."""
 
 
 def _request_simulated(cpu_ms: int, reported: Limits) -> Response:
@@ -73,7 +83,7 @@ SIMULATED: Final = Application(
 
 
 @contextlib.contextmanager
-def contained(folder: Path) -> Iterator[Application]:
+def contained(folder: Path, broker_port: int) -> Iterator[Application]:
     """Services that do real work, a busy loop and the twins, in a Podman of its own. Raises CliError."""
     lack = missing() or (None if Path(PYTHON).exists() else f"{PYTHON} (apt-get install python3)")
     if lack is not None:
@@ -85,12 +95,15 @@ def contained(folder: Path) -> Iterator[Application]:
     try:
         with PrivatePodman(folder / "p") as podman:
             for service, port in ports.items():
+                metric = (
+                    (str(broker_port), f"metrics/{NODE}/app/{service}") if service in (name, PUBLISHES) else ()
+                )
                 podman.run(
                     service,
-                    *("env", PYTHON, "/service.py", str(port)),
+                    *("env", PYTHON, "/service.py", str(port), *metric),
                     cpus=CREATED_MILLICORES / 1000,
                     memory_mib=CREATED_MIB,
-                    options=("--network=host", *mounts, *(("--label", LABEL) if service in DUET else ())),
+                    options=("--network=host", *mounts, *(f"--label={label}" for label in DUET.get(service, ()))),
                 )
             podman.run(
                 job, "sh", "-c", "while :; do :; done", cpus=CREATED_MILLICORES / 1000, memory_mib=CREATED_MIB
@@ -101,18 +114,20 @@ def contained(folder: Path) -> Iterator[Application]:
                 memory_mib = CREATED_MIB * len((*ports, job, *twins.names)) + FREE_MIB
                 agent = f'podman_url = "{podman.url}"\ncapacity = {{ memory = "{memory_mib}Mi" }}'
                 duet = {one: partial(_request, ports[one]) for one in DUET}
-                yield Application(
-                    name, job, total, 1000, runtime, agent, lambda ms, _: _request(ports[name], ms), twins, duet
-                )
+
+                def request(cpu_ms: int, _reported: Limits) -> Response:
+                    return _request(ports[name], cpu_ms, time.monotonic())
+
+                yield Application(name, job, total, 1000, runtime, agent, request, twins, duet, publishes=True)
             except CliError as error:
                 raise CliError(f"{error}\n{podman.command('logs', name)}".rstrip()) from error
     except PrivatePodmanError as error:
         raise CliError(str(error)) from error
 
 
-def _request(port: int, cpu_ms: int) -> Response:
+def _request(port: int, cpu_ms: int, due: float) -> Response:
     with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
-        connection.sendall(bytes([cpu_ms]))
+        connection.sendall(f"{cpu_ms} {due}".encode())
         words = connection.recv(4096).decode().split()
     if not words:
         raise OSError("it closed the connection")

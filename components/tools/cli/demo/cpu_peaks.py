@@ -1,7 +1,7 @@
 """The first part of the demo: a service is late in its first CPU peak, and ready for the second.
 
-A background job runs in the service's headroom. The demo is an ordinary MQTT client here: it publishes the
-latency, and prints the messages that follow. The proof comes from the cgroup files, which the service reads.
+A background job runs in the service's headroom. The service publishes its own latency, and the demo prints the
+messages that follow. The proof comes from the cgroup files, which the service reads.
 """
 
 import contextlib
@@ -17,7 +17,9 @@ from rich.text import Text
 from components.tools.cli.connection import Session, now_ms
 from components.tools.cli.demo.applications import (
     CREATED_MILLICORES,
+    NODE,
     SIMULATED,
+    THRESHOLD_MS,
     Application,
     Response,
 )
@@ -35,8 +37,6 @@ from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.wording import describe
 
-NODE: Final = "demo-ecu"
-THRESHOLD_MS: Final = 180.0
 CALM_CPU_MS: Final = 2
 PEAK_CPU_MS: Final = 30
 """The cost of an answer. In a peak it takes about 300 ms with 100m CPU, and at most half that with 200m."""
@@ -64,7 +64,7 @@ class Sample(NamedTuple):
 
 
 class Story:
-    """Sends requests to the application, publishes its latency, and prints each step of the chain."""
+    """Sends requests to the application, and prints each step of the chain."""
 
     def __init__(self, screen: Console, application: Application, session: Session) -> None:
         self._screen, self._application, self._session = screen, application, session
@@ -73,7 +73,7 @@ class Story:
         self._shown: set[Step] = set()
         self._state = ResourceState(node=NODE, workload_id=application.workload, sync_state=SyncState.UNKNOWN)
         self._completed: set[str] = set()
-        self._measured = False
+        self._measured = self._is_over = False
         self._job_cpu = self._job_most = 0
         self._demands: dict[str, WorkloadDemand] = {}
         self._last = Response(Limits())
@@ -109,12 +109,14 @@ class Story:
         return (demand.borrowed or 0) if demand else 0
 
     def _sample(self, cpu_ms: int) -> None:
-        """Send one request, and publish its latency as an ECU would. Raises OSError."""
+        """Send one request. Raises OSError."""
         began = time.perf_counter()
         self._last = self._application.request(cpu_ms, self._state.actual or Limits())
         latency_ms = round((time.perf_counter() - began) * 1000, 2)
         self.samples.append(Sample(now_ms(), cpu_ms, latency_ms, self._last))
-        self._session.publish(AppMetrics(node=NODE, workload_id=self._application.workload, latency_ms=latency_ms))
+        if not self._application.publishes:
+            workload = self._application.workload
+            self._session.publish(AppMetrics(node=NODE, workload_id=workload, latency_ms=latency_ms))
 
     def run(self) -> dict[str, Any]:
         """Two peaks, each after a calm. Returns the result, as `--json` prints it."""
@@ -134,7 +136,7 @@ class Story:
         second_peak, rested = self._second_peak()
         again = _summary(second_peak, rested)
         completed = [line for line in self._timelines if line.outcome == ActionOutcome.COMPLETED]
-        first = completed[-1] if completed else None
+        first, self._is_over = completed[-1] if completed else None, True
         return {
             "runtime": self._application.runtime,
             "simulated": self._application is SIMULATED,
@@ -184,6 +186,8 @@ class Story:
                 self._completed.add(message.action_id)
             if isinstance(message, WorkloadDemand):
                 self._demands[message.workload_id] = message
+            if self._is_over:  # later chains would only repeat the same steps
+                continue
             workload = getattr(message, "workload_id", None)
             if workload == self._application.job:
                 self._follow_job(message)

@@ -21,7 +21,9 @@ from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.demo import duet
 from components.tools.cli.demo.applications import (
+    NODE,
     SIMULATED,
+    THRESHOLD_MS,
     child,
     contained,
     free_port,
@@ -29,10 +31,8 @@ from components.tools.cli.demo.applications import (
 )
 from components.tools.cli.demo.cpu_peaks import (
     CALM_CPU_MS,
-    NODE,
     PAUSE_S,
     READY_WITHIN_S,
-    THRESHOLD_MS,
     Story,
     show_result,
 )
@@ -43,7 +43,6 @@ from components.tools.cli.options import Json
 from components.tools.cli.screen import console
 from components.tools.overview.steps import CHAIN
 from schemas.allocation import WorkloadDemand
-from schemas.instant import InstantChange
 from schemas.limits import CPU
 from schemas.metrics import ContainerMetrics
 
@@ -111,10 +110,10 @@ def demo(
 def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simulated: bool) -> dict[str, Any]:
     what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.1 CPU"
     screen.print(f"• starting the application and a background job ({what})")
-    with waiting_for(screen, "Podman to start the containers"):
-        application = SIMULATED if simulated else cleanup.enter_context(contained(folder))
-    screen.print("• starting piriscale: a broker of its own and all components")
     file, port = folder / "piriscale.toml", free_port()
+    with waiting_for(screen, "Podman to start the containers"):
+        application = SIMULATED if simulated else cleanup.enter_context(contained(folder, port))
+    screen.print("• starting piriscale: a broker of its own and all components")
     reserved = f"{application.total - application.capacity}m" if application.total > application.capacity else "0"
     text = CONFIGURATION.format(
         port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application, reserved=reserved
@@ -138,7 +137,9 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         _wait_for(
             screen, "the application", system, lambda: application.request(CALM_CPU_MS, story.reported_limits())
         )
-        screen.print(f"• an ECU measures {application.workload}; late means above {THRESHOLD_MS:.0f} ms")
+        name = application.workload
+        who = f"{name} publishes its own latency" if application.publishes else f"the demo measures {name}"
+        screen.print(f"• {who}; late means above {THRESHOLD_MS:.0f} ms")
         with waiting_for(screen, "the application to be in time after its CPU peaks"):
             result = story.run()
         show_result(screen, result, story.samples)
@@ -146,7 +147,10 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
             result["memory_peak"], problems = MemoryPeaks(screen, application.twins, session).run()
         if application.duet:
             screen.print(f"• {application.workload} goes back to its baseline, by a manual action")
-            with waiting_for(screen, "two CPU peaks"), Session(broker, subscriptions_to(InstantChange)) as session:
+            with (
+                waiting_for(screen, "two CPU peaks"),
+                Session(broker, subscriptions_to(*duet.MESSAGES)) as session,
+            ):
                 story.starve(application.workload)
                 result["together"], late = duet.play(screen, application.duet, session)
             problems += late
