@@ -41,6 +41,11 @@ def test_why_tells_metric_cause_cost_verdict_and_remedy(drive):
         "result helped: 450 → 20 ms (threshold 100); recovered",
         "you can create it with the limits that it needs:",
         "piriscale recommend --node hpc-1 --workload web --format podman",
+        (
+            "or let piriscale raise its CPU limit as soon as it is throttled, before it is late: "
+            "set a policy key, or create it with:"
+        ),
+        "--label piriscale.raise-on=throttling",
     ]
 
 

@@ -132,7 +132,7 @@ class Episode(BaseModel):
     not_preallocated: str | None = None
     """Why the workload had less than that target."""
     needs_no_switch: frozenset[str] = Field(frozenset(), exclude=True)
-    """The limits for which preallocation is not advised, because it is on by now or they must not be scaled."""
+    """What is not advised, because it is on by now or cannot work: limits to preallocate, and `raise-on`."""
     rival_priority: int | None = None
     """The highest priority of the diagnosed neighbours that have extra."""
     lenders: list[str] = Field(default_factory=list)

@@ -9,6 +9,7 @@ from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.episode import Change, Episode, EpisodeState
 from components.tools.episodes.preallocation import switch_for, what_it_had
+from components.tools.episodes.raise_on import raise_on_switch_for
 from components.tools.episodes.remedies import remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
@@ -123,7 +124,7 @@ def lines_of(episode: Episode, cause: Cause) -> Iterator[Line]:
 
 
 def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
-    """The remedy, and then the brake and preallocation. Notes say what keeps a next run from being helped."""
+    """The remedy, and then the switches that would have helped. Notes say what keeps a next run from help."""
     deployment = episode.deployment_of(episode.workload_id)
     if episode.killed and episode.switched_off:
         yield "note", f"{describe_switch(deployment)}, so its memory is not raised"
@@ -132,8 +133,9 @@ def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
     if too_early := too_early_for_brake(episode, cause):
         yield "note", too_early
     yield from advise(remedy_for(episode, cause))
-    for switch in filter(None, (brake_switch_for(episode, cause), switch_for(episode, cause))):
-        yield from advise(switch, "or")
+    for offer in (brake_switch_for, raise_on_switch_for, switch_for):
+        if switch := offer(episode, cause):
+            yield from advise(switch, "or")
 
 
 def _measurements(episode: Episode) -> Iterator[Line]:

@@ -49,6 +49,7 @@ from components.tools.episodes.present import (
     absent_role,
     open_episode,
 )
+from components.tools.episodes.raise_on import RAISE_ON
 from components.tools.episodes.recorder import NEWS_WITHIN_S
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.overview.diagnoses import some_of
@@ -57,6 +58,7 @@ from components.tools.overview.instant import describe_instant
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import listed
+from schemas.enums import RaiseOn
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport
@@ -225,6 +227,10 @@ def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: 
             episode.needs_no_switch = frozenset(ROOMS)
             # The agent may lack the model that has this label. Only a switched-off workload is never diagnosed.
             episode.switched_off |= not episode.findings and not episode.raised
+    labels = state.policy if overview and (state := overview.workloads.get(key)) else None
+    policy = policy_for(settings or Settings(), episode.workload_id, labels)
+    if policy.raise_on is RaiseOn.THROTTLING or not policy.instant or (labels and labels.untouchable):
+        episode.needs_no_switch |= {RAISE_ON}
     if settings is None:
         return
     pauses = kept_pauses(settings)
