@@ -15,7 +15,7 @@ from schemas.enums import RaiseOn, WorkloadClass
 from schemas.labels import OwnPolicy, Preallocate
 from schemas.limits import CPU, KINDS, SETTINGS
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
-from schemas.units import parse_duration, read_cpu
+from schemas.units import parse_duration, parse_rate, read_cpu
 
 OURS: Final = "piriscale."
 LABELS_MAX: Final = 16
@@ -26,6 +26,7 @@ _QUOTED_MAX: Final = 48
 KEYS_REMEMBERED: Final = 1024
 HTTP_PORT: Final = DEFAULT_PORTS["http"]
 PORT_MAX: Final = 65_535
+PER_SECOND: Final = "per second"
 
 _SWITCHES: Final = {
     **dict.fromkeys(("true", "yes", "y", "on", "1"), True),
@@ -161,9 +162,10 @@ def _priority(text: str) -> int:
 
 
 def _number(text: str, above: float, most: float, unit: str = "") -> float:
-    """A number. With `unit` it is a duration, and may name another unit."""
+    """A number. With `unit` it is a duration, and may name another unit. With `PER_SECOND` it is a rate."""
+    with_unit = parse_rate if unit == PER_SECOND else partial(parse_duration, unit=unit)
     try:
-        number = parse_duration(text, unit) if unit and text[-1:].isalpha() else float(text)
+        number = with_unit(text) if unit and text[-1:].isalpha() else float(text)
     except ValueError:
         number = math.nan
     if not above < number <= most:
@@ -205,8 +207,8 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "enabled": _switch,
     "observe": _switch,
     "latency-ms": partial(_number, above=0, most=86_400_000, unit="ms"),
-    "fps-min": partial(_number, above=0, most=1e6),
-    "throughput-min": partial(_number, above=0, most=1e15),
+    "fps-min": partial(_number, above=0, most=1e6, unit=PER_SECOND),
+    "throughput-min": partial(_number, above=0, most=1e15, unit=PER_SECOND),
     **{label: SETTINGS[name].read for label, name in _BOUNDS.items()},
     "factor": partial(_number, above=1, most=100),
     "priority": _priority,

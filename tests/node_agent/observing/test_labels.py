@@ -55,6 +55,8 @@ def test_without_a_label_of_ours_nothing_is_said() -> None:
             for text in ("", "/health", "127.0.0.180/", "grpc://localhost/", "https://example.org:443/")
         ),
         ("piriscale.metric", "", "not the name of a metric"),
+        *(("piriscale.fps-min", text, "per second") for text in ("30ms", "0fps", "29,97fps", "fps", "30mHz")),
+        *(("piriscale.throughput-min", text, "per second") for text in ("5MB/s", "2k/s", "9/m")),
         ("piriscale.latency-ms", "soon", "not a number above 0"),
         ("piriscale.latency-ms", "nan", "not a number above 0"),
         ("piriscale.latency-ms", "-1", "not a number above 0"),
@@ -107,6 +109,12 @@ def test_no_number_in_a_label_stops_the_agent_or_a_policy(labels: dict[str, str]
         ("piriscale.scale-unit", "yes", {"scale_unit": True}),
         ("piriscale.name", "nav", {"name": "nav"}),
         ("piriscale.fps-min", "25", {"fps_min": 25}),
+        *(("piriscale.fps-min", text, {"fps_min": 30}) for text in ("30fps", "30 FPS", "30Hz", "30 frames/s")),
+        ("piriscale.fps-min", "29.97fps", {"fps_min": 29.97}),
+        *(
+            ("piriscale.throughput-min", text, {"throughput_min": 2000})
+            for text in ("2000/s", "2000rps", "2000 req/sec", "2kHz", "120000/min", "2000 messages per second")
+        ),
         ("piriscale.throughput-min", "1e3", {"throughput_min": 1000}),
         ("piriscale.reclaim", "False", {"reclaim": False}),
         ("piriscale.observe", "True", {"observe": True}),
