@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from tests.simulation.container_faults import ContainerFaults
-from tests.simulation.moments import MOMENTS
+from tests.simulation.moments import MOMENTS, OF_MONITORING
 from tests.simulation.people import People
 from tests.simulation.truth import Mood
-from tests.simulation.weather import EXCHANGES, OBSERVATIONS, Aim, Weather
+from tests.simulation.weather import EXCHANGES, METRICS, OBSERVATIONS, Aim, Weather
 from tests.simulation.world import some
 
 if TYPE_CHECKING:
@@ -114,7 +114,7 @@ class Faults:
     def kill_between(self) -> None:
         """Kill a process, or two, between a commit and what follows from it."""
         for _ in range(self.rng.choice((1, 1, 2))):
-            name, kind = self.rng.choice(MOMENTS)
+            name, kind = self.rng.choice(MOMENTS + OF_MONITORING * self.system.services.plays)
             process = self.rng.choice(self.system.of(name))
             if process.starts_again:
                 self.world.note("FAULT {} will be killed after its next {}", process.name, kind)
@@ -122,7 +122,7 @@ class Faults:
 
     def aim(self) -> None:
         """Delay one topic, or all that is about one action."""
-        about: tuple[bytes, ...] = (self.rng.choice(EXCHANGES),)
+        about: tuple[bytes, ...] = (self.rng.choice(EXCHANGES + METRICS * self.system.services.plays),)
         drawn = self.rng.random()
         if drawn < 0.3 and self.people.number:
             about = (f"a{self.people.number}".encode(),)
@@ -181,8 +181,9 @@ class Faults:
         machine.jump(jump)
 
     def second(self) -> None:
-        """Somebody starts another ResourceManager or ActionController."""
-        self.system.start_second(self.rng.choice(("resource_manager", "action_controller", "policy_manager")))
+        """Somebody starts a central component once more."""
+        kinds = ("resource_manager", "action_controller", "policy_manager")
+        self.system.start_second(self.rng.choice(kinds + ("monitoring_server",) * self.system.services.plays))
 
     def storage(self) -> None:
         """The disk is full for a while."""

@@ -25,6 +25,7 @@ from tests.simulation.episodes import Episodes
 from tests.simulation.fences import Fences
 from tests.simulation.grants import Grants
 from tests.simulation.instant import Instant
+from tests.simulation.lateness import Lateness
 from tests.simulation.owners import Owners
 from tests.simulation.permits import Permits
 from tests.simulation.processes import Process
@@ -75,6 +76,7 @@ class Monitor:
         self.retained = Retained(system)
         self.fences = Fences()
         self.episodes = Episodes()
+        self.lateness = Lateness(system)
         self.owners = Owners(system)
         self.permits = Permits(system.world)
         self.instant = Instant(system, self.permits)
@@ -109,6 +111,8 @@ class Monitor:
             self.spoken.heard(item, outputs)
         elif process.name == "policy_manager":
             self.episodes.after(process.component, item)
+        elif process.name == "monitoring_server":
+            self.lateness.take(item, outputs)
         elif process.name != "client":
             self.fences.take(process.component, item, outputs)
             self.permits.heard(process, item, outputs)

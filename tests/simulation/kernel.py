@@ -12,6 +12,7 @@ from greenlet import getcurrent  # type: ignore[import-untyped]  # has no stubs
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
+    Counters,
     Enforced,
     Host,
     Notice,
@@ -24,6 +25,7 @@ from components.node_agent.runtime import (
     RuntimeUnavailableError,
     UnknownContainerError,
 )
+from components.node_agent.watcher.throttling import Throttling
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.node import UpdateRequest
 from schemas.units import BYTES_PER_MIB
@@ -79,6 +81,8 @@ class Kernel(ContainerRuntime):
         """Whether the proof that a call has ended is on its way until another has broken."""
         self.unreadable: set[str] = set()
         """The names of the containers that the agent cannot read."""
+        self.throttling: dict[str, Throttling] | None = None
+        """How the agent follows each container's counters; None: it reads none, as nobody would judge them."""
         self._monitor = monitor
         self._ids = 0
         self.given: set[tuple[str, str, object]] = set()
@@ -262,6 +266,8 @@ class Kernel(ContainerRuntime):
         self.meter(truth)
         used = truth.usage.memory * BYTES_PER_MIB
         seen = Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
+        if self.throttling is not None:
+            seen = replace(seen, counters=Counters(**self.throttling[truth.id].add(truth.periods.read())))
         return replace(seen, parents=truth.pod.parent.limits, groups=(truth.pod.parent,)) if truth.pod else seen
 
     def meter(self, truth: Truth) -> None:

@@ -47,7 +47,7 @@ class Load:
     def _throttle(self, name):
         if (truth := self._running(name)) and (most := truth.limits.cpu_limit):
             truth.cpu_time_us += most * STEP_S * 1000
-            truth.throttled_us += THROTTLED_US
+            truth.periods.count(self._world.now, STEP_S, THROTTLED_US)
         self._watcher.look()
 
     def _grow(self, truth, mib, mib_s, lasts_s):

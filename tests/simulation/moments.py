@@ -10,3 +10,7 @@ MOMENTS: Final = (
     *(("policy_manager", one) for one in ("PerfDegraded", "ScalingStatus", "connected")),
     *(("agent", one) for one in ("UpdateRequest", "update", "snapshot")),
 )
+OF_MONITORING: Final = tuple(
+    ("monitoring_server", one)
+    for one in ("AppMetrics", "ContainerMetrics", "PerfOutcome", "PerfState", "connected")
+)

@@ -30,6 +30,7 @@ class Peaks:
         self.is_tight = self.plays and self._rng.random() < 0.6
         """Whether the nodes have too little memory for all raises, so that peaks take it from each other."""
         self.watchers, self.loads = {}, {}
+        self.has_paused = False
 
     def add_watcher(self, kernel):
         """A watcher for a node."""
@@ -87,5 +88,6 @@ class Peaks:
 
     def pause(self, name, paused):
         """Pause the scaling of a workload, or resume it."""
+        self.has_paused = True
         client, control = self._system.client, ScalingControl(paused=paused, workload=name)
         client.perform(lambda: client.dispatcher.publish([control]))

@@ -81,6 +81,9 @@ class People:
 
     def degrade(self) -> None:
         """A workload performs badly; sometimes again and again, whatever it is given."""
+        if self.system.services.plays:
+            self.system.services.peak()
+            return
         kernel, name = self.containers.any()
         times = Random(f"{self.number} again {self.world.seed}").choice((1, 1, 8))
         for again in range(times):

@@ -3,6 +3,7 @@
 In the end every container has the limits that its owner chose, and any preallocation on top fits its node.
 """
 
+import math
 from random import Random
 
 from components.common.settings import MonitoringSettings, PolicySettings, StartupSettings
@@ -51,13 +52,20 @@ class Policies:
                 priority=priority if self._ranks else 50,
                 startup=BOOST if self._boosts and name != "*" else None,
                 restore_after_s=RESTORE_AFTER_S,
+                raise_on="throttling" if name in self._system.services.raised_on_throttling else "lateness",
                 **MODES.get(mode, {}),
                 **{"class": "background" if name == JOB and self._system.background.plays else others},
             )
             for mode in (None, *(MODES if self.has_modes else ()))
             for name, priority in PRIORITIES.items()
         )
-        return {"policy": tuple(policies), "monitoring": MonitoringSettings(repeat_s=5)}
+        monitoring = MonitoringSettings(repeat_s=5, thresholds=self._system.services.thresholds())
+        return {"policy": tuple(policies), "monitoring": monitoring}
+
+    @property
+    def most_cpu(self):
+        """The maximum in the present mode."""
+        return MODES.get(self.mode, {}).get("max", Limits()).cpu_limit or math.inf
 
     def plan(self, until):
         """Change the mode now and then, whatever else goes wrong, and publish it again after the last fault."""

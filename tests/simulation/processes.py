@@ -66,6 +66,7 @@ class Process:
         self._arrived: list[Delivery] = []
         self._sleepers: list[greenlet] = []
         self._interval = TICK_S
+        self.idle_tick_s = IDLE_TICK_S
         self._work_done = self._work_seen = 0
         self.counts = BusCounts()
 
@@ -189,7 +190,7 @@ class Process:
         if not self.alive or life != self.life:
             return
         idle = self._work_done == self._work_seen
-        self._interval = min(IDLE_TICK_S, self._interval * 2) if idle else TICK_S
+        self._interval = min(self.idle_tick_s, self._interval * 2) if idle else TICK_S
         self._work_seen = self._work_done
         if not self.paused:
             self.perform(self.dispatcher.tick)

@@ -36,6 +36,7 @@ def unrest(system: "System") -> Iterator[str]:
     yield from system.policies.unrest()
     yield from system.monitor.owners.unrest()
     yield from system.monitor.instant.unrest()
+    yield from system.monitor.lateness.unrest()
     yield from system.background.unrest()
 
 
@@ -129,7 +130,8 @@ def _present(system: "System") -> Iterator[str]:
         told = once(kept[1].topic, kept[1].payload) if kept else None
         if not isinstance(told, ComponentStatus) or told.state is not ConnectionState.READY:
             yield f"11: {process.name} lives, and is not told to be ready"
-        if process.machine is system.central and not identity.persistent:
+        takes_requests = process.machine is system.central and process not in system.monitoring_servers
+        if takes_requests and not identity.persistent:
             yield f"18: nothing would wait for {process.name}"
 
 

@@ -99,13 +99,16 @@ def _run(system: System, scene: Scene | None) -> None:
         system.policies.plan(faults.until)
         system.background.plan(faults.until)
         system.peaks.plan(faults.until)
+        system.services.plan(faults.until)
         system.world.run(faults.until)
     else:
         Stage(faults).play(scene)
     faults.heal()
+    if system.services.plays:
+        system.services.last_peak()
     system.policies.calm_down()
     _come_to_rest(system)
-    if check_steady_load(system):
+    if not system.services.plays and check_steady_load(system):
         _come_to_rest(system)
     system.policies.come_and_go(_come_to_rest)
     _find_foreign_changes(system)

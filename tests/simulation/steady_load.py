@@ -33,7 +33,7 @@ def check_steady_load(system):
         used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
         for name, cpu in used.items():
             _use(kernel, truths[name], cpu)
-            truths[name].throttled_us += THROTTLED_US * (cpu < loads[name])
+            truths[name].periods.count(world.now, STEP_S, THROTTLED_US * (cpu < loads[name]))
         world.run(world.now + STEP_S)
         if any(truth.cgroups is not cgroups for truth, cgroups in runs):
             break  # the start that follows an earlier stop has come only now

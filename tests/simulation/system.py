@@ -1,6 +1,7 @@
 """One system to be tried: nodes with containers, the real components on a simulated bus, and what looks on."""
 
 import shutil
+from collections import defaultdict
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,9 +16,11 @@ from components.common.settings import (
     Settings,
 )
 from components.common.shell.status import client_id_of
+from components.monitoring_server.server import MonitoringServer
 from components.node_agent.agent import NodeAgent
 from components.node_agent.permit.store import PermitStore
 from components.node_agent.runtime import ContainersChanged
+from components.node_agent.watcher.throttling import Throttling
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.storage.journal import Journal as PolicyJournal
 from components.resource_manager.manager import ResourceManager
@@ -39,6 +42,7 @@ from tests.simulation.peaks import Peaks
 from tests.simulation.policies import Policies
 from tests.simulation.processes import Process
 from tests.simulation.requester import Requester
+from tests.simulation.services import Services
 from tests.simulation.world import Machine, World
 
 SETTINGS = Settings(
@@ -84,6 +88,7 @@ class System:
         self.settings = self.settings.model_copy(update={"resource_manager": ledger, "node_agent": agent})
         self.background = Background(self)
         self.peaks = Peaks(self, staged=instant)
+        self.services = Services(self)
         self.policies = Policies(self)
         self.settings = self.settings.model_copy(update=self.policies.settings())
         for number in range(1, 2 if staged else rng.randint(2, 3)):
@@ -91,12 +96,18 @@ class System:
         self.resource_managers = [self._process("resource_manager", self.central, self._build_resource_manager)]
         self.action_controllers = [self._process("action_controller", self.central, self._build_action_controller)]
         self.policy_managers = [self._process("policy_manager", self.central, self._build_policy_manager)]
+        self.monitoring_servers = []
+        if self.services.plays:
+            self.monitoring_servers.append(
+                self._process("monitoring_server", self.central, self._build_monitoring)
+            )
         self.client = self._process("client", Machine("client"), lambda _process: self.requester)
 
     @property
     def processes(self) -> list[Process]:
         """All that belong to the system, but not who asks."""
-        return [*self.resource_managers, *self.action_controllers, *self.policy_managers, *self.agents.values()]
+        central = [*self.resource_managers, *self.action_controllers, *self.policy_managers]
+        return [*central, *self.monitoring_servers, *self.agents.values()]
 
     def of(self, kind: str) -> list[Process]:
         """The processes of a kind, agents included."""
@@ -137,12 +148,18 @@ class System:
         """The one that lives, or the last that did."""
         return _present(self.policy_managers)
 
+    @property
+    def monitoring_server(self) -> Process:
+        """The one that lives, or the last that did."""
+        return _present(self.monitoring_servers)
+
     def start_second(self, kind: str) -> None:
         """Start another process of one kind, by mistake, on the same database."""
         same, build = {
             "resource_manager": (self.resource_managers, self._build_resource_manager),
             "action_controller": (self.action_controllers, self._build_action_controller),
             "policy_manager": (self.policy_managers, self._build_policy_manager),
+            "monitoring_server": (self.monitoring_servers, self._build_monitoring),
         }[kind]
         second = self._process(kind, self.central, build)
         second.starts_again = False
@@ -182,7 +199,9 @@ class System:
         self.requester.owed.clear()
         self.policies.forgotten |= name != "action_controller"
         spoken = self.monitor.spoken
-        spoken.excused.update(self.requester.asked, self.requester.events, spoken.heard_of)
+        spoken.excused.update(
+            self.requester.asked, self.requester.events, spoken.heard_of, self.monitor.lateness.events
+        )
         if name == "policy_manager":
             self.monitor.episodes.forget()
         if name == "resource_manager":
@@ -246,7 +265,7 @@ class System:
             total = Amount(cpu=SMALL_CPU, memory=total.memory)  # else nobody would be short of it
         if self.peaks.is_tight and not self.staged:
             total = Amount(cpu=total.cpu, memory=SMALL_MEMORY)
-        agent = self.settings.node_agent
+        agent = self.services.agent_settings(node)
         kernel = Kernel(self.world, node, total, agent.settle_s, agent.call_timeout_s, self.monitor)
         self.kernels[node] = kernel
         for number in range(1, 3 if self.staged else rng.randint(2, 4)):
@@ -273,6 +292,7 @@ class System:
             kernel.events = lambda: self._event(process)
             process.on_death = died
             kernel.listed = None
+            kernel.throttling = defaultdict(Throttling) if self.services.plays else None
             settings = self.settings.model_copy(update={"node_agent": agent.model_copy(update={"node": node})})
             boot_id = store.next_boot(process.now().epoch_ms // 1000)
             return NodeAgent(
@@ -317,6 +337,9 @@ class System:
         journal = PolicyJournal(self.path("policy_manager"))
         self._guard(journal.database)
         return PolicyManager(self.settings, journal, new_id=lambda: f"restore{process.life}-{self._new_id()}")
+
+    def _build_monitoring(self, _process: Process) -> Component:
+        return MonitoringServer(self.settings, new_id=lambda: f"m{self._new_id()}")
 
     def _new_id(self) -> int:
         self._ids += 1

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -23,8 +25,10 @@ def test_five_histories_keep_every_invariant() -> None:
     assert "5 of 5 seeds" in done.stdout
 
 
-def test_a_seed_is_one_history() -> None:
-    first, again = simulation("--seed", "11", "-v"), simulation("--seed", "11", "-v")
+@pytest.mark.parametrize(("seed", "speaks"), [("11", "client"), ("5", "monitoring_server")])
+def test_a_seed_is_one_history(seed, speaks) -> None:
+    first, again = simulation("--seed", seed, "-v"), simulation("--seed", seed, "-v")
 
     assert first.stdout.count("\n") > 100, first.stderr
+    assert f"{speaks} says" in first.stdout
     assert first.stdout == again.stdout

@@ -8,6 +8,7 @@ from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace, Deployment
 from tests.simulation.cgroups import Cgroups
+from tests.simulation.periods import Periods
 from tests.simulation.pods import Pod
 
 
@@ -56,7 +57,7 @@ class Truth:
     """The value and the time of each instant change that the runtime was not told of as a desired limit."""
     of_watcher: frozenset[str] = frozenset()
     """See `Write.of_watcher`, for the last write that took effect."""
-    throttled_us: int = 0
+    periods: Periods = field(init=False)
     changed_at: float = 0.0
     """When it last started or stopped, or got another memory limit from somebody else than the watcher."""
     highest_limit: int = 0
@@ -69,6 +70,9 @@ class Truth:
     """When the last of them returned."""
     broken_at: float = 0.0
     """When one of them last timed out or lost its agent; 0: never."""
+
+    def __post_init__(self) -> None:
+        self.periods = Periods(self.cgroups.files)
 
     @property
     def limits(self) -> Limits:

@@ -6,6 +6,7 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
 from components.node_agent.watcher.plan import MEMORY, CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.throttling import Throttling
 from components.node_agent.watcher.watcher import Watcher
 from tests.fixtures.instant import SharedMemory
 from tests.simulation import brakes
@@ -23,6 +24,7 @@ class Cgroup:
 
     def __init__(self, kernel, container_id, write):
         self._kernel, self._id, self._write = kernel, container_id, write
+        self._throttling = Throttling()
 
     def _truth(self):
         truth = self._kernel.with_id(self._id)
@@ -44,7 +46,7 @@ class Cgroup:
 
     def cpu(self):
         self._kernel.meter(truth := self._truth())
-        return CpuCounters(int(truth.cpu_time_us), truth.throttled_us)
+        return CpuCounters(int(truth.cpu_time_us), self._throttling.add(truth.periods.read())["cpu_throttled_us"])
 
     def waited_us(self, _now):
         return None

@@ -10,6 +10,8 @@ EXCHANGES: Final = (
     *(b"actual/reply", b"resources/reconcile", b"resources/state", b"/update", b"update/reply", b"/actual"),
     *(b"status/get", b"status/reply", b"/info", b"scaling/action", b"scaling/status", b"perf/", b"component/"),
 )
+METRICS: Final = (b"/app/", b"/containers", b"perf/degraded", b"perf/recovered")
+"""What matters only where MonitoringServer runs."""
 OBSERVATIONS: Final = (b"/actual", b"/info", b"status/reply")
 """What agents tell."""
 

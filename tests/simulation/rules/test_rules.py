@@ -14,6 +14,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.simulation.scenes import scene_of
+from tests.simulation.services import has_services
 
 ROOT = Path(__file__).parents[3]
 SEEDS = 400
@@ -30,6 +31,8 @@ class Rule(NamedTuple):
     new: str
     scene: str = ""
     """The scene that is likely to notice it. Its seeds are tried first."""
+    needs_services: bool = False
+    """Whether only the seeds with MonitoringServer can notice it."""
 
 
 RULES = {
@@ -291,6 +294,38 @@ RULES = {
         "if False",
         "peaks_overlap",
     ),
+    "calm-has-a-beginning": Rule(
+        "a service stays late after a throttled start",
+        "monitoring_server/ending.py",
+        "late_until",
+        "episode.calm_since or now",
+        "now",
+        needs_services=True,
+    ),
+    "bursts-recur": Rule(
+        "a service that is late in each burst is never raised",
+        "monitoring_server/recurrence.py",
+        "_pair",
+        "now - self._delayed_at <= RECURS_WITHIN_S",
+        "False",
+        needs_services=True,
+    ),
+    "chain-is-the-fallback": Rule(
+        "a late service is left to a watcher that may not raise it",
+        "policy_manager/rules/degradation.py",
+        "_left_to_others",
+        "facts.node_moves_cpu and ",
+        "",
+        needs_services=True,
+    ),
+    "levels-are-apart": Rule(
+        "the throttling of the cgroup that is behind is not seen",
+        "node_agent/watcher/throttling.py",
+        "add",
+        "self._last.get((level, name), 0)",
+        "self._totals.get(name, 0)",
+        needs_services=True,
+    ),
     "synced-before-said": Rule(
         "what a turn says leaves before its changes are on disk",
         "common/shell/outbox.py",
@@ -309,7 +344,7 @@ RULES = {
 
 
 def seeds_for(rule):
-    seeds = range(1, SEEDS + 1)
+    seeds = [seed for seed in range(1, SEEDS + 1) if has_services(seed) or not rule.needs_services]
     likely = [seed for seed in seeds if (scene := scene_of(seed)) and scene.script.__name__ == rule.scene]
     assert likely or not rule.scene, f"there is no scene {rule.scene}"
     return [*likely, *(seed for seed in seeds if seed not in likely)]
