@@ -4693,6 +4693,9 @@ components:
         from_kernel:
           type: boolean
           description: 'true: the metric is the kernel''s word on a service'
+        in_time:
+          type: boolean
+          description: 'true, with from_kernel: its own metric meets its threshold'
       required:
       - metric
       - value
@@ -5588,6 +5591,10 @@ components:
         instant:
           type: boolean
           description: 'false: only the ordinary chain raises its limits'
+        raise_on:
+          description: 'throttling: it gets more CPU before it misses a threshold'
+          allOf:
+          - $ref: '#/components/schemas/RaiseOn'
         from_model:
           type: boolean
           description: 'true: the labels of its Pullpiri model are included'
@@ -6312,6 +6319,12 @@ components:
       - name
       - workload_id
       type: object
+    RaiseOn:
+      description: When a service that has a threshold on its own metric gets more CPU.
+      enum:
+      - lateness
+      - throttling
+      type: string
     RaiseVerdict:
       description: What the raises of an episode did.
       enum:
@@ -6337,6 +6350,10 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
+        unit:
+          maxLength: 256
+          type: string
+          description: 'the systemd unit that has this limit; absent: the container has it'
       required:
       - limit
       - size
@@ -7315,6 +7332,13 @@ components:
         before_at_limit:
           type: number
           description: its median before the episode, if the workload was saturated then, and yet in time
+        slope:
+          type: number
+          description: 'its steady change per second of late; 0: there is none; absent: too few samples'
+        interval_s:
+          minimum: 0
+          type: number
+          description: 'time between two samples; absent: not known'
       required:
       - metric
       - noise

@@ -82,6 +82,9 @@ class Reached(Frozen):
     limit: Name = Field(description=f"which limit: {', '.join(OtherLimit)}")
     size: Count = Field(description="its value; MiB for shm")
     used: Count = Field(description="the most of it that was seen in use")
+    unit: str | None = Field(
+        None, max_length=256, description="the systemd unit that has this limit; absent: the container has it"
+    )
 
 
 class ContainerUse(Strain):

@@ -15,8 +15,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from components.node_agent.cgroup.formats import number
 from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
 from components.node_agent.cgroup.processes import PROCESSES_MAX, processes
+from components.node_agent.cgroup.units import unit_of
 from components.node_agent.runtime import Container, ContainerRuntimeError, Enforced
 from schemas.metrics import OtherLimit, Reached
 from schemas.node import FULL_SHM_MAX
@@ -81,7 +83,7 @@ class OtherLimits:
             if now >= run.due_at and reading.cpu_time_us != run.cpu_time_us:
                 run.due_at, run.cpu_time_us = now + LOOK_S, reading.cpu_time_us
                 with suppress(OSError, ValueError, ContainerRuntimeError):  # it has ended
-                    for one in self._look(run, cgroups.of(container), reading.limits.pids_limit):
+                    for one in self._look(run, cgroups.of(container)):
                         run.reached[one.limit] = (one, now)
             return tuple(one for one, at in run.reached.values() if now - at < SHOWN_S)
 
@@ -128,8 +130,8 @@ class OtherLimits:
                     return str(dict(host).get(device) or f"{self._proc}/{container.pid}/root{path}")
         return None
 
-    def _look(self, run: _Run, placement: Placement, pids_limit: int | None) -> Iterator[Reached]:
-        for found in (_full_shm(run), _refused_forks(run, placement, pids_limit), self._files(run, placement)):
+    def _look(self, run: _Run, placement: Placement) -> Iterator[Reached]:
+        for found in (_full_shm(run), _refused_forks(run, placement), self._files(run, placement)):
             with suppress(OSError):  # this agent may not read that
                 yield from found
 
@@ -190,10 +192,28 @@ def _full_shm(run: _Run) -> Iterator[Reached]:
         run.shm_peak = peak
 
 
-def _refused_forks(run: _Run, placement: Placement, limit: int | None) -> Iterator[Reached]:
-    if limit is None or "pids" not in placement.levels:
+def _refused_forks(run: _Run, placement: Placement) -> Iterator[Reached]:
+    """An older kernel counts a refusal where the fork was tried, and a newer one where the limit is.
+
+    So a unit that holds the container alone counts too. The lowest limit is taken to be the one that refused.
+    """
+    levels, unit = placement.levels.get("pids"), unit_of(placement)
+    found = {level: number(f"{level}/pids.max") for level in (*levels.own, *levels.above)} if levels else {}
+    limits = {level: limit for level, limit in found.items() if limit is not None}
+    if levels is None or not limits:
         return
-    refused = sum(int(read_text(f"{level}/pids.events").split()[1]) for level in placement.levels["pids"].own)
+    counting = (*levels.own, *(levels.above[:1] if unit else ()))
+    refused = sum(_refusals(level) for level in counting)
     before, run.refused_forks = run.refused_forks, refused
     if before is not None and refused > before:
-        yield Reached(limit=OtherLimit.PIDS, size=limit, used=limit)
+        lowest, size = min(limits.items(), key=lambda item: item[1])
+        name = None if lowest in levels.own else lowest.rpartition("/")[2]
+        is_unit = name is not None and name.endswith((".service", ".slice", ".scope"))
+        yield Reached(limit=OtherLimit.PIDS, size=size, used=size, unit=name if is_unit else None)
+
+
+def _refusals(directory: str) -> int:
+    try:
+        return int(read_text(f"{directory}/pids.events").split()[1])
+    except FileNotFoundError:  # the controller is not enabled on this level
+        return 0

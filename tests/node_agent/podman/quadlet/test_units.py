@@ -2,20 +2,25 @@
 
 import os
 import socket
+import time
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.cgroup.other_limits import OtherLimits
 from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.runtime import RuntimeTimeoutError, RuntimeUnavailableError
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
+from components.tools.overview.other_limits import reached_limits
 from schemas.enums import Reason
-from schemas.limits import Limits
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerUse
 from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, MIB, V2_ALL, V2_FREE, V2_USE, unified
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.updater import wait_for
@@ -137,6 +142,29 @@ def test_the_shortage_of_a_unit_is_the_workloads(tmp_path):
     counters = kernel.read(CONTAINER).counters
     assert (counters.cpu_periods, counters.cpu_throttled, counters.memory_limit_hits) == (110, 101, 3)
     assert kernel.read_quickly(CONTAINER, memory=False).throttled == 101
+
+
+@pytest.mark.parametrize(
+    ("unit_max", "own_max", "counted_in", "advice"),
+    [
+        pytest.param("50", "2048", "", "50 processes and threads of app.service", id="a new kernel"),
+        pytest.param("50", "max", f"libpod-payload-{ID}", "give that unit a higher TasksMax=", id="an old one"),
+        pytest.param("4000", "20", f"libpod-payload-{ID}", "higher --pids-limit", id="its own limit"),
+    ],
+)
+def test_a_refused_fork_names_the_limit_that_refused_it(tmp_path, unit_max, own_max, counted_in, advice):
+    unit, own = ({"pids__max": most, "pids__events": "max 0"} for most in (unit_max, own_max))
+    kernel, young = quadlet(tmp_path, unit, own), replace(CONTAINER, started_at=round(time.time() * 1000))
+
+    def notes():
+        with closing(OtherLimits(tmp_path / "proc")) as limits:
+            reached = limits.reached(young, kernel.cgroups, kernel.read(young))
+        return [one.text for one in reached_limits(ContainerUse(workload_id="a", usage=Amount(), reached=reached))]
+
+    assert notes() == []
+    (tmp_path / "sys/fs/cgroup" / UNIT / counted_in / "pids.events").write_text("max 3")
+    (note,) = notes()
+    assert advice in note
 
 
 def test_a_start_in_a_new_unit_is_told_and_its_watch_ends_with_it(tmp_path):
