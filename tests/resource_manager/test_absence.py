@@ -257,6 +257,20 @@ def test_a_failed_action_on_a_withheld_workload_returns_to_the_limits_in_force(
     assert bench.state().desired == Limits(cpu_limit=2000)
 
 
+def test_a_withheld_instant_raise_is_not_what_an_action_would_return_to(bench: ResourceManagerDriver) -> None:
+    bench.snapshot(container("cam", 4000, instant=Limits(cpu_limit=4000)), NAV)
+    vanish(bench)
+    bench.advance(HOLD_S + 1)
+    bench.scaled("a-2", "nav", cpu_limit=4500)
+    back = container("cam", runtime_id="cam-id-2", started_at=9)
+    bench.snapshot(back, container("nav", 4500, 2048), trigger=SnapshotTrigger.CONTAINER)
+    assert (bench.state().reason, bench.state().instant) == (Reason.INSUFFICIENT_CPU, Limits(cpu_limit=4000))
+
+    bench.recorded("a-3", "cam", cpu_limit=2000)
+
+    assert bench.capacity().allocated.cpu == 6500
+
+
 def test_a_container_without_limits_may_return_to_a_full_node(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", None, 1024, usage=(100, 100)), NAV)
     recorded = bench.recorded("a-1", cpu_limit=2500)

@@ -174,13 +174,14 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
     is rolled back, that rollback is used, since the value in force may be the failed target. Unlimited is desired
     as the node's total; the agent then lifts a limit that nobody had asked for before.
 
-    An instant change is never rolled back, so it counts as synchronized from the start.
+    An instant change is never rolled back, so it counts as synchronized from the start. Withheld limits are not in
+    force and have no capacity, so nothing returns to them.
     """
     total = work.node(record.node).total or Amount()
     held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
     before = record.desired if held else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
-    changed = (equal_part(record.instant, record.desired) or Limits()).by_name
+    changed = {} if record.withheld else (equal_part(record.instant, record.desired) or Limits()).by_name
     present = (record.actual or record.created_with or Limits()).by_name  # a crash loop may never have been read
     desired = record.desired_limits.by_name
     written = {n for n in record.unlimited if n in present and present[n] == desired.get(n, present[n])}
