@@ -4873,6 +4873,18 @@ components:
               minimum: 0
               type: integer
           type: object
+        stopped:
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          maxItems: 16
+          type: array
+          description: the `holders` that do not run
+        for_unlimited:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: what is set aside for containers without a limit
         ts:
           maximum: 9007199254740992
           minimum: 0
@@ -6141,6 +6153,17 @@ components:
           minimum: 0
           type: integer
           description: 'MiB that stay available on the machine if all limits are filled; absent: not checked'
+        held:
+          maxProperties: 200
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Amount'
+          type: object
+          description: what `ceiling` leaves for containers that do not run
+        for_unlimited:
+          description: what `ceiling` leaves for containers without a limit
+          allOf:
+          - $ref: '#/components/schemas/Amount'
       type: object
       required:
       - boot_id

@@ -6,6 +6,7 @@ from pydantic import Field
 
 from schemas.limits import Amount, Limits, MiB, Millicores
 from schemas.message import Count, Frozen, LongMessage, Message, Name, Text
+from schemas.resources import HOLDS_MAX
 
 PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
@@ -115,6 +116,10 @@ class Permit(LongMessage):
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
     )
+    held: dict[Name, Amount] | None = Field(
+        None, max_length=HOLDS_MAX, description="what `ceiling` leaves for containers that do not run"
+    )
+    for_unlimited: Amount | None = Field(None, description="what `ceiling` leaves for containers without a limit")
 
 
 class InstantRefusal(Frozen):
@@ -129,6 +134,8 @@ class InstantRefusal(Frozen):
     size: Count = Field(description="the capacity of that bound")
     parent: str | None = Field(None, max_length=256, description="with PARENT: its pod, unit or slice, as a path")
     holders: dict[Name, Count] = Field({}, max_length=16, description="who holds most of it, and how much")
+    stopped: tuple[Name, ...] | None = Field(None, max_length=16, description="the `holders` that do not run")
+    for_unlimited: Count | None = Field(None, description="what is set aside for containers without a limit")
     ts: Count | None = Field(None, description="when it was refused, UTC epoch ms; absent: it has not asked")
 
 

@@ -29,7 +29,10 @@ def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
     if refusal.bound == Bound.MAXIMUM:
         return f"instant raises end at its maximum of {words(refusal.size)}"
     what = f"its {kind_of_parent(refusal.parent)} of {words(refusal.size)}" if refusal.parent else "the node"
-    holders = [f"{name} {holds} {words(held)}" for name, held in refusal.holders.items()]
+    stopped = dict.fromkeys(refusal.stopped or (), " (not running)")
+    holders = [f"{name}{stopped.get(name, '')} {holds} {words(held)}" for name, held in refusal.holders.items()]
+    if refusal.for_unlimited:
+        holders.append(f"{words(refusal.for_unlimited)} {is_} set aside for containers without a limit")
     if refusal.bound == Bound.HOST:
         holders.append(f"the host {'needed' if past else 'needs'} the rest")
     return f"{what} {is_} full{': ' * bool(holders)}{', '.join(holders)}"
@@ -39,6 +42,8 @@ def remedy(refusal: InstantRefusal) -> str:
     """What makes room for a limit that cannot be raised at all."""
     if refusal.parent:
         return _REMEDIES[kind_of_parent(refusal.parent)].format(noun=ROOMS[refusal.limit].noun)
+    if refusal.stopped:
+        return "wait until the holds of the containers that do not run have ended, or shorten `absent_hold_s`"
     on_host = "free memory on the host, or " * (refusal.bound == Bound.HOST)
     return f"{on_host}lower the limits of its neighbours; `piriscale recommend` shows what they need"
 

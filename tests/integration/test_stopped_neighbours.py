@@ -2,8 +2,9 @@
 
 import pytest
 
+from components.common._refusals import describe
 from schemas.enums import SyncState
-from schemas.instant import Permit
+from schemas.instant import Permit, PermitStatus
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction
 from tests.integration.queues import Service
@@ -65,6 +66,36 @@ def test_reclaim_false_keeps_the_hold():
     car.runtime.restart("old")
     car.changed()
     car.until(lambda: car.cpu("old") >= 1400, 1)
+
+
+def refusals(car):
+    """In words, the newest reason why `front` got no more CPU."""
+    said = (one for status in car.all(PermitStatus) for one in status.refusals or () if one.workload_id == "front")
+    return [describe(one) for one in said][-1:]
+
+
+@pytest.mark.parametrize(
+    ("reclaim", "why"),
+    [("true", []), ("false", ["the node is full: old (not running) holds 1.4 CPU, rear holds 0.2 CPU"])],
+)
+def test_a_full_node_names_a_removed_container_only_if_it_keeps_its_hold(reclaim, why):
+    car = after_a_neighbour("remove", reclaim=reclaim)
+    car.runtime.services["front"].load = 0.7
+    car.wait(3)
+    assert refusals(car) == why
+    full = [one.evidence for one in car.plan("front").diagnoses or () if one.bottleneck == "NODE_FULL"]
+    assert ["Held by old 1400m (does not run), rear 200m" in text for text in full] == [True] * len(why)
+
+
+def test_a_full_node_names_what_is_set_aside_for_containers_without_a_limit():
+    car = Services()
+    car.add("loose", None, needs=1300)
+    del car.needs["loose"]
+    front = car.serve("front", labels=SERVICE, load=0.04, threshold_ms=None)
+    car.wait(35)
+    front.load = 0.6
+    car.wait(2)
+    assert refusals(car) == ["the node is full: 1.4 CPU is set aside for containers without a limit"]
 
 
 def test_a_container_whose_hold_nobody_took_gets_its_raise_again():

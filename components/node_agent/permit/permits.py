@@ -170,7 +170,8 @@ class Permits:
 
     def on_refusal(self, news: WatcherRefused, now: Instant) -> list[Output]:
         """Publish what the watcher could not give, and why."""
-        self._refusals.add(news.refusal, now.monotonic, now.epoch_ms)
+        terms = self._installed[1].permit if self._installed else None
+        self._refusals.add(news.refusal, terms, now.monotonic, now.epoch_ms)
         return self._publish()
 
     def on_health(self, health: WatcherHealth, now: Instant) -> list[Output]:

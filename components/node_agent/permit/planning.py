@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.permit.refusals import blocked
+from components.node_agent.permit.refusals import blocked, with_all_holders
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
 from schemas.instant import InstantBounds, InstantRefusal, Permit
@@ -30,6 +30,8 @@ class Planned(NamedTuple):
     """Why a limit of a permitted workload cannot be raised, by the workload's name."""
     blocked: tuple[InstantRefusal, ...]
     """The watched limits for which there is no room at all."""
+    permit: Permit
+    """The terms that the plan was made from."""
 
 
 class Starts(NamedTuple):
@@ -104,7 +106,8 @@ class Planner:
             members=members,
         )
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
-        return Planned(plan, tuple(watched), unwatched, tuple(blocked(plan, used)))
+        refusals = tuple(with_all_holders(one, permit) for one in blocked(plan, used))
+        return Planned(plan, tuple(watched), unwatched, refusals, permit)
 
     def _start(self, key: str, member: Member, starts: Starts) -> None:
         if key in starts.unnamed:

@@ -7,7 +7,9 @@ from typing import Final
 from components.node_agent.watcher.budget import Budget, is_worth
 from components.node_agent.watcher.plan import CPU, MEMORY, Plan, Refusal
 from components.node_agent.watcher.refusals import refusal_of
-from schemas.instant import REFUSALS_MAX, InstantRefusal
+from schemas._room import HOLDERS_NAMED, Bound
+from schemas.instant import REFUSALS_MAX, InstantRefusal, Permit
+from schemas.limits import ROOMS, Amount
 
 KEPT_S: Final = 10.0
 """A refusal stays in the status for this long, unless the watcher repeats it."""
@@ -29,16 +31,34 @@ class RecentRefusals:
         """The oldest first."""
         return tuple(refusal for _, refusal in self._kept.values())
 
-    def add(self, refusal: Refusal, now: float, epoch_ms: int) -> None:
+    def add(self, refusal: Refusal, permit: Permit | None, now: float, epoch_ms: int) -> None:
         """Keep a refusal. Each was published at once, so the oldest can make room for it."""
         key = (refusal["runtime_id"], refusal["limit"])
         self._kept.pop(key, None)
-        self._kept[key] = (now + KEPT_S, InstantRefusal.model_validate({**refusal, "ts": epoch_ms}))
+        said = InstantRefusal.model_validate({**refusal, "ts": epoch_ms})
+        self._kept[key] = (now + KEPT_S, with_all_holders(said, permit) if permit else said)
         self._kept = dict(list(self._kept.items())[-REFUSALS_MAX:])
 
     def expire(self, now: float) -> None:
         """Forget the old ones."""
         self._kept = {key: one for key, one in self._kept.items() if now < one[0]}
+
+
+def with_all_holders(refusal: InstantRefusal, permit: Permit) -> InstantRefusal:
+    """The watcher knows only the limits of running containers. The permit says what its ceiling leaves out."""
+    if refusal.bound not in (Bound.NODE, Bound.HOST):
+        return refusal
+    room = ROOMS[refusal.limit].room
+    held = ((name, room(amount)) for name, amount in (permit.held or {}).items() if name not in refusal.holders)
+    others = (one for one in held if one[1] and one[0] != refusal.workload_id)
+    stopped = dict(sorted(others, key=lambda one: -one[1])[:HOLDERS_NAMED])
+    for_unlimited = room(permit.for_unlimited or Amount()) or None
+    more = {
+        "holders": stopped | refusal.holders,
+        "stopped": tuple(stopped) or None,
+        "for_unlimited": for_unlimited,
+    }
+    return refusal.model_copy(update=more)
 
 
 def blocked(plan: Plan, used_mib: Mapping[str, int]) -> Iterator[InstantRefusal]:

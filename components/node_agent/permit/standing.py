@@ -20,6 +20,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 
 _OF_NO_BOOT = {"id": "", "ts": 0, "boot_id": 0, "generation": 0, "valid_ms": 0, "seq": 0}
+_NOT_STORED = {"workloads": (), "owed": None, "held": None, "for_unlimited": None}
 
 
 class StandingPermit:
@@ -64,7 +65,7 @@ class StandingPermit:
             baselines = before.baselines | baselines
         self._stored = StoredPermit(
             version=2,
-            terms=permit.model_copy(update={**_OF_NO_BOOT, "workloads": (), "owed": None}),
+            terms=permit.model_copy(update=_OF_NO_BOOT | _NOT_STORED),
             node_memory=seen.total.memory,
             workloads=known,
             baselines=baselines,
@@ -76,9 +77,10 @@ class StandingPermit:
         if (stored := self._stored) is None:
             return permit
         started = {one.container.name for one in seen.samples if one.reading}
-        awaited = sum(mib for name, mib in stored.baselines.items() if name not in started)
+        awaited = {name: Amount(memory=mib) for name, mib in stored.baselines.items() if name not in started}
         lost = max(0, stored.node_memory - seen.total.memory)
-        return permit.model_copy(update={"ceiling": permit.ceiling.less(Amount(memory=awaited + lost))})
+        ceiling = permit.ceiling.less(sum(awaited.values(), Amount(memory=lost)))
+        return permit.model_copy(update={"ceiling": ceiling, "held": awaited})
 
     def completed(self, permit: Permit, seen: Observation) -> Permit:
         """The permit, with bounds for the running containers that it does not name."""

@@ -7,6 +7,7 @@ renewed, but its terms still follow the node.
 from itertools import islice
 from typing import Final
 
+from components.resource_manager.holding import largest
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
@@ -45,9 +46,9 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     # The agent counts the containers that run. What is held for the others is left out of the ceiling.
     running = {one.name: one for one in records if one.running and one.key not in work.live.missing}
     owed = _owed(work, requested.request, capacity)
-    held = sum(
-        (_held_for(work, one, owed) for one in records if one.name not in running and not one.dormant), Amount()
-    )
+    held = {one.name: _held_for(work, one, owed) for one in records if not (one.name in running or one.dormant)}
+    ceiling = _ceiling(capacity)
+    for_unlimited = capacity.grantable.less(kept_for_host(capacity)).less(ceiling)
     # A ledger that replaces a lost one may not know every reservation yet.
     asked = () if work.ledger.replaces_lost else requested.request.workloads
     allowed = [_allowed(work, one, running.get(one.workload_id), capacity) for one in asked]
@@ -63,7 +64,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         generation=0,
         valid_ms=0,
         seq=0,
-        ceiling=_ceiling(capacity).less(held),
+        ceiling=ceiling.less(sum(held.values(), Amount())),
         grantable=capacity.grantable,
         borrowers={name: one.borrows_above for name, one in running.items() if one.borrows_above is not None},
         workloads=tuple(filter(None, allowed)),
@@ -71,6 +72,8 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         starts=_start_terms(work, requested.request, refused),
         kept_for_host=kept_for_host(capacity).memory or None,
         host_margin=capacity.host_margin,
+        held=largest(held),
+        for_unlimited=None if for_unlimited == Amount() else for_unlimited,
     )
     last = work.live.permits.get(node)
     generation = work.now.epoch_ms if last is None else last.generation + (terms != last.terms)
