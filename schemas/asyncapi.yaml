@@ -5032,6 +5032,11 @@ components:
           exclusiveMinimum: 0
           type: number
           description: 'an unused raise steps back after this long; absent: never'
+        baseline:
+          description: a run that sizes its heap by its limit starts with this, not with an action's raise
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
       type: object
     NodeCapacity:
       description: 'Capacity of one node: available = total × overcommit − allocated − reserved, never below 0.'

@@ -21,6 +21,9 @@ class MemoryBounds(Frozen):
     restore_after_s: float | None = Field(
         None, gt=0, allow_inf_nan=False, description="an unused raise steps back after this long; absent: never"
     )
+    baseline: MiB | None = Field(
+        None, description="a run that sizes its heap by its limit starts with this, not with an action's raise"
+    )
 
 
 class CpuBounds(Frozen):

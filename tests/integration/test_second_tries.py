@@ -8,6 +8,7 @@ from components.node_agent.heaps import program_of
 from schemas.limits import Limits
 from schemas.node import Parent
 from tests.integration import test_next_start
+from tests.integration.test_page_cache import reader
 
 boot = test_next_start.boot
 
@@ -74,6 +75,19 @@ def test_one_failure_does_not_let_a_heap_that_is_always_filled_grow_with_each_st
         exits(node, code)
         limits.append(node.restart("jvm"))
     assert limits == [320, 640, 640, 640]
+
+
+def test_a_raise_for_the_page_cache_does_not_enlarge_the_next_heap(boot):
+    node = reader(boot(), 150)
+    member = node.runtime._named("maps")
+    member.container = replace(member.container, program=JVM)
+    node.changed()
+    node.wait(30)
+    node.need("maps", memory=70)
+    node.wait(2)
+    assert node.memory("maps") > 150
+    assert node.restart("maps") == 64
+    node.until(lambda: node.memory("maps") > 150, 10)
 
 
 def in_an_overcommitted_pod(node):

@@ -156,7 +156,7 @@ def _heap_base(run: _Run, bounds: InstantBounds) -> int | None:
     """The limit by which a run should size its heap; None: it has no such heap, or keeps its raises for ever."""
     if not (run.sizes_itself and bounds.memory):
         return None
-    return _floor(run, bounds) if bounds.memory.restore_after_s else None
+    return bounds.memory.baseline or (_floor(run, bounds) if bounds.memory.restore_after_s else None)
 
 
 def _created(run: _Run) -> int:

@@ -89,14 +89,12 @@ def _memory_bounds(facts: Facts) -> MemoryBounds:
     """What an action has given steps back by an action. Only PolicyManager knows the peak that it was for."""
     account = facts.account(MEMORY_LIMIT)
     by_action = account.instant_at is None and account.given > account.baseline
-    stays = (
-        by_action
-        or MEMORY_LIMIT in facts.preallocates
-        or not math.isfinite(facts.policy.restore_after_s or math.inf)
-    )
+    stays = MEMORY_LIMIT in facts.preallocates or not math.isfinite(facts.policy.restore_after_s or math.inf)
+    floor, baseline = memory_floor(facts), max(baseline_in_mode(facts, MEMORY_LIMIT), account.baseline)
     return MemoryBounds(
-        floor=min(memory_floor(facts), LARGEST_QUANTITY) if facts.policy.reclaim else None,
-        restore_after_s=None if stays else facts.policy.restore_after_s,
+        floor=min(floor, LARGEST_QUANTITY) if facts.policy.reclaim else None,
+        restore_after_s=None if stays or by_action else facts.policy.restore_after_s,
+        baseline=baseline if (by_action or floor > baseline) and not stays else None,
     )
 
 
