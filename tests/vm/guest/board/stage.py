@@ -72,15 +72,29 @@ class Stage(contextlib.ExitStack):
         self.callback(shutil.rmtree, self.folder)
         (self.folder / "main.py").write_text(PROGRAM)
         self.callback(self.remove_containers)
-        self._heard, self._read = os.memfd_create("messages"), 0
-        topics = (word for topic in TOPICS for word in ("-t", topic))
-        self.spawn("mosquitto_sub", "-F", "%U %t %x", *topics, stdout=self._heard)
+        self._read, self._messages = {}, []
+        self.subscribe(*TOPICS)
+
+    def subscribe(self, *topics):
+        heard = os.memfd_create("messages")
+        self._read[heard] = 0
+        words = (word for topic in topics for word in ("-t", topic))
+        self.spawn("mosquitto_sub", "-F", "%U %t %x", *words, stdout=heard)
 
     def remove_containers(self):
         if self._names:
             run("podman", "rm", "--force", "--ignore", "--time=0", *self._names)
 
-    def _name(self, name):
+    def release_at_end(self):
+        """Do what `piriscale release` does, so that no capacity is held during the next scene."""
+
+        def release():
+            for name in self._names:
+                run("mosquitto_pub", "-r", "-n", "-q", "1", "-t", f"resources/state/piriscale/{name}")
+
+        self.callback(release)
+
+    def name(self, name):
         self._names.append(f"{name}-{self._suffix}")
         return self._names[-1]
 
@@ -91,11 +105,11 @@ class Stage(contextlib.ExitStack):
 
     def service(self, name, mib, script=None, *, label=SERVICE, options=(), way="crun"):
         options = (f"--memory={mib}m", f"--label={label}", *options)
-        return self.enter_context(Service(self.folder / self._name(name), script or restarting(), options, way))
+        return self.enter_context(Service(self.folder / self.name(name), script or restarting(), options, way))
 
     def main_process(self, name, mib, program, *options, label=SERVICE):
         """Start a service whose only process is this Python program. Returns its name."""
-        name, volume = self._name(name), f"--volume={self.folder}:/srv"
+        name, volume = self.name(name), f"--volume={self.folder}:/srv"
         (self.folder / f"{name}.py").write_text(program)
         _start(
             name,
@@ -110,7 +124,7 @@ class Stage(contextlib.ExitStack):
 
     def idle_container(self, name, mib, way="crun"):
         options = ("--network=none", f"--memory={mib}m", "--label=piriscale.enabled=false")
-        ways.start(self, way, self._name(name), options, ("busybox", "sleep", "100000"))
+        ways.start(self, way, self.name(name), options, ("busybox", "sleep", "100000"))
 
     def host_program(self, mib):
         program = self.spawn(PYTHON, "-uSc", HOLD.format(mib), stdout=subprocess.PIPE)
@@ -130,7 +144,10 @@ class Stage(contextlib.ExitStack):
         return rest
 
     def ceiling_mib(self):
-        return until(lambda: self.last(PERMIT), "a permit")["ceiling"]["memory"]
+        return self.ceiling("memory")
+
+    def ceiling(self, resource):
+        return until(lambda: self.last(PERMIT), "a permit")["ceiling"][resource]
 
     def await_watched(self, *names):
         def watched():
@@ -142,14 +159,19 @@ class Stage(contextlib.ExitStack):
         self._listen()
         return self._last.get(topic, {})
 
+    def heard(self, prefix, name=None):
+        """The time and the body of each message whose topic begins so, about this workload or about any."""
+        self._listen()
+        found = ((at, body) for at, topic, body in self._messages if topic.startswith(prefix))
+        return [(at, body) for at, body in found if name in (None, body.get("workload_id"))]
+
     def _listen(self):
-        new = os.pread(self._heard, os.fstat(self._heard).st_size, self._read)
-        for line in new.split(b"\n")[:-1]:
-            self._read += len(line) + 1
-            at, topic, payload = line.decode().split(" ")
-            body = msgpack.unpackb(bytes.fromhex(payload), object_hook=_shortened) if payload else {}
-            self._last[topic] = body
-            self.note(f"{topic} {json.dumps(body)}".replace('"', ""), float(at))
+        for heard, read in self._read.items():
+            for line in os.pread(heard, os.fstat(heard).st_size - read, read).split(b"\n")[:-1]:
+                self._read[heard] += len(line) + 1
+                at, topic, payload = line.decode().split(" ")
+                self._last[topic] = body = _decoded(bytes.fromhex(payload))
+                self._messages.append((float(at), topic, body))
 
     def note(self, text, at=None):
         self._events.append((at or time.time(), text))
@@ -161,8 +183,14 @@ class Stage(contextlib.ExitStack):
         """The scene's notes, the messages, and the journal with the kernel's kills and Podman's requests."""
         self._listen()
         lines = (line.split(" ", 2) for line in self.journal().splitlines() if line[:1].isdigit())
-        events = [*self._events, *((float(at), text[:300]) for at, _host, text in lines)]
+        events = [(at, f"{topic} {json.dumps(body)}".replace('"', "")) for at, topic, body in self._messages]
+        events += [*self._events, *((float(at), text[:300]) for at, _host, text in lines)]
         return "\n".join(f"{at - self.began:8.3f} {text}" for at, text in sorted(events, key=lambda one: one[0]))
+
+
+def _decoded(payload):
+    read = json.loads if payload.startswith(b"{") else msgpack.unpackb
+    return read(payload, object_hook=_shortened) if payload else {}
 
 
 def _shortened(body):

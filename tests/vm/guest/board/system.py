@@ -46,6 +46,13 @@ def cgroup_of_process(pid):
     return CGROUPS / Path(f"/proc/{pid}/cgroup").read_text("utf-8").strip().removeprefix("0::/")
 
 
+def limit_in_force(cgroup, controller):
+    """The lowest "cpu" limit in millicores, or "memory" limit in MiB, of a container's cgroup and its parent."""
+    rows = [(level / f"{controller}.max").read_text().split() for level in (cgroup, cgroup.parent)]
+    rows = [list(map(int, row)) for row in rows if row[0] != "max"]
+    return min(1000 * row[0] // row[1] if controller == "cpu" else row[0] >> 20 for row in rows)
+
+
 def watcher_pid():
     return int(until(lambda: run("pgrep", "-f", "watcher.process", check=False), "a watcher"))
 
