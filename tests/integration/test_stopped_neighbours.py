@@ -6,7 +6,7 @@ from components.common._refusals import describe
 from schemas.enums import SyncState
 from schemas.instant import Permit, PermitStatus
 from schemas.limits import Limits
-from schemas.scaling import ScalingAction
+from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.queues import Service
 from tests.integration.test_instant import Services
 from tests.integration.vehicle import NODE
@@ -158,8 +158,20 @@ def test_a_raise_by_the_chain_gets_a_hold_and_lowers_no_running_neighbour(by_han
     car.add("job", 100, needs=400)
     car.until(lambda: car.cpu("job") >= 400, 10)
     assert not [one for one in car.actions("front", began) if one.cause.for_workload], car.history()
-    is_held = f"resources/state/{NODE}/old" in car.retained
-    assert is_held is not by_hand, "a hold ends only if the baseline is needed"
+    assert (car.actions("old", began), state(car, "old").desired.cpu_limit) == ([], 1400)
+    if not by_hand:  # otherwise the baselines alone now exceed the node
+        assert returns(car)[-1][0] < 1400 and car.cpu("job") >= 400
+
+
+def test_the_action_of_a_service_with_a_threshold_gets_held_cpu_at_once():
+    car = after_a_neighbour()
+    late = car.serve("late", 100, load=0.02)
+    car.wait(4)
+    late.load, began = 0.5, car.seconds
+    car.wait(6)
+    statuses = [one for at, one in car.said if at >= began and isinstance(one, ScalingStatus)]
+    assert car.actions("late", began) and car.cpu("late") > 500
+    assert not [one for one in statuses if one.workload_id == "old" or one.phase == "waiting"], car.history()
 
 
 def test_a_manual_action_gets_the_extra_of_a_hold():

@@ -46,7 +46,7 @@ class Grants:
         if step.opened(action_id) and asked.attempt <= refused:
             raise Violation("9 (what was refused stays so)", f"{asked.id} is granted, {refused} was refused")
         if reply.allowed:
-            self._fits(step, asked.node, action_id)
+            self._fits(step, asked.node, action_id, takes_held_cpu=asked.keeps_room)
             return
         self.refused[action_id] = max(refused, asked.attempt)
         record = step.records.get((asked.node, reply.workload_id))
@@ -68,13 +68,16 @@ class Grants:
             if reply.desired != step.ledger.workloads[row.key].desired:
                 raise Violation("15 (the whole desired state)", f"{asked.id}: only {reply.desired}")
 
-    def _fits(self, step: Step, node: str, action_id: str) -> None:
-        """Invariant 1: whoever rises fits."""
+    def _fits(self, step: Step, node: str, action_id: str, *, takes_held_cpu: bool = False) -> None:
+        """Invariant 1: whoever rises fits. An automatic raise may have the CPU of the holds that yield."""
         ledger, total = step.ledger, step.ledger.nodes[node].total
         if step.opened(action_id) and (untold := self._uses.untold(step.process, node, ledger)):
             raise Violation("1 (grants fit)", f"granted beside {untold}, whose use nobody has told this process")
         uses = {key: self._uses.of(step.process, key) for key in ledger.workloads if key[0] == node}
         now = allocations(ledger, self._system.settings, node, uses)
+        for key in now if takes_held_cpu else ():
+            if not ledger.workloads[key].running and self._system.settings.policy_of(key[1]).reclaim:
+                now[key] = (0, now[key][1])
         reserved = self._system.settings.resource_manager.reserved.of(total)
         for place, what in enumerate(("cpu", "memory")):
             taken = together(ledger, now, place) + getattr(reserved, what)

@@ -1,8 +1,9 @@
 """The holds that yield to running workloads. ResourceManager says which those are. Pure.
 
 They take no part in the allocation, so nobody is lowered or lacks anything because of them. The watcher takes
-their capacity without any action. ResourceManager still counts them when it validates a raise of the chain. For
-such a raise, a stopped workload gives its extra by an action, and ResourceManager ends holds for the rest.
+their capacity without any action, and ResourceManager grants their CPU to a raise that sets `keeps_room`. For a
+raise of memory, a stopped workload gives its extra by an action. For the rest of that raise, and for
+preallocation, ResourceManager ends holds.
 """
 
 from collections.abc import Iterator, Mapping

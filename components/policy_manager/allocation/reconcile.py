@@ -108,6 +108,8 @@ def _kept(plan: Plan, name: str, wanted: int, levels: Mapping[Plan, int]) -> int
 
 def _take_from_holds(name: str, grantable: int, gains: Mapping[Plan, _Gain], kept: Mapping[Plan, int]) -> None:
     """Make room for the shares that exceed what ResourceManager would grant; see `holds.py`."""
+    if name == CPU_LIMIT:  # ResourceManager grants held CPU to an action, unless it does not know the permit
+        gains = {plan: gain for plan, gain in gains.items() if not gain.is_due or name in plan.workload.refusals}
     rising = [plan for plan, gain in gains.items() if gain.is_due]
     lacks = sum(gains[plan].amount for plan in rising) - grantable if rising else 0
     for plan, share in lowered(name, kept, lacks):

@@ -201,8 +201,23 @@ def _refuse_limits(
     if unknown := unmeasured_workloads(work, record.node):
         text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
-    refusal = why_no_capacity(work, record, wanted, request.action_id or "")
+    freed = _cpu_of_holds(work, record) if request.keeps_room else _NOTHING
+    refusal = why_no_capacity(work, record, wanted, request.action_id or "", freed)
     return refusal and _explain_shortage(work, record, wanted, refusal)
+
+
+def has_watcher(work: UnitOfWork, node: str) -> bool:
+    """Whether a node's last permit allows any instant change."""
+    permit = work.live.permits.get(node)
+    return permit is not None and bool(permit.terms.workloads or permit.terms.starts)
+
+
+def _cpu_of_holds(work: UnitOfWork, gainer: WorkloadRecord) -> Amount:
+    """The held CPU that an automatic raise gets, just as the watcher would. The holds themselves stay."""
+    if not (gainer.running and has_watcher(work, gainer.node)):
+        return _NOTHING
+    on_node = work.yielding_holds(work.capacity(work.node(gainer.node))) or _NOTHING  # a pod counts only once
+    return Amount(cpu=min(on_node.cpu, sum(hold.yields.cpu for hold in work.holds(gainer.node).values())))
 
 
 def why_bound_unreadable(record: WorkloadRecord, wanted: Limits) -> str:

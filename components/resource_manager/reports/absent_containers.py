@@ -5,6 +5,7 @@ Its desired limits stay remembered. If it returns after all, `admit_returned` gi
 
 from typing import Final
 
+from components.resource_manager.actions.admission import has_watcher
 from components.resource_manager.capacity import Share
 from components.resource_manager.ownership import instant
 from components.resource_manager.records import WorkloadRecord
@@ -96,14 +97,9 @@ def admit_returned(work: UnitOfWork, record: WorkloadRecord, *, was_dormant: boo
     during a hold, because the watcher takes back what is unused.
     """
     yields = work.policy(record).reclaim
-    if yields and _has_watcher(work, record.node) and (excess := _excess_cpu(work, record)):
+    if yields and has_watcher(work, record.node) and (excess := _excess_cpu(work, record)):
         record = instant.lower_cpu(work, record, work.allocated(record).cpu - excess)
     return admit_again(work, record) if was_dormant or (yields and _waits_for_raised(work, record)) else record
-
-
-def _has_watcher(work: UnitOfWork, node: str) -> bool:
-    permit = work.live.permits.get(node)
-    return permit is not None and bool(permit.terms.workloads)
 
 
 def _excess_cpu(work: UnitOfWork, record: WorkloadRecord) -> int:
