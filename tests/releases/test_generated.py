@@ -2,17 +2,29 @@
 
 import pytest
 
-from tests.releases.generated.differences import ALLOWED, unexplained
-from tests.releases.generated.lives import STORIES
-from tests.releases.generated.setups import FIRST_LIFE, draw, played
+from tests.releases.generated import lives, runs
+from tests.releases.generated.differences import ALLOWED, Difference, unexplained
+from tests.releases.generated.setups import FIRST_LIFE, FIRST_RUNS, draw, played
 from tests.releases.generated.sources import SOURCES
 from tests.releases.release import OURS, ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 SETUPS = [draw(seed) for seed in range(30)]
-LIVES = [draw(FIRST_LIFE + turn) for turn in range(len(STORIES))]
+LIVES = [draw(FIRST_LIFE + turn) for turn in range(len(lives.STORIES))]
+RUNS = [draw(FIRST_RUNS + turn) for turn in range(len(runs.STORIES))]
 FURTHER_SEEDS = [range(30, 45), range(45, 60), range(FIRST_LIFE + len(LIVES), FIRST_LIFE + 30)]
+FURTHER_SEEDS += [range(FIRST_RUNS + len(RUNS), FIRST_RUNS + 3 * len(RUNS))]
+
+BROKEN_BY_0_8_0 = [
+    ("it loads data and holds it", ("advised memory", 280, 64)),
+    ("it is only observed, and killed", ("advised memory", 128, 64)),
+    ("it needs what the others in its pod leave", ("failed runs", 1, 3)),
+    ("its heap is a share of its limit", ("failed runs", 1, 3)),
+    ("it keeps its raise beside a preallocation", ("memory", "raised", "not raised")),
+    ("a leak that pauses", ("leak", True, False)),
+]
+"""The regressions that 0.8.0 is known to have: a trait of the workload, and how it differs from 0.7.0."""
 
 BROKEN_BY_0_7_0 = [
     ("restore_after_s=never", ("memory", "raised", "not raised")),
@@ -46,7 +58,7 @@ def releases(eighth, ninth):
 
 @pytest.fixture(scope="module")
 def released(releases):
-    return {version: played(release, SETUPS + LIVES, whole=True) for version, release in releases.items()}
+    return {version: played(release, SETUPS + LIVES + RUNS, whole=True) for version, release in releases.items()}
 
 
 @pytest.fixture(scope="module")
@@ -74,8 +86,14 @@ def assert_only_allowed_differences(setups, released, *, whole=True):
     assert not faults, "\n".join([*faults, "To see a seed, run: python -m tests.releases.generated SEED"])
 
 
+def missed(regressions, found, has=Difference.has):
+    return [
+        known for known in regressions if not any(has(one, known[0]) and one.change == known[1] for one in found)
+    ]
+
+
 def test_this_code_differs_from_the_last_two_releases_only_as_listed(released):
-    assert_only_allowed_differences(SETUPS + LIVES, released)
+    assert_only_allowed_differences(SETUPS + LIVES + RUNS, released)
 
 
 @pytest.mark.extended
@@ -99,28 +117,21 @@ def test_also_from_earlier_releases(under_0_3_0, under_0_4_0, sixth):
 
 @pytest.mark.extended
 def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, under_0_4_0):
-    found = unexplained("0.3.0", SETUPS, under_0_3_0, under_0_4_0)
-    missed = [
-        (trait, change)
-        for trait, change in BROKEN_BY_0_4_0
-        if not any(one.has(trait) and one.change == change for one in found)
-    ]
-    assert missed == []
+    assert missed(BROKEN_BY_0_4_0, unexplained("0.3.0", SETUPS, under_0_3_0, under_0_4_0)) == []
+
+
+def test_the_comparison_finds_each_regression_of_0_8_0(released):
+    assert missed(BROKEN_BY_0_8_0, unexplained("0.7.0", RUNS, released["0.7.0"], released["0.8.0"])) == []
 
 
 @pytest.mark.extended
 def test_the_comparison_finds_each_regression_of_0_7_0(under_0_6_0, eighth):
     found = unexplained("0.6.0", LIVES, under_0_6_0, played(eighth, LIVES, whole=True))
-    missed = [
-        (trait, change)
-        for trait, change in BROKEN_BY_0_7_0
-        if not any(one.anybody_has(trait) and one.change == change for one in found)
-    ]
-    assert missed == []
+    assert missed(BROKEN_BY_0_7_0, found, has=Difference.anybody_has) == []
 
 
 def test_each_kind_of_source_is_compared_with_both_releases(released):
-    compared = [setup for setup in SETUPS if all(setup["seed"] in runs for runs in released.values())]
+    compared = [setup for setup in SETUPS if all(setup["seed"] in theirs for theirs in released.values())]
     assert {trait for setup in compared for one in setup["workloads"] for trait in one["traits"]} >= SOURCES.keys()
 
 

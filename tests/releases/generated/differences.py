@@ -8,8 +8,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from tests.releases.generated.lives import AFTER_THE_PEAK, LONG_AFTER, PEAK
+from tests.releases.generated.runs import GROWN, RESTARTED
 
-ASPECTS = ("samples", "cpu", "memory", "status", "page")
+ASPECTS = ("samples", "cpu", "memory", "status", "page", "failed runs", "advised cpu", "advised memory", "leak")
 SETTLED_S = 14
 FAILURES = {"scaling/status FAILED", "scaling/status INCONSISTENT"}
 """The only signs that must not be new. Any other may be new, but must not be missing."""
@@ -59,6 +60,11 @@ class Difference:
     def is_calm(self):
         return self.workload is not None and self.workload["needs"][self.phase] <= self.workload["cpu"]
 
+    @property
+    def follows_fewer_failures(self):
+        """Whether a try that failed under the release survives now. All else then differs too."""
+        return self.ours["failed runs"] < self.theirs["failed runs"]
+
     def __str__(self):
         who = f"{self.workload['name']} ({', '.join(self.workload['traits'])})" if self.workload else "the node"
         texts = "".join(f"\n    {text}" for text in (*self.theirs["text"], *self.ours["text"]))
@@ -74,6 +80,7 @@ def between(setup, theirs, ours):
             for one in setup["workloads"]
             for aspect in ASPECTS
             if before[name := one["name"]].get(aspect) != now[name].get(aspect)
+            if aspect != "advised cpu" or max(one["needs"]) <= one["cpu"]  # else it follows the steps of a raise
         ]
         if before[""]["status"] != now[""]["status"] and not any(one.aspect == "status" for one in found):
             found.append(Difference(setup, None, phase, "status", before[""], now[""]))
@@ -305,6 +312,57 @@ ALLOWED = [
         "A member of a pod was killed, although another member did not use its preallocation.",
         None,
         lambda one: one.anybody_has("a tight preallocation in a pod") and one.phase >= PEAK,
+    ),
+    corrected(
+        "0.7.0",
+        "It raised a killed member beyond the room in its pod. Now that member is reported as close to its limit.",
+        None,
+        "it needs what the others in its pod leave",
+        where=lambda one: one.aspect == "page" or one.aspect.startswith("why.episode."),
+    ),
+    Allowed(
+        "0.7.0",
+        "The watcher raises such a member at its first try too, so no action has to restore the limit.",
+        None,
+        lambda one: (
+            one.anybody_has("it needs what the others in its pod leave")
+            and (one.aspect == "piriscale_drift_total" or (one.aspect == "advised memory" and one.phase == GROWN))
+        ),
+    ),
+    corrected(
+        "0.8.0",
+        "It called a load a likely leak, although its created limit had killed it before it could level off.",
+        NOW_WELL | missing("leak", "why.episode.leak"),
+        "it is only observed, and killed",
+    ),
+    Allowed(
+        "0.8.0",
+        "It took growth for a leak, and advised the created limit.",
+        None,
+        lambda one: (
+            one.aspect == "advised memory"
+            and one.theirs[one.aspect] <= one.workload["memory"] < one.ours[one.aspect]
+        ),
+    ),
+    Allowed(
+        "0.8.0",
+        "A run that had lacked memory got no more at its next try, and failed again.",
+        None,
+        lambda one: one.follows_fewer_failures,
+    ),
+    Allowed(
+        "0.8.0",
+        "It took back a raise that should never return, for a neighbour's preallocation.",
+        {("memory", "not raised", "raised"), ("memory", "preallocated", "lacks preallocation")},
+        lambda one: one.anybody_has("it keeps its raise beside a preallocation"),
+    ),
+    corrected(
+        "0.8.0",
+        "A restart of piriscale erased a likely leak.",
+        NOW_TOLD | {("leak", False, True), ("page", "SYNCHRONIZED, in time", "SYNCHRONIZED, needs attention")},
+        "a leak that pauses",
+        "it loads data and holds it",
+        where=lambda one: one.phase >= RESTARTED,
     ),
 ]
 

@@ -44,6 +44,7 @@ NODE = "hpc-1"
 WITH_DATABASES = ("resource_manager", "action_controller", "policy_manager")
 COMPONENTS = (*WITH_DATABASES, "monitoring_server", "metrics_adapter", "node_agent")
 STEP_S, LONG_STEP_S = 0.25, 1.0
+RESTART_S = 2.0
 SETTLED_S = 15
 """So long after a change of the load, the clock goes on in long steps."""
 IN_MEMORY = "/dev/shm"  # noqa: S108 - a private folder is made there, so that no commit waits for a disk
@@ -69,6 +70,10 @@ class Workload:
         labels = {f"piriscale.{name}": value for name, value in drawn["labels"].items()}
         self._id = container.id
         self.member.container = replace(container, labels=labels, address="127.0.0.1")
+        if percent := drawn["heap_percent"]:
+            command = ["java", f"-XX:MaxRAMPercentage={percent}"]
+            program = import_module("components.node_agent.heaps").program_of(command, ())
+            self.member.container = replace(self.member.container, program=program)
 
     @property
     def member(self):
@@ -118,14 +123,24 @@ class Node:
         runtime = self.runtime = self._make_runtime(Amount(cpu=setup["cpu"], memory=setup["memory"]))
         simulated.populated = lambda *_: runtime
         self.workloads = [Workload(one, runtime) for one in setup["workloads"]]
+        self.retained, self.latest, self.sampled, self._numbers = {}, {}, set(), itertools.count()
+        self._start()
+
+    def _start(self):
+        """Start the components in turn. Each has its files, and gets the retained messages one by one."""
         self.components = [import_module(f"components.{name}").build(self.settings, print) for name in COMPONENTS]
         self.statuses = [OwnStatus(one.role, one.instance, one.boot_id or 1) for one in self.components]
-        self.retained, self.latest, self.sampled = {}, {}, set()
-        self._numbers, self._returning, self._listeners = itertools.count(), [], {}
+        self._returning, self._connected = [], []
         for component, status in zip(self.components, self.statuses, strict=True):
             status.state = ConnectionState.READY
             status.doubts = "; ".join(self.settings.warnings) or None
-            self.carry(component, [*component.start(now()), *component.connected(now()), status.now()])
+            self._listeners, earlier = {}, sorted(self.retained.items())
+            self._connected.append(component)
+            self.carry(component, [*component.start(now()), *component.connected(now())])
+            for topic, message in earlier:
+                if self.retained.get(topic) is message and component in self._listeners_of(topic):
+                    self.carry(component, [*component.handle(message, now()), *component.tick(now())])
+            self.carry(component, [status.now()])
 
     def close(self):
         for component in self.components:
@@ -148,6 +163,10 @@ class Node:
         return self._seen(overview)
 
     def _begin(self, number, phase):
+        if phase.get("restarts_piriscale"):
+            Node.close(self)
+            CLOCK.seconds += RESTART_S
+            self._start()
         for one in self._running:
             one.need(one.drawn["needs"][number])
         if "mode" in phase:
@@ -197,14 +216,15 @@ class Node:
                 queue += ((speaker, said) for said in self._call(speaker, output))
                 continue
             topic, heard = (output.topic, output) if isinstance(output, Delivery) else self._sent(output)
-            if topic not in self._listeners:
-                self._listeners[topic] = [
-                    one
-                    for one in self.components
-                    if any(matches(its.filter, topic) for its in one.subscriptions())
-                ]
-            for component in self._listeners[topic]:
+            for component in self._listeners_of(topic):
                 queue += ((component, said) for said in component.handle(heard, now()))
+
+    def _listeners_of(self, topic):
+        if topic not in self._listeners:
+            self._listeners[topic] = [
+                one for one in self._connected if any(matches(its.filter, topic) for its in one.subscriptions())
+            ]
+        return self._listeners[topic]
 
     def _call(self, component, call):
         """A call runs beside the components. If it moves the clock, its result comes back that much later."""

@@ -2,19 +2,21 @@
 
 Two of three seeds give a node with room for all, whose containers have every kind of source. The third gives a
 full node, whose containers publish their own samples and compete for CPU. What one container gets depends on
-the others only there. The seeds from `FIRST_LIFE` on give the setups of `lives.py` instead.
+the others only there. The seeds from `FIRST_LIFE` on give the setups of `lives.py` instead, and those from
+`FIRST_RUNS` on the setups of `runs.py`.
 """
 
 import random
 from dataclasses import asdict
 
 from tests.releases.generated.lives import RESERVED_MIB, life
+from tests.releases.generated.runs import several_runs
 from tests.releases.generated.sources import IDLE, SOURCES, Workload, own_samples
 from tests.releases.release import FOURTH
 
 PEAK_S, CALM_S, LONG_CALM_S = 9, 14, 200
 FIRST_PORT = 8000
-FIRST_LIFE = 1000
+FIRST_LIFE, FIRST_RUNS = 1000, 2000
 KINDS_IN_TURN = 2
 """So many containers of each node with room take the next kinds of source, so that a few seeds have them all."""
 
@@ -23,7 +25,8 @@ def draw(seed):
     rng = random.Random(seed)
     cpu, memory, file = 4000, 16_384, {}
     if seed >= FIRST_LIFE:
-        memory, phases, workloads = life(rng, seed - FIRST_LIFE)
+        kind, first = (several_runs, FIRST_RUNS) if seed >= FIRST_RUNS else (life, FIRST_LIFE)
+        memory, phases, workloads = kind(rng, seed - first)
         file["resource_manager"] = {"reserved": {"memory": RESERVED_MIB}}
     elif seed % 3 == 2:
         cpu, phases, workloads = _full_node(rng, seed // 3)

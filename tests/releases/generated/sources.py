@@ -19,7 +19,9 @@ class Workload:
     memory: int = 256
     uses: list = field(default_factory=lambda: [64] * 5)
     """The MiB that it uses in each phase. They grow by `mib_s`, and drop at once."""
-    mib_s: int = 0
+    mib_s: float = 0
+    heap_percent: int = 0
+    """If set, it is a JVM whose heap is this share of the limit at its start. It fails if that is too little."""
     events: dict = field(default_factory=dict)
     """By phase, what is done to it at the beginning: "restart", "re-creation", "stop" or "remove"."""
     pod: dict = field(default_factory=dict)

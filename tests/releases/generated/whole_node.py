@@ -6,13 +6,15 @@ The runtime and the watcher's kernel are the test fixtures of the release itself
 import inspect
 import io
 import json
+import math
 import runpy
+from collections import Counter
 from contextlib import redirect_stdout, suppress
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 
-from tests.releases.generated.node import CLOCK, NODE, Node, now  # the components bind its clock at their import
+from tests.releases.generated.node import CLOCK, NODE, STEP_S, Node, now  # the components bind its clock on import
 
 # isort: split
 
@@ -20,6 +22,7 @@ import components
 from broker.bus import Delivery
 from broker.frames import matches
 from components import node_agent
+from components.node_agent import runtime as notices
 from components.node_agent.agent import NodeAgent
 from components.node_agent.runtime import ContainersChanged
 from components.tools.cli.commands.why import why
@@ -32,6 +35,9 @@ from schemas.performance import PerfEffect
 from schemas.scaling import ScalingStatus
 
 GROWING_STEP_S = 0.02
+FAST_MIB_S = 50
+"""Slower growth is played in the usual steps."""
+BESIDE_THE_HEAP_MIB = 30
 
 
 @cache
@@ -48,12 +54,18 @@ def not_null(document, prefix):
     return [prefix, *keys] if keys else []
 
 
+def _most(drawn, limit):
+    """The MiB at which a run that starts with this limit has filled its heap."""
+    return limit * drawn["heap_percent"] // 100 + BESIDE_THE_HEAP_MIB if drawn["heap_percent"] else math.inf
+
+
 class WholeNode(Node):
     def __init__(self, setup, folder):
         self._folder, self._recorder, self._killed = folder, None, set()
+        self._failures = Counter()
+        self._most = {one["name"]: _most(one, one["memory"]) for one in setup["workloads"]}
         self._heard = {one["name"]: set() for one in setup["workloads"]}
         super().__init__(setup, folder)
-        self._agent = self.components[-1]
         self._recorder = recorder.build(self.settings, print)
         self._recorded = cache(
             lambda topic: any(matches(one.filter, topic) for one in self._recorder.subscriptions())
@@ -94,15 +106,45 @@ class WholeNode(Node):
             if event := one.drawn["events"].get(str(number)):
                 one.use(one.drawn["uses"][0])
                 one.create() if event == "re-creation" else getattr(self.runtime, event)(one.name)
+                self._killed.discard(one.name)
+                if one.drawn["heap_percent"]:
+                    self._size_heap(one)
                 self._tell_agent(ContainersChanged())
-        while moving := [one for one in self.workloads if one.runs and one.used != one.drawn["uses"][number]]:
+        began, first = CLOCK.seconds, {one: one.used for one in self._running}
+        while moving := [one for one in self._running if one.used != one.drawn["uses"][number]]:
+            is_slow = all(0 < one.drawn["mib_s"] < FAST_MIB_S for one in moving)
             for one in moving:
-                one.use(min(one.drawn["uses"][number], one.used + round(one.drawn["mib_s"] * GROWING_STEP_S)))
-                if one.used > one.member.limits.memory_limit:
-                    self._killed.add(one.name)
-                    self.runtime.oom_kill(one.name)
-                    self._tell_agent(ContainersChanged())
-            self._step(GROWING_STEP_S)
+                rate = one.drawn["mib_s"]
+                slowly = first[one] + round(rate * (CLOCK.seconds - began))
+                one.use(
+                    min(one.drawn["uses"][number], slowly if is_slow else one.used + round(rate * GROWING_STEP_S))
+                )
+                self._end_if_full(one)
+            self._step(STEP_S if is_slow else GROWING_STEP_S)
+
+    def _size_heap(self, one):
+        """The agent learns of a run just before its program reads the limit."""
+        container = one.member.container
+        self._tell_agent(notices.RunBegins(container, self.runtime.read(container)))
+        self._step(GROWING_STEP_S)
+        self._most[one.name] = _most(one.drawn, one.member.limits.memory_limit)
+
+    def _end_if_full(self, one):
+        """At a pod's limit, the kernel kills its largest process."""
+        members = [other for other in self._running if other.drawn["pod"]]
+        pod_is_full = sum(other.used for other in members) > one.drawn["pod"].get("memory_limit", math.inf)
+        if one.used > one.member.limits.memory_limit or pod_is_full:
+            victim = max(members, key=lambda other: other.used) if pod_is_full else one
+            self._killed.add(victim.name)
+            self._failures[victim.name] += 1
+            self.runtime.oom_kill(victim.name)
+        elif one.used > self._most[one.name]:
+            self._failures[one.name] += 1
+            self.runtime.stop(one.name)
+            self.runtime._ended.append(replace(one.member.container, exit_code=1))
+        else:
+            return
+        self._tell_agent(ContainersChanged())
 
     def _step(self, seconds):
         super()._step(seconds)
@@ -111,7 +153,8 @@ class WholeNode(Node):
         self._recorder.tick(now())
 
     def _tell_agent(self, news):
-        self.carry(self._agent, self._agent.handle(news, now()))
+        agent = self.components[-1]
+        self.carry(agent, agent.handle(news, now()))
 
     def _published(self, frame, message):
         if self._recorder and self._recorded(frame.topic):
@@ -129,7 +172,7 @@ class WholeNode(Node):
 
     def _seen(self, overview):
         seen = super()._seen(overview)
-        seen[""]["signs"] = sorted(self._counters())
+        seen[""] |= {"signs": sorted(self._counters()), "failed runs": self._failures.total()}
         rows = {row["workload_id"]: row for row in json.loads(json.dumps(overview.document()))["workloads"]}
         for one in self.workloads:
             answer, key = self._why(one.name), (NODE, one.name)
@@ -139,9 +182,20 @@ class WholeNode(Node):
             seen[one.name] |= {
                 "signs": sorted(signs),
                 "memory": self._memory(one),
+                "failed runs": self._failures[one.name],
                 "page": row and f"{row.state}, {row.plain_state}",
             }
+            seen[one.name] |= self._advice(one.name)
         return seen
+
+    def _advice(self, name):
+        """The numbers of `recommend`, and whether a likely leak is reported."""
+        advice, demand = (
+            self.retained.get(f"scaling/{kind}/{NODE}/{name}") for kind in ("recommendation", "demand")
+        )
+        limits = advice.recommended if advice else Limits()
+        leaks = demand is not None and "likely a memory leak" in (demand.attention or "")
+        return {"advised cpu": limits.cpu_limit, "advised memory": limits.memory_limit, "leak": leaks}
 
     def _counters(self):
         """Each counter that has counted, with its outcome if it has one."""
