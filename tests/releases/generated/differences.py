@@ -322,11 +322,15 @@ ALLOWED = [
     ),
     Allowed(
         "0.7.0",
-        "The watcher raises such a member at its first try too, so no action has to restore the limit.",
+        "The watcher raises such a member at its first try too. That may survive, and no action restores a limit.",
         None,
         lambda one: (
             one.anybody_has("it needs what the others in its pod leave")
-            and (one.aspect == "piriscale_drift_total" or (one.aspect == "advised memory" and one.phase == GROWN))
+            and (
+                one.follows_fewer_failures
+                or one.aspect == "piriscale_drift_total"
+                or (one.aspect == "advised memory" and one.phase == GROWN)
+            )
         ),
     ),
     corrected(
