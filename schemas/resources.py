@@ -259,7 +259,7 @@ class NodeCapacity(Message):
     )
     unlimited: tuple[str, ...] = Field(
         (),
-        description="containers without a limit; their measured use counts, but not CPU below a higher priority",
+        description="containers without a limit; their measured use counts, but not CPU that others outrank",
     )
     reservations: tuple[str, ...] = Field(
         (), description="workload and action_id of each action that holds capacity, at most 32"

@@ -78,18 +78,44 @@ def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset
     return sources
 
 
-def without_outranked_use(shares: Mapping[str, Share], priority_of: Callable[[str], int]) -> Mapping[str, Share]:
+class Rank(NamedTuple):
+    """What decides whether one workload's CPU limit comes before the usage of another that has no limit."""
+
+    priority: int = 0
+    is_service: bool = False
+    is_protected: bool = False
+    is_greedy: bool = False
+
+
+def greedy(shares: Mapping[str, Share], known: frozenset[str], node_cpu: int) -> frozenset[str]:
+    """The containers without a CPU limit, if they have used more than half of the node together.
+
+    Their usage is then whatever the others leave, and says nothing about a need. It falls when services get more,
+    so those that are `known` stay greedy until one of them has ended.
+    """
+    usage = {name: _capacity.amount(one.taken).cpu for name, one in shares.items() if one.cpu_by_use}
+    if 2 * sum(usage.values()) > node_cpu:
+        return frozenset(usage)
+    return known if known <= usage.keys() else frozenset()
+
+
+def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], Rank]) -> Mapping[str, Share]:
     """The shares, less the CPU usage of containers without a CPU limit that a limited one outranks.
 
-    Such a container uses whatever is left. If that counted, it would take capacity from a higher priority.
+    Such a container uses whatever is left. If that counted, it would take capacity from a higher priority. At the
+    same priority a greedy one yields to a service as any job does, unless it is a service too or is protected.
     """
     if not any(one.cpu_by_use for one in shares.values()):
         return shares
-    limited = (name for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
-    highest = max(map(priority_of, limited), default=0)
+    limited = (rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
+    highest = max(((one.priority, one.is_service and not one.is_protected) for one in limited), default=(0, False))
+
+    def is_outranked(own: Rank) -> bool:
+        return (own.priority, own.is_service or own.is_protected or not own.is_greedy) < highest
+
     return {
-        name: one._replace(taken=_without_cpu(one.taken))
-        if one.cpu_by_use and priority_of(name) < highest
+        name: one._replace(taken=_without_cpu(one.taken), cpu_by_use=False)
+        if one.cpu_by_use and is_outranked(rank_of(name))
         else one
         for name, one in shares.items()
     }

@@ -47,24 +47,33 @@ class Allowance:
 
     levels: tuple[_Level, ...] = (_Level(),) * len(ROOMS)
     containers: frozenset[str] = frozenset()
+    cpu_users: frozenset[str] = frozenset()
+    """The containers whose CPU usage counts."""
 
     @property
     def amount(self) -> Amount:
         """The size of the allowance."""
         return amount([level.size for level in self.levels])
 
-    def following(self, usage: Amount, containers: frozenset[str], total: Amount, now: float) -> "Allowance":
+    def following(
+        self,
+        usage: Amount,
+        containers: frozenset[str],
+        total: Amount,
+        now: float,
+        cpu_users: frozenset[str] = frozenset(),
+    ) -> "Allowance":
         """The allowance after a report of the `usage` of these `containers`.
 
         On a node of 2000m, a usage of 200m sets it to 300m. It stays while the usage is 100m to 300m.
-        If a container has ended or got its limits, there is no reason to wait before a fall.
+        If a container has ended, got its limits or is outranked, there is no reason to wait before a fall.
         """
-        wait_s = UNUSED_S if self.containers <= containers else 0.0
+        wait_s = UNUSED_S if self.containers <= containers and self.cpu_users <= cpu_users else 0.0
         levels = (
             _follow(level, kind.room(usage), kind.room(total), now, wait_s)
             for level, kind in zip(self.levels, ROOMS.values(), strict=True)
         )
-        return Allowance(tuple(levels), containers)
+        return Allowance(tuple(levels), containers, cpu_users)
 
 
 def _follow(level: _Level, usage: int, total: int, now: float, wait_s: float) -> _Level:

@@ -17,7 +17,7 @@ from pydantic import TypeAdapter
 from components.common.database._bodies import body_of, filling_a_block
 from components.common.database.storage import Database
 from components.common.messaging.repeater import request_id
-from components.resource_manager.capacity import Share, share, together, without_outranked_use
+from components.resource_manager.capacity import Rank, Share, share, together, without_outranked_use
 from components.resource_manager.records import ActionRow, Key, NodeRecord, Stage, WorkloadRecord
 from schemas.limits import Amount
 
@@ -223,20 +223,18 @@ class Ledger:
         return next((row for row in self.active_rows(key) if row.open), None)
 
     def taken(
-        self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, priority_of: Callable[[str], int] = lambda _: 0
+        self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, rank_of: Callable[[str], Rank] = lambda _: Rank()
     ) -> tuple[Amount, tuple[str, ...]]:
         """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
-        shares = self.shares(node, trial, priority_of)
+        shares = self.shares(node, trial, rank_of)
         return together(shares.values()), tuple(sorted(name for name, one in shares.items() if one.unlimited))
 
-    def shares(
-        self, node: str, trial: Mapping[str, Share], priority_of: Callable[[str], int]
-    ) -> Mapping[str, Share]:
+    def shares(self, node: str, trial: Mapping[str, Share], rank_of: Callable[[str], Rank]) -> Mapping[str, Share]:
         """What each workload of a node takes."""
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
-        return without_outranked_use({**self.by_node.get(node, {}), **trial}, priority_of)
+        return without_outranked_use({**self.by_node.get(node, {}), **trial}, rank_of)
 
     def reconcile_id(self, record: WorkloadRecord) -> str:
         """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""

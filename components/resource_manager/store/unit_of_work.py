@@ -8,10 +8,11 @@ from typing import Final
 
 from prometheus_client import Counter
 
+from components.common._service import is_declared_service
 from components.common.component import Instant, Output
 from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
-from components.resource_manager.capacity import Share, allocated, limits_together
+from components.resource_manager.capacity import Rank, Share, allocated, greedy, limits_together
 from components.resource_manager.ceiling import Allowance, with_host
 from components.resource_manager.holding import Hold, hold_of, largest
 from components.resource_manager.records import (
@@ -72,12 +73,18 @@ class UnitOfWork:
         return self.live.agents.get(node) or Agent()
 
     def policy(self, record: WorkloadRecord) -> PolicySettings:
-        """A workload's policy. It is looked up again only when its labels or the mode have changed."""
+        """A workload's policy."""
+        return self._found_policy(record).policy
+
+    def _found_policy(self, record: WorkloadRecord) -> FoundPolicy:
+        """A policy is looked up again only when the workload's labels or the mode have changed."""
         found = self.live.policies.get(record.key)
         if found is None or (found.mode, found.labels) != (self.settings.mode, record.policy):
             policy = policy_for(self.settings, record.name, record.policy)
-            self.live.policies[record.key] = found = FoundPolicy(self.settings.mode, record.policy, policy)
-        return found.policy
+            is_service = is_declared_service(self.settings, record.name, record.policy)
+            rank = Rank(policy.priority, is_service, record.policy is not None and record.policy.untouchable)
+            self.live.policies[record.key] = found = FoundPolicy(self.settings.mode, record.policy, policy, rank)
+        return found
 
     # Changing.
 
@@ -116,15 +123,16 @@ class UnitOfWork:
 
     def shares(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> Mapping[str, Share]:
         """What each workload of a node takes. `trial` overrides the shares of some."""
-        return self.ledger.shares(node, trial, partial(self._priority, node))
+        return self.ledger.shares(node, trial, partial(self._rank, node))
 
-    def _priority(self, node: str, name: str) -> int:
-        return self.policy(self.ledger.workloads[node, name]).priority
+    def _rank(self, node: str, name: str) -> Rank:
+        rank = self._found_policy(self.ledger.workloads[node, name]).rank
+        return rank._replace(is_greedy=True) if name in self.live.greedy.get(node, ()) else rank
 
     def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
         """The node's current capacity. `trial` overrides the shares of some workloads."""
         total, reserved = node.total or Amount(), self.reserved(node)
-        taken, unlimited = self.ledger.taken(node.node, trial, partial(self._priority, node.node))
+        taken, unlimited = self.ledger.taken(node.node, trial, partial(self._rank, node.node))
         most = allocatable(total, reserved, vars(self.rules.overcommit))
         return NodeCapacity(
             node=node.node,
@@ -138,11 +146,19 @@ class UnitOfWork:
 
     def capacity_with_ceiling(self, node: NodeRecord) -> NodeCapacity:
         """The node's current capacity, with its ceiling brought up to date."""
+        known, unranked = (
+            self.live.greedy.get(node.node, frozenset()),
+            self.ledger.shares(node.node, {}, lambda _: Rank()),
+        )
+        if (found := greedy(unranked, known, (node.total or Amount()).cpu)) != known:
+            self.live.greedy[node.node] = found
         room, usage = with_host(self.capacity(node), node.host, self.rules), Amount()
         if room.unlimited:
             usage = room.allocated.less(limits_together(self.ledger.by_node[node.node].values()))
         before = self.live.allowances.get(node.node) or Allowance()
-        allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic)
+        shares = self.shares(node.node) if room.unlimited else {}
+        cpu_users = frozenset(name for name, one in shares.items() if one.cpu_by_use)
+        allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic, cpu_users)
         self.live.allowances[node.node] = allowance
         ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
         yielding = largest({name: hold.yields for name, hold in self.holds(node.node).items()})

@@ -9,6 +9,7 @@ from components.common.messaging.presence import away
 from components.common.messaging.repeater import Repeater
 from components.common.metrics import counter
 from components.common.settings import PolicySettings
+from components.resource_manager.capacity import Rank
 from components.resource_manager.ceiling import Allowance
 from components.resource_manager.records import (
     NEVER,
@@ -146,6 +147,7 @@ class FoundPolicy:
     mode: str | None
     labels: OwnPolicy | None
     policy: PolicySettings
+    rank: Rank
 
 
 @dataclass(frozen=True)
@@ -183,6 +185,8 @@ class Live:
     agents: Table[str, Agent] = field(default_factory=Table)
     capacities: Table[str, NodeCapacity] = field(default_factory=Table)
     """The last published capacity of each node."""
+    greedy: Table[str, frozenset[str]] = field(default_factory=Table)
+    """By node, the containers without a CPU limit that take whatever is left."""
     allowances: Table[str, Allowance] = field(default_factory=Table)
     """What is set aside on each node for the containers without a limit."""
     permit_requests: Table[str, RequestedPermit] = field(default_factory=Table)
@@ -234,6 +238,7 @@ class Live:
         self.permit_requests.pop(node, None)
         self.permits.pop(node, None)
         self.allowances.pop(node, None)
+        self.greedy.pop(node, None)
         self.unnamed.pop(node, None)
         self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))
