@@ -5121,7 +5121,7 @@ components:
           description: 'what automatic raises leave free of MemAvailable, MiB; absent: that is not checked'
         unlimited:
           default: []
-          description: containers without a limit; their measured use counts, but not CPU below a higher priority
+          description: containers without a limit; their measured use counts, but not CPU that others outrank
           items:
             type: string
           type: array
@@ -5706,6 +5706,9 @@ components:
           minimum: 0
           type: number
           description: 'CPU in use on its node, %; absent: not known'
+        waits_for_peers:
+          type: boolean
+          description: 'true: it waits for a processor, but more weight would only make other services wait'
         trends:
           items:
             $ref: '#/components/schemas/Trend'
@@ -5956,6 +5959,9 @@ components:
           minimum: 0
           type: number
           description: 'CPU in use on its node, %; absent: not known'
+        waits_for_peers:
+          type: boolean
+          description: 'true: it waits for a processor, but more weight would only make other services wait'
         trends:
           items:
             $ref: '#/components/schemas/Trend'

@@ -155,6 +155,9 @@ class PerfEvent(Message):
     limits: Limits | None = Field(None, description="limits in force as last sampled; absent: not known")
     strain: Strain | None = Field(None, description="signs of shortage in the window; absent: not known")
     node_cpu_percent: Measure | None = Field(None, description="CPU in use on its node, %; absent: not known")
+    waits_for_peers: bool | None = Field(
+        None, description="true: it waits for a processor, but more weight would only make other services wait"
+    )
     trends: Annotated[tuple[Trend, ...], Field(max_length=64)] | None = Field(
         None, description="of the application's metrics in the episode; absent: not known"
     )

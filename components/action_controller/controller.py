@@ -296,7 +296,13 @@ class ActionController(Durable):
     def _on_snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
         self._nodes[snapshot.node].aliases.learn(snapshot)
         self._nodes[snapshot.node].unreported.learn(snapshot)
-        return self._report_ended_changes(snapshot.node, now)
+        out = [*self._report_ended_changes(snapshot.node, now)]
+        # A transfer by the watcher frees no capacity, but may have overtaken an action that waits for some.
+        for name in (one.workload_id for one in snapshot.containers if one.instant):
+            lane = self._lanes.get((snapshot.node, name))
+            if lane and lane[0].waits_for_capacity and lane[0].action.base_generation is not None:
+                out += self._apply_step(lane[0], self._workflow.validate_again(lane[0], now), now)
+        return out
 
     def _report_ended_changes(self, node: str, now: Instant) -> list[Output]:
         """Give a final status to the instant changes that no reconcile will report. They were in force."""

@@ -14,7 +14,9 @@ from components.monitoring_server.window import Window
 from schemas.metrics import ContainerUse
 
 BEFORE_S: Final = 1.0
-"""The usage before a sample is a moving mean over about this time, which is longer than a typical burst."""
+"""The usage before a sample is the mean over this time, which is longer than a typical burst."""
+USES_KEPT: Final = 12
+"""So many container samples cover that time at the fastest rate."""
 AFTER_S: Final = 0.15
 """The usage after a sample is checked this much later, when a whole CFS period of 0.1 s has passed."""
 
@@ -22,18 +24,20 @@ AFTER_S: Final = 0.15
 class Confirmation:
     """Tracks one container's CPU usage under its present limit, and the bad samples that await confirmation."""
 
-    __slots__ = ("_at", "_limit", "_mean_cpu", "_signs", "_stale_s", "_unconfirmed")
+    __slots__ = ("_at", "_limit", "_signs", "_stale_s", "_unconfirmed", "_uses")
 
     def __init__(self, signs: Signs, stale_s: float) -> None:
         self._signs, self._stale_s = signs, stale_s
         self._limit: int | None = None
         self._unconfirmed: dict[Window, float] = {}
-        """For each window with an unconfirmed bad sample, the time from which a container sample decides."""
+        """For each window with an unconfirmed bad sample, the time from which a container sample confirms it."""
+        self._uses: list[tuple[float, int]] = []
+        """The length and the CPU usage of the newest container samples, the oldest first."""
         self.reset()
 
     def reset(self) -> None:
         """Forget what was measured under another limit."""
-        self._mean_cpu, self._at = 0.0, NEVER
+        self._uses, self._at = [], NEVER
         self._unconfirmed.clear()
 
     def add_app(self, window: Window, now: float, *, suspect: bool, in_episode: bool) -> None:
@@ -44,16 +48,28 @@ class Confirmation:
         """
         if not suspect:
             self._unconfirmed.pop(window, None)
-        elif self._signs.near_limit(self._mean_cpu, self._limit) and now - self._at <= self._stale_s:
+        elif self._signs.near_limit(self._mean_cpu(), self._limit) and now - self._at <= self._stale_s:
             window.fill()
         else:
             self._unconfirmed.setdefault(window, now + (0 if in_episode else AFTER_S))
 
+    def _mean_cpu(self) -> float:
+        """The usage in the last `BEFORE_S`. Any part of that time without a sample counts as idle."""
+        left_s, work = BEFORE_S, 0.0
+        for span_s, cpu in reversed(self._uses):
+            work, left_s = work + cpu * min(span_s, left_s), max(0.0, left_s - span_s)
+        return work / BEFORE_S
+
     def add_use(self, use: ContainerUse, now: float, span_s: float) -> None:
         """Add a container sample. `span_s` is the time since the previous one."""
-        self._mean_cpu += (use.usage.cpu - self._mean_cpu) * min(1.0, span_s / BEFORE_S)
+        self._uses = [*self._uses[1 - USES_KEPT :], (span_s, use.usage.cpu)]
         self._at, self._limit = now, use.limits.cpu_limit
-        for window in [one for one, due_at in self._unconfirmed.items() if now >= due_at]:
-            del self._unconfirmed[window]
-            if self._signs.near_limit(use.usage.cpu, self._limit):
-                window.fill()
+        near_limit = self._signs.near_limit(use.usage.cpu, self._limit)
+        has_paused = not self._signs.near_limit(2 * use.usage.cpu, self._limit)
+        for window, due_at in list(self._unconfirmed.items()):
+            # A low mean alone refutes nothing. It may reach back before the peak, or fall between two quotas.
+            is_refuted = (has_paused and now - span_s >= due_at - AFTER_S) or now - due_at >= BEFORE_S
+            if now >= due_at and (near_limit or is_refuted):
+                del self._unconfirmed[window]
+                if near_limit:
+                    window.fill()

@@ -64,6 +64,11 @@ class Recent:
         """How many samples came since a moment."""
         return sum(at >= moment for at, *_ in self._samples)
 
+    @property
+    def seconds(self) -> float:
+        """The time that the samples cover."""
+        return sum(span_s for _, span_s, *_ in self._samples)
+
     def since(self, moment: float) -> tuple[Amount, Strain] | None:
         """Usage and strain since a moment. The newest sample always counts. None: there are no samples.
 

@@ -63,9 +63,9 @@ class Node:
     def waiting_percent(self, use: ContainerUse) -> float:
         """The percentage of time in which other processes kept this container waiting."""
         neighbours = (
-            rivals.Neighbour(one.shown_use, one.rules.kernel_judges)
+            rivals.Neighbour(one.shown_use, one.rules.kernel_judges or bool(one.app_windows))
             for one in self.workloads.values()
-            if one.shown_use and one.shown_use is not use
+            if one.shown_use and one.name != use.workload_id
         )
         return rivals.waiting_percent(use, neighbours, self.metrics)
 

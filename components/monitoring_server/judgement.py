@@ -1,5 +1,7 @@
 """Decides which event is due for a workload, and collects what the event reports."""
 
+from typing import Final
+
 from components.common.measurement.signs import cache_is_short
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Grade, Recent
@@ -10,6 +12,9 @@ from schemas.enums import PerfStatus
 from schemas.limits import Amount
 from schemas.metrics import Strain
 from schemas.performance import Indicator, Trend
+
+WAITS_S: Final = 0.25
+"""Waiting for a processor counts once the samples cover this time: three fast samples, or one regular sample."""
 
 
 def new_status(workload: Workload, now: float) -> PerfStatus | None:
@@ -109,19 +114,20 @@ def persists(workload: Workload, episode: Episode, now: float) -> bool:
 
 def grade(workload: Workload, episode: Episode, now: float) -> Grade:
     """How much the container's samples say about the cause of the episode."""
-    if (
-        workload.recent is None
-        or workload.recent.count_since(episode.first_bad_at) < workload.rules.settings.needed
-    ):
+    recent, use = workload.recent, workload.use
+    if recent is None:
         return Grade.FEW_SAMPLES
-    if workload.use is None or (found := evidence(workload, now)) is None:
-        return Grade.NO_SHORTAGE
+    has_enough = recent.count_since(episode.first_bad_at) >= workload.rules.settings.needed
+    if use is None or (found := evidence(workload, now)) is None:
+        return Grade.NO_SHORTAGE if has_enough else Grade.FEW_SAMPLES
     usage, strain = found
-    if cache_is_short(strain):
+    if has_enough and cache_is_short(strain):
         return Grade.CACHE_SHORT
-    signs = workload.rules.signs.cpu(usage.cpu, workload.use.limits.cpu_limit, strain)
-    if signs.waits and not signs.throttled and workload.is_kept_waiting:
+    signs = workload.rules.signs.cpu(usage.cpu, use.limits.cpu_limit, strain)
+    if signs.waits and not signs.throttled and recent.seconds >= WAITS_S and workload.is_kept_waiting(strain):
         return Grade.WAITS
+    if not has_enough:
+        return Grade.FEW_SAMPLES
     return Grade.CONCLUSIVE if any(signs) else Grade.NO_SHORTAGE
 
 

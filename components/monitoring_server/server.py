@@ -215,6 +215,8 @@ class MonitoringServer(Component):
         if workload.just_became_ready(now.monotonic):
             out = [] if workload.episode else self._open.ended((node.name, name), Ending.PIRISCALE_STOPPED)
             workload.episode = workload.episode or Episode(self._new_id(), now.monotonic)
+            for window in workload.app_windows:
+                window.drop_earlier_limits()
             # The recovery event tells PolicyManager to end the start-up boost.
             out += self._end(workload, Ending.RECOVERED, now)
             # The slow samples from the start must not begin another episode.
@@ -329,6 +331,7 @@ class MonitoringServer(Component):
             limits=use.limits if use else None,
             strain=strain,
             node_cpu_percent=node_metrics.cpu_usage if node_metrics else None,
+            waits_for_peers=workload.waits_for_peers(strain) or None,
         ).model_copy(update=more)
         self._counters.raised.labels(PerfStatus.DEGRADED if kind is PerfDegraded else PerfStatus.RECOVERED).inc()
         self._events[event_id] = workload

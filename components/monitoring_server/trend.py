@@ -131,7 +131,8 @@ class TrendMeter:
         values = self._newest_first()
         noise = _recent_noise(values)
         if in_time and (since := [*takewhile(self._in_time, values)]):
-            noise = max(self._noise_before, min(_noise(since), _spread(since)))
+            is_enough = len(since) >= SAMPLES_FOR_NOISE  # the first good samples still show the queue's end
+            noise = max(self._noise_before, min(_noise(since), _spread(since)) if is_enough else 0.0)
         return Trend(
             metric=self._threshold.metric,
             noise=min(LARGEST_INTEGER, noise),

@@ -106,11 +106,17 @@ class Window:
         self._over_bits = ((self._over_bits << 1) | bad) & self._mask
         self._lacks_margin_bits = ((self._lacks_margin_bits << 1) | lacks_margin) & self._mask
         if self.new_count == self.needed and not self._lacks_margin_bits & ((1 << self.needed) - 1):
-            self._over_bits = self._lacks_margin_bits = 0
-            while len(self._samples) > self.needed:
-                self._samples.popleft()
+            self.drop_earlier_limits()
         self.over = self._over_bits.bit_count() >= self.needed
         self.calm = not self._over_bits
+
+    def drop_earlier_limits(self) -> None:
+        """Forget the samples that were measured under earlier limits, if there are newer ones."""
+        while 0 < self.new_count < len(self._samples):
+            self._samples.popleft()
+        kept = (1 << len(self._samples)) - 1
+        self._over_bits, self._lacks_margin_bits = self._over_bits & kept, self._lacks_margin_bits & kept
+        self.over, self.calm = self._over_bits.bit_count() >= self.needed, not self._over_bits
 
     def add_conclusive(self, value: float, now: float) -> None:
         """Add a sample that proves a degradation by itself, such as an OOM kill. It counts `needed` times."""

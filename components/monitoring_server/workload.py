@@ -17,7 +17,7 @@ from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
 from components.monitoring_server.trend import TrendMeter
 from components.monitoring_server.window import Window
 from schemas.limits import SCALED
-from schemas.metrics import AppMetrics, ContainerUse
+from schemas.metrics import AppMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport
 from schemas.performance import HELD_BACK, START_MAX_S, Ending
 
@@ -328,11 +328,15 @@ class Workload:
             return self.rules.kernel_judges
         return self._lacks_metric(now)
 
-    @property
-    def is_kept_waiting(self) -> bool:
-        """Whether the newest container sample shows that more CPU weight would get it a processor sooner."""
-        least = self.rules.signs.pressure_percent
-        return self.use is not None and bool(kept_waiting_percent(self.use, self._rivals, least))
+    def is_kept_waiting(self, strain: Strain) -> bool:
+        """Whether more CPU weight would shorten the waiting that `strain` shows."""
+        use = self.use and self.use.model_copy(update={"cpu_pressure_percent": strain.cpu_pressure_percent})
+        return use is not None and bool(kept_waiting_percent(use, self._rivals, self.rules.signs.pressure_percent))
+
+    def waits_for_peers(self, strain: Strain | None) -> bool:
+        """Whether the application is late and waits for a processor, but only as services wait for each other."""
+        waits = strain is not None and self.rules.signs.cpu(0, None, strain).waits
+        return bool(strain and waits and self.late_windows(self.used_at) and not self.is_kept_waiting(strain))
 
     def deciding_windows(self, now: float) -> tuple[Window, ...]:
         """The metrics that count now.

@@ -18,6 +18,8 @@ SHORTAGE_OVER_S: Final = 1.0
 """Fast sampling ends after this long without a sign of shortage."""
 REST_S: Final = 30.0
 """The pause after the longest time."""
+CALM_S: Final = 5.0
+"""That pause ends after this long without a sign of shortage. The next shortage is then a new one."""
 AT_ONCE_MAX: Final = 16
 """The most containers sampled fast for one resource. A node with that many in trouble has no time for more."""
 MEMORY_NEAR: Final = 0.8
@@ -36,18 +38,18 @@ class FastPeriods:
     def __init__(self, longest_s: float) -> None:
         self.running: dict[str, _Period] = {}
         self._longest_s = longest_s
-        self._rests_until: dict[str, float] = {}
+        self._rests: dict[str, _Period] = {}
 
     def note_shortage(self, container_id: str, at: float) -> None:
         """Begin a period unless the container rests, or keep its period from ending early."""
-        if container_id in self.running:
-            self.running[container_id].short_at = at
-        elif self._rests_until.get(container_id, at) <= at:
+        if period := self.running.get(container_id) or self._rests.get(container_id):
+            period.short_at = at
+        else:
             self.restart(container_id, at)
 
     def note_raise(self, container_id: str, at: float) -> None:
         """A container that was short lately may be short under its new limit, too."""
-        if container_id in self.running or container_id in self._rests_until:
+        if container_id in self.running or container_id in self._rests:
             self.restart(container_id, at)
 
     def restart(self, container_id: str, at: float) -> None:
@@ -59,10 +61,10 @@ class FastPeriods:
         """End the periods and rests that are over."""
         for key, period in list(self.running.items()):
             if at >= period.until:
-                self._rests_until[key] = at + REST_S
+                self._rests[key] = _Period(at + REST_S, at)
             if at >= period.until or at - period.short_at > SHORTAGE_OVER_S:
                 del self.running[key]
-        self._rests_until = {key: until for key, until in self._rests_until.items() if until > at}
+        self._rests = {key: one for key, one in self._rests.items() if at < min(one.until, one.short_at + CALM_S)}
 
 
 def cpu_is_short(use: ContainerUse) -> bool:

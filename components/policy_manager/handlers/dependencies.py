@@ -109,9 +109,8 @@ def _follow(facts: Facts, workload: Workload, caller_event: PerfEvent, work: Wor
         usage = usage.model_copy(update={"cpu": round(last_second.used)})
         strain = strain.model_copy(update={"cpu_throttled_percent": last_second.throttled_percent})
     app_metrics = tuple(indicator for indicator in caller_event.indicators if indicator.tells_lateness)
-    event = caller_event.model_copy(
-        update={"usage": usage, "strain": strain, "limits": sample.limits, "indicators": app_metrics}
-    )
+    own = {"usage": usage, "strain": strain, "limits": sample.limits, "waits_for_peers": None}
+    event = caller_event.model_copy(update={**own, "indicators": app_metrics})
     if episode is not None and episode.event_id == event.event_id:
         short = {name for name, finding in findings(facts, event).items() if finding.short}
         unchanged = short == episode.short and episode.last_event_at > facts.record.ended_at

@@ -5,7 +5,7 @@ from typing import Final
 
 from components.common.messaging.manual_action import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import WEIGHT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
@@ -98,6 +98,10 @@ def _on_action_ended(
     if status.outcome is ActionOutcome.COMPLETED:
         work.edit(workload, episodes.applied(facts, action, status.generation or 0))
         return
+    instant_cpu = workload.reported.instant.get(CPU_LIMIT, 0) if workload.reported else 0
+    if status.outcome is ActionOutcome.REJECTED and (record := episodes.overtaken(facts, action, instant_cpu)):
+        work.edit(workload, record)
+        return
     times = max((refusal.times for refusal in earlier), default=0)
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
@@ -106,6 +110,8 @@ def _on_action_ended(
         wait_s = UNSUPPORTED_WEIGHT_S
     elif facts.record.pending_event_id is not None or outdated:
         wait_s = 0.0  # a newer event waits, or the action is from an earlier episode or container
+    elif status.reason is Reason.SUPERSEDED and facts.node_moves_cpu and not times:
+        wait_s = 0.0  # the watcher has moved the limit meanwhile, and will do so again before a later try
     elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
         wait_s = 0.0  # each limit is now tried in its own action, and some of them may be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:

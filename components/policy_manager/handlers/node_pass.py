@@ -6,6 +6,7 @@ from typing import Final
 
 from components.common.component import Output
 from components.common.messaging.repeater import request_id
+from components.common.settings import MonitoringSettings
 from components.policy_manager.allocation import background
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan
@@ -133,7 +134,7 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
     before = facts.record
     if not facts.paused:
         # A restart of MonitoringServer ends an episode without a recovery.
-        if work.at - facts.episode.last_event_at >= SILENT_REPEATS * state.settings.monitoring.repeat_s:
+        if work.at - facts.episode.last_event_at >= _longest_silence_s(facts, state.settings.monitoring):
             facts = replace(facts, record=episodes.end_episode(facts))
         for rule in _RULES:
             if (record := rule(facts)) is not facts.record:
@@ -151,6 +152,12 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
             workload.node, workload.name, leaks=leaks, killed=bool(leaks and found and found.killed)
         )
     return facts
+
+
+def _longest_silence_s(facts: Facts, monitoring: MonitoringSettings) -> float:
+    """After a change of limits, an episode's next event waits for a window of samples, however slow they are."""
+    trend = facts.episode.reading.trend if facts.episode.reading else None
+    return SILENT_REPEATS * monitoring.repeat_s + monitoring.window * ((trend and trend.interval_s) or 0)
 
 
 def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:

@@ -33,6 +33,8 @@ class Neighbourhood(NamedTuple):
     """The millicores that the others leave on the CPUs that the workload may use. Borrowed CPU counts as left."""
     outweighs: bool = False
     """Whether piriscale has raised the CPU weight of another container, and not that of the workload."""
+    unlimited_cpu: int = 0
+    """The millicores that the others without a CPU limit use, unless they have the lowest weight."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -107,6 +109,8 @@ class Facts:
     """The CPU shares of a container on this node whose weight nobody has set."""
     outweighed_by: str | None = None
     """A workload of a lower priority whose CPU weight piriscale has raised. This service must not weigh less."""
+    peer_needing_weight: Callable[[], str | None] = lambda: None
+    """Another workload of the same priority that asks for more CPU weight, because it is kept waiting."""
 
     @property
     def episode(self) -> Episode:
@@ -259,6 +263,17 @@ class Facts:
     def saturated(self) -> bool:
         """Whether the workload uses up its present CPU limit, and is throttled in most periods."""
         return self.usage.cpu.saturated and self.cpu_use(0) is not None
+
+    @property
+    def watcher_follows(self) -> bool:
+        """Whether the next step of a CPU search is left to the watcher.
+
+        It is not if the watcher has refused it. A late application also does not wait for a watcher that ignores
+        its start, or that has left it saturated at one limit for a second.
+        """
+        is_young = self.now - self.running_since < tuning.START_S
+        is_stuck = is_young or (self.saturated and self.cpu_use(tuning.MEAN_S) is not None)
+        return self.node_moves_cpu and not (self.refusal(CPU_LIMIT) or (self.episode.symptom and is_stuck))
 
     @property
     def relieved(self) -> bool:

@@ -21,6 +21,7 @@ from schemas.limits import (
     KINDS,
     ROOMS,
     Amount,
+    is_lowest_weight,
     parse_cpuset,
     rooms,
 )
@@ -242,7 +243,13 @@ class Node:
         if cpus := (pinned := self.pinned()).get(beside):
             confined = sum(load.get(other.name, 0) for other, its in pinned.items() if its <= cpus)
             room = min(room, len(cpus) * MILLICORES_PER_CPU - confined)
-        return Neighbourhood(used, self.capacity.total.cpu, services, room, outweighs)
+        limits = {name: sample.limits for name in used if (sample := self.workloads[name].sample)}
+        unlimited = (
+            name for name, its in limits.items() if not (its.cpu_limit or is_lowest_weight(its.cpu_shares))
+        )
+        return Neighbourhood(
+            used, self.capacity.total.cpu, services, room, outweighs, sum(used[name] for name in unlimited)
+        )
 
     def pinned(self) -> dict[Workload, frozenset[int]]:
         """The CPUs of each running workload that is pinned.
@@ -283,6 +290,15 @@ class Node:
             (workload.sample.default_shares for workload in self.workloads.values() if workload.sample),
             KERNEL_CPU_SHARES,
         )
+
+    def peer_needing_weight(self, beside: Workload) -> str | None:
+        """Another workload of the same priority that asks for more weight. Merely keeping it does not count."""
+        for other in self.workloads.values():
+            account = other.record.accounts.get(WEIGHT)
+            asks = account is not None and account.need > account.baseline and not other.policy.observe
+            if asks and other is not beside and other.priority == beside.priority and not other.stopped:
+                return other.name
+        return None
 
     def lowest_weighted(self) -> Workload | None:
         """Of the running workloads whose CPU weight piriscale has raised, the one with the lowest priority."""

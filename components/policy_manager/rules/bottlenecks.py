@@ -53,7 +53,8 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     # Only a late service gets more weight. Raising a busy job's weight too would cancel the service's advantage.
     # Throttling counts as waiting too, so it hides a neighbour, unless piriscale itself has made that one heavier.
     waits = cpu.waits and somebody_waits(event) and (not cpu.throttled or facts.neighbourhood().outweighs)
-    by_weight = CPU_LIMIT not in facts.limits or (short and facts.overcommitted and somebody_waits(event))
+    waits &= not (facts.node_moves_cpu and event.waits_for_peers)
+    by_weight = CPU_LIMIT not in facts.limits or (short and somebody_waits(event) and _limit_is_no_promise(facts))
     crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
     if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):
         text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
@@ -62,6 +63,15 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
         found[WEIGHT] = _behind_others(facts, event, text)
 
     return {**found, MEMORY_LIMIT: _memory_finding(facts, event)}
+
+
+def _limit_is_no_promise(facts: Facts) -> bool:
+    """Whether a higher CPU limit alone may get a service nothing, because others can take the processors."""
+    if facts.overcommitted:
+        return True
+    others = facts.neighbourhood()
+    wanted = facts.limits[CPU_LIMIT] * facts.policy.factor
+    return others.room < wanted <= others.room + others.unlimited_cpu
 
 
 def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:

@@ -61,9 +61,9 @@ def _step_is_due(facts: Facts) -> bool:
     """Whether a saturation alone, without a new event, justifies the next step of a search.
 
     A workload that is in time gets a single step. If it is still saturated and in time after that, it is a program
-    that uses whatever CPU it gets. Where the watcher raises the limit, it makes these steps until it refuses one.
+    that uses whatever CPU it gets. While the watcher follows, it makes these steps.
     """
-    if facts.node_moves_cpu and not facts.refusal(CPU_LIMIT):
+    if facts.watcher_follows:
         return False
     return facts.saturated and (not facts.waits_for_metric if facts.late else facts.record.search is None)
 

@@ -22,7 +22,6 @@ from components.common.measurement.signs import exhausts_limit
 from components.policy_manager.inputs.effect import limit_at_kill
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
-from components.policy_manager.measurement.tuning import START_S
 from components.policy_manager.rules import control_law, episodes, memory_growth, refusals, verdict
 from components.policy_manager.rules.bottlenecks import Finding, findings, memory_ran_out
 from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling
@@ -48,7 +47,8 @@ def gate_is_open(facts: Facts, *, by_throttling: bool) -> bool:
     if by_throttling or CPU_LIMIT in facts.preallocates or facts.peak_need:
         return True
     keeps_raise = facts.was_raised and facts.record.useless_until != UNTIL_NEXT_RAISE
-    return (facts.record.search is not None or keeps_raise) and not facts.waits_for_metric
+    asks_for_more = facts.late and facts.record.search is not None
+    return (asks_for_more or keeps_raise) and not facts.waits_for_metric
 
 
 def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:  # noqa: C901
@@ -137,7 +137,7 @@ def _left_to_others(
         left[CPU_LIMIT] = Reason.COOLDOWN, "it has just started, and has more for a while"
     elif CPU_LIMIT in short and facts.has_loan:
         left[CPU_LIMIT] = Reason.AT_MAXIMUM, BORROWS
-    elif CPU_LIMIT in short and facts.node_moves_cpu and _watcher_follows(facts, event):
+    elif CPU_LIMIT in short and facts.node_moves_cpu and _is_left_to_watcher(facts, event):
         left[CPU_LIMIT] = Reason.COOLDOWN, f"{short[CPU_LIMIT].text}; its agent is moving that limit"
     can_grow = MEMORY_LIMIT in short and facts.limits[MEMORY_LIMIT] < ceiling(facts, MEMORY_LIMIT).limit
     if can_grow and (why := refusals.why_no_action(facts, event, short[MEMORY_LIMIT])):
@@ -145,10 +145,10 @@ def _left_to_others(
     return left
 
 
-def _watcher_follows(facts: Facts, event: PerfEvent) -> bool:
+def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     """Whether the watcher has moved the CPU limit since the event, or is about to (rule 4).
 
-    It follows a service that uses up its quotas, until it refuses a raise. It ignores a start and short bursts.
+    It follows a service that uses up its quotas. It ignores a start and short bursts.
     """
     limit, sampled = facts.limits[CPU_LIMIT], event.limits.cpu_limit if event.limits else None
     if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
@@ -157,9 +157,8 @@ def _watcher_follows(facts: Facts, event: PerfEvent) -> bool:
     has_action = any(CPU_LIMIT in step.target for step in facts.episode.steps)
     throttled = bool(event.strain and event.strain.cpu_throttled_percent)
     saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
-    can_rise = not facts.refusal(CPU_LIMIT) and limit < ceiling(facts, CPU_LIMIT).limit
-    is_young = facts.now - facts.running_since < START_S
-    return bool(by_kernel or (has_action and not is_young)) and saturated and can_rise and not facts.starting
+    can_rise = facts.watcher_follows and limit < ceiling(facts, CPU_LIMIT).limit
+    return bool(by_kernel or has_action) and saturated and can_rise and not facts.starting
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:

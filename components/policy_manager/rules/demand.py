@@ -105,11 +105,19 @@ def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
-    """Raise a service's weight if a lower priority has a raised weight, so that weights follow priorities."""
-    if name != WEIGHT or facts.outweighed_by is None or found.limit >= (weight := ceiling(facts, name).limit):
+    """Raise a service's weight together with another's, which would otherwise make it wait.
+
+    That holds for every service of a higher priority, and for one of the same priority that is in a peak itself.
+    """
+    if name != WEIGHT or found.limit >= (weight := ceiling(facts, name).limit):
         return found
-    why = f"it must not weigh less than {facts.outweighed_by}, which has a lower priority and a raised weight"
-    return Demand(weight, CauseType.PERF, why)
+    if facts.outweighed_by is not None:
+        why = f"it must not weigh less than {facts.outweighed_by}, which has a lower priority and a raised weight"
+        return Demand(weight, CauseType.PERF, why)
+    is_in_peak = facts.service and facts.was_raised and facts.usage.cpu.use > facts.baseline(CPU_LIMIT)
+    if is_in_peak and not facts.episode.given_up and (peer := facts.peer_needing_weight()):
+        return Demand(weight, CauseType.PERF, f"it must not weigh less than {peer}, whose peak overlaps its own")
+    return found
 
 
 def _boosted(facts: Facts, name: str, found: Demand) -> Demand:

@@ -144,6 +144,16 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     return _with_step(record, action, facts.now)
 
 
+def overtaken(facts: Facts, action: ScalingAction, instant_cpu: int) -> Record | None:
+    """The record after a rejected CPU raise that the watcher has made instead; None: it has not.
+
+    The episode's verdict is then about that raise, and the event needs no second action.
+    """
+    is_raise = action.cause.type is CauseType.PERF and action.target.numbers.keys() == {CPU_LIMIT}
+    was_made = is_raise and min(instant_cpu, action.target.cpu_limit or 0) > (action.replaced.cpu_limit or 0)
+    return _with_step(facts.record, action, facts.now) if was_made else None
+
+
 def _with_preallocation(facts: Facts, name: str, account: Account, cause: Cause) -> Account:
     """The account after an action.
 

@@ -54,7 +54,7 @@ def update(facts: Facts, lost_s: float, crowded_at: float) -> Record:
     """The record in which a starvation has begun or ended. `crowded_at` is when `is_crowded` was last true."""
     record, last = facts.record, facts.record.starvation
     if facts.yields and lost_s >= STARVED_S:
-        others, _, services, room, _ = facts.neighbourhood()
+        others, _, services, room, *_ = facts.neighbourhood()
         busy = [
             name for name in sorted(others, key=lambda name: -others[name]) if others[name] >= UNLIMITED_BASELINE
         ]

@@ -20,6 +20,7 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.rules.demand import ceiling
 from schemas.diagnosis import Bottleneck
+from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict
 
 CLEAR_DROP: Final = 0.3
@@ -62,6 +63,7 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     """
     facts = replace(facts, record=_after_relapse(facts))
     facts = replace(facts, record=_with_preallocation_on_trial(facts))
+    facts = replace(facts, record=_with_early_raises_on_trial(facts))
     record, episode = facts.record, facts.episode
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
@@ -136,6 +138,16 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
         at=facts.now,
     )
     return record.with_episode(preallocation=step, peak_need=peak_need)
+
+
+def _with_early_raises_on_trial(facts: Facts) -> Record:
+    """With `raise_on = "throttling"`, the record in which a late metric judges the raises that came before it."""
+    reading, steps = facts.episode.reading, facts.episode.steps
+    is_late = reading is not None and reading.is_app_metric and not reading.in_time
+    if facts.policy.raise_on is not RaiseOn.THROTTLING or reading is None or not is_late:
+        return facts.record
+    judged = (replace(step, before=reading, at=facts.now) if step.before.from_kernel else step for step in steps)
+    return facts.record.with_episode(steps=tuple(judged))
 
 
 def _after_relapse(facts: Facts) -> Record:
@@ -366,7 +378,8 @@ def _after_giving_up(facts: Facts, reading: Reading) -> Record:
     record, then = facts.record, facts.episode.gave_up.reading
     if then is None or then.metric != reading.metric:
         return record
-    if then.has_better_course(reading) or (then.course == 0 and then.better_than(reading)):
+    got_worse = then.has_better_course(reading) or (then.course == 0 and then.better_than(reading))
+    if got_worse and facts.episode.given_up != {MEMORY_LIMIT}:  # more page cache always helps a little
         return _resumed(record).with_episode(needs_raises=True)
     return _resumed(record) if _half_as_good(reading, then) else record
 

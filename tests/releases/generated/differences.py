@@ -368,6 +368,16 @@ ALLOWED = [
         "it loads data and holds it",
         where=lambda one: one.phase >= RESTARTED,
     ),
+    *(
+        corrected(
+            release,
+            "A service that became late during an episode of its start was shown as late only 30 s afterwards.",
+            {("page", "degraded, held back", "degraded, late")},
+            "an HTTPS probe whose first handshake stalls",
+            "a redirect to itself",
+        )
+        for release in ("0.7.0", "0.8.0")
+    ),
 ]
 
 
