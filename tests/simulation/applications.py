@@ -10,6 +10,8 @@ from schemas.metrics import AppMetrics
 THRESHOLD = 100
 """For `latency_ms`, and for the length of the queue."""
 IDLE_LATENCY_MS = 10
+NOISE = 1.0
+"""In the metric's unit. No verdict can see a backlog shrink by less than its noise."""
 REQUEST_WORK = 1.0
 """The work of one request, in millicore seconds."""
 CALM_CPU = 40
@@ -144,7 +146,7 @@ class Application:
             return
         latency_ms = IDLE_LATENCY_MS + 1000 * queue / (truth.limits.cpu_limit or WHOLE_NODE)
         value = latency_ms if self.sender.metric == "latency_ms" else queue / REQUEST_WORK
-        value = round((9 * THRESHOLD if self._hangs else value) * self._rng.uniform(0.97, 1.03), 1)
+        value = round((9 * THRESHOLD if self._hangs else value) + self._rng.uniform(0, NOISE), 1)
         if value > THRESHOLD:
             self.bad_at.append(self._world.now)
         measured = {"latency_ms": value} if self.sender.metric == "latency_ms" else {"values": {"queue": value}}

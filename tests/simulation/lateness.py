@@ -100,7 +100,7 @@ class Owed:
         """Whether it has not been owed a raise for a while. Raises Violation."""
         application, now = self._application, self._system.world.now
         is_late = self._on_throttling or now - application.bad_at[0] < LATE_S + application.sender.interval_s
-        if not (is_late and now - application.held_at < HELD_S and self._has_room()):
+        if not (is_late and now - application.held_at < HELD_S and self.has_room()):
             self._since = math.inf
             return now - self._owed_at > 3 + 2 * application.sender.gap_s
         limit = application.truth.limits.cpu_limit
@@ -110,7 +110,7 @@ class Owed:
             raise Violation(RAISED, f"{application.truth.id} has {limit}m, and no more for {self._within_s:g} s")
         return False
 
-    def _has_room(self):
+    def has_room(self):
         """Whether nothing stands against a raise: the node, the maximum, drift, a hang, or a lasting pause."""
         system, truth, node = self._system, self._application.truth, self._application.kernel.node
         record = system.monitor.ledger and system.monitor.ledger.workloads.get((node, self._application.name))

@@ -3,8 +3,9 @@
 from random import Random
 
 from components.common.settings import ThresholdSettings
+from schemas.limits import Amount, Limits
 from tests.simulation.applications import THRESHOLD, Application, Sender
-from tests.simulation.background import JOB
+from tests.simulation.background import JOB, USUAL
 from tests.simulation.lateness import ENDS, Owed
 from tests.simulation.processes import IDLE_TICK_S, TICK_S
 from tests.simulation.world import Violation, some
@@ -12,8 +13,10 @@ from tests.simulation.world import Violation, some
 SHARE = 0.4
 """Of the seeds without a scene. In the others, a client invents the events, also implausible ones."""
 INTERVALS_S = (0.1, 0.2, 0.5, 1.0, 1.0, 1.0, 2.0, 5.0)
+SMALL = Limits(cpu_limit=200, memory_limit=256)
 LOOK_S = 0.5
 SETTLES_WITHIN_S = 150.0
+PEAK_S = 10.0
 BACKLOG_S = 25.0
 """A deep backlog hardly shrinks in this time. A verdict that took its raise back would come within it."""
 
@@ -89,9 +92,11 @@ class Services:
         Then the load ends. The senders report that for a while, or stop in the middle of their episode.
         """
         world, rng = self._world, self._rng
-        application, began = rng.choice(self._applications), world.now
-        lasts_s = self._lasting_load(application)
+        application = rng.choice(self._applications)
         owed = Owed(self._system, application, application.name in self.raised_on_throttling)
+        if not owed.has_room():
+            self._deploy_small(application)
+        began, lasts_s = world.now, self._lasting_load(application)
         while world.now < began + SETTLES_WITHIN_S and not (owed.is_settled() and world.now > began + lasts_s):
             self._pass(LOOK_S)
         for one in self._applications:
@@ -107,15 +112,23 @@ class Services:
             one.has_ended = True
         self._system.agents["n1"].idle_tick_s = IDLE_TICK_S
 
+    def _deploy_small(self, application):
+        """The faults often leave no container, no limit or no room. Then nothing would be owed."""
+        self._world.note("n1/{} is created from another image, with {}", application.name, SMALL)
+        limits = SMALL.merged(Limits(cpu_shares=USUAL)) if self._system.background.plays else SMALL
+        application.kernel.remove(application.name)
+        application.kernel.create(application.name, "image-small", limits, Amount(cpu=0, memory=100))
+        self._pass(self._rng.uniform(1, 6))
+
     def _lasting_load(self, application):
         """Begin a steady peak, recurring bursts, or a backlog. Returns for how long it is watched at least."""
         rng, drawn = self._rng, self._rng.random()
         if drawn < 0.6:
             application.peak(rng.uniform(1.2, 3), SETTLES_WITHIN_S)
-            return 0
+            return PEAK_S
         if drawn < 0.8:
             application.burst(rng.uniform(0.3, 0.6), every_s=rng.uniform(1, 1.8))
-            return 0
+            return PEAK_S
         application.peak(0.8, SETTLES_WITHIN_S)
         application.burst(rng.uniform(300, 1000))
         return BACKLOG_S

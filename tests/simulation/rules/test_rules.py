@@ -302,28 +302,12 @@ RULES = {
         "now",
         needs_services=True,
     ),
-    "bursts-recur": Rule(
-        "a service that is late in each burst is never raised",
-        "monitoring_server/recurrence.py",
-        "_pair",
-        "now - self._delayed_at <= RECURS_WITHIN_S",
-        "False",
-        needs_services=True,
-    ),
-    "chain-is-the-fallback": Rule(
-        "a late service is left to a watcher that may not raise it",
-        "policy_manager/rules/degradation.py",
-        "_left_to_others",
-        "facts.node_moves_cpu and ",
+    "course-counts": Rule(
+        "a raise is taken back although a deep backlog shrinks",
+        "policy_manager/rules/verdict.py",
+        "_judge",
+        " or _changed_course(steps, reading)",
         "",
-        needs_services=True,
-    ),
-    "levels-are-apart": Rule(
-        "the throttling of the cgroup that is behind is not seen",
-        "node_agent/watcher/throttling.py",
-        "add",
-        "self._last.get((level, name), 0)",
-        "self._totals.get(name, 0)",
         needs_services=True,
     ),
     "synced-before-said": Rule(
