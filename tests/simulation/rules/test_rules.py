@@ -302,11 +302,11 @@ RULES = {
         "now",
         needs_services=True,
     ),
-    "course-counts": Rule(
-        "a raise is taken back although a deep backlog shrinks",
-        "policy_manager/rules/verdict.py",
-        "_judge",
-        " or _changed_course(steps, reading)",
+    "only-jobs-stay-at-baseline": Rule(
+        "a late service is kept at its baseline, like a job on a busy node",
+        "policy_manager/rules/demand.py",
+        "ceiling",
+        " and facts.starved and (not facts.service)",
         "",
         needs_services=True,
     ),
