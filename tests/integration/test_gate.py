@@ -258,12 +258,12 @@ def test_a_raise_under_which_a_long_queue_shrinks_stays(queues, every_s):
     assert (vehicle.cpu("app") >= 1000, set(verdicts(vehicle, "app"))) == (True, {RaiseVerdict.HELPED})
 
 
-@both_ways
-def test_a_raise_after_which_a_long_mean_stops_falling_stays(queues):
+@pytest.mark.parametrize("best_fps", [30, 29.5])
+def test_a_raise_after_which_a_long_mean_stops_falling_stays(queues, best_fps):
     (vehicle, app), rates = watching(queues, fps_min=25), deque([30.0] * 60, maxlen=60)
 
     def measure(cpus):
-        rates.append(30 * min(1, cpus / 0.63) if app.load > 0.1 else 30)
+        rates.append(best_fps * min(1, cpus / 0.63) if app.load > 0.1 else 30)
         return {"fps": sum(rates) / len(rates)}
 
     report(vehicle, 10, measure)

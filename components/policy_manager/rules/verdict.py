@@ -94,16 +94,16 @@ def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Read
 
 
 def _changed_course(steps: Sequence[Step], after: Reading) -> bool:
-    """Whether the metric has begun to improve since the raises, or has stopped getting worse when they came.
+    """Whether the metric has begun to improve since the raises, or has got worse much more slowly since they came.
 
     The latency of a hung service also stops rising, but only at its time-out, long after the raises.
     """
     first, now = steps[0].before, after.course
-    if now is None or now < 0 or (first.course is not None and not after.has_better_course(first)):
-        return False
+    if now is None or first.course is None:
+        return now is not None and now > 0
     lost = -after.gain(first) * abs(first.value)
-    explained = -(first.course or 0) * (steps[0].at - first.at + TURNS_WITHIN_S)
-    return now > 0 or (explained > 0 and (after.same(first) or lost <= explained))
+    explained = -first.course * (steps[0].at - first.at + TURNS_WITHIN_S) - now * (after.at - steps[0].at)
+    return after.has_better_course(first) and (now > 0 or after.same(first) or lost <= explained)
 
 
 def _with_preallocation_on_trial(facts: Facts) -> Record:
