@@ -162,6 +162,8 @@ def _allowed(
         row = work.ledger.open_row(record.key)
         floor = max(memory.floor, record.baseline("memory_limit"), (row and row.target.memory_limit) or 0)
         memory = memory.model_copy(update={"floor": floor})
+    if asked.least_cpu and (cpu := (record.baselines or {}).get("cpu_limit")) and cpu.manual:
+        asked = asked.model_copy(update={"least_cpu": max(asked.least_cpu, cpu.value)})
     if asked.cpu and "cpu_limit" in barred:
         asked = asked.model_copy(update={"cpu": None, "least_cpu": None})
     return None if most.empty and not asked.cpu else asked.model_copy(update={"most": most, "memory": memory})
