@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from components.common.labels import own_policy
 from components.common.labels.merging import policy_for, thresholds_for
 from components.common.settings import Settings
 from schemas.labels import OwnPolicy
@@ -83,3 +84,19 @@ def test_a_class_has_a_workload_watched_and_background_comes_last_unless_a_prior
     assert policy_for(configured, "xz", None).priority == 0
     assert policy_for(configured, "map", OwnPolicy(workload_class="service")).priority == 50
     assert thresholds_for(configured, "map", None) is None
+
+
+@pytest.mark.parametrize(
+    ("labels", "raise_on", "is_service"),
+    [
+        ({"piriscale.raise-on": "throttling"}, "throttling", True),
+        ({"piriscale.raise_on": " Throttling"}, "throttling", True),
+        ({"piriscale.raise-on": "lateness"}, "lateness", False),
+        ({"piriscale.raise-on": "throttle"}, "lateness", False),
+    ],
+)
+def test_the_label_raise_on_is_read_or_refused_with_its_values(labels, raise_on, is_service):
+    own = own_policy(labels)
+    policy = policy_for(Settings(), "app", own)
+    assert (policy.raise_on, policy.workload_class == "service") == (raise_on, is_service)
+    assert ('"throttling"' in str(own.unreadable)) == ("throttle" in labels.values())

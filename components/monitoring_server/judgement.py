@@ -68,13 +68,11 @@ def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
     if _has_news(workload, episode, now):
         return True
     changed = workload.changed_at > episode.raised_at
+    fresh = [one for one in workload.deciding_windows(now) if one in episode.windows and one.fresh(now)]
     is_due = now - episode.raised_at >= workload.rules.settings.repeat_s
-    judged = [
-        window
-        for window in workload.deciding_windows(now)
-        if window in episode.windows and window.fresh(now)
-        if (window.full or (is_due and window.renewed) if changed else window.enough)
-    ]
+    if changed and is_due and any(one.renewed and one in workload.app_windows for one in fresh):
+        return True
+    judged = [one for one in fresh if (one.full if changed else one.enough)]
     return any(window is workload.memory_window or not _awaits_app_metric(workload, now) for window in judged)
 
 

@@ -313,3 +313,24 @@ def test_a_raise_that_leaves_the_course_as_it_was_is_taken_back(queues, first_ms
     report(vehicle, 110, measure)
     assert RaiseVerdict.HELPED not in verdicts(vehicle, "app")
     assert vehicle.cpu("app") == 200, vehicle.history()
+
+
+def test_a_slow_sender_keeps_its_episode_until_a_window_of_new_samples_has_come(node):
+    vehicle = node()
+    vehicle.add("app", 200, latency_ms="300")
+    vehicle.latency["app"] = None
+    for latency_ms in (50, 50, 50, 900, 50, 50, 50):
+        vehicle.need("app", 600 if latency_ms > 50 or vehicle.cpu("app") > 200 else 50)
+        vehicle.idle(45)
+        vehicle.publish(AppMetrics(node=NODE, workload_id="app", latency_ms=latency_ms))
+    assert len(verdicts(vehicle, "app")) == len(raises(vehicle, "app")) > 0, vehicle.history()
+
+
+def test_no_permit_goes_below_a_baseline_that_was_just_set_by_hand(queues):
+    vehicle = queues()
+    vehicle.serve("app", load=0.04, labels=EARLY)
+    vehicle.wait(3)
+    del vehicle.components[2]  # PolicyManager has not heard of the action yet
+    vehicle.scale("app", cpu_limit=700)
+    vehicle.wait(1)
+    assert [one.least_cpu for one in vehicle.retained[f"node/{NODE}/permit/status"].workloads] == [700]

@@ -294,3 +294,15 @@ def test_a_topic_that_somebody_emptied_is_not_emptied_again() -> None:
     monitor.hear(PerfState(node="hpc-1", workload_id="nav", episode_id="old", since=1))
     monitor.hear(Cleared(PerfState, {"node": "hpc-1", "workload_id": "nav"}))
     assert monitor.advance(100) == []
+
+
+def test_limits_that_keep_changing_make_nobody_forget_that_a_service_is_late():
+    monitor, events = MonitorDriver(SLOW), []
+    for second in range(40):
+        look(monitor, 100, ONE if second % 2 else TWO)
+        for event in monitor.latency(450):
+            monitor.answer(event)
+            events.append((second, type(event)))
+    assert [kind for _, kind in events] == [PerfDegraded] * 2 and events[0][0] == 2, events
+    recovery = [event for limits in (ONE, TWO) * 3 for event in look(monitor, 100, limits) + monitor.latency(20)]
+    assert [type(one) for one in recovery] == [PerfRecovered]

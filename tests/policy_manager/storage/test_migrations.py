@@ -176,3 +176,12 @@ def test_a_leak_of_version_13_is_still_reported(tmp_path, limits, rate):
     driver.wait(3)
     plan = driver.retained["scaling/demand/hpc-1/nav"]
     assert (plan.baseline.memory_limit, plan.leak and plan.leak.mib_per_s) == (128, rate)
+
+
+def test_a_raise_of_version_14_that_had_not_proved_its_use_opens_whole(tmp_path):
+    account = {"own": 250, "given": 500, "need": 500, "cause": "PERF"}
+    record = {"accounts": {"cpu_limit": account}, "cpu_unproven": True}
+    driver = opened(tmp_path, 14, {"record": ("hpc-1", "nav", record), "clock": (1, 200.0, NOW_MS, 0)}, 500)
+    driver.wait(3)
+    plan = driver.retained["scaling/demand/hpc-1/nav"]
+    assert (plan.baseline.cpu_limit, plan.given.cpu_limit) == (250, 500)
