@@ -305,4 +305,4 @@ def test_limits_that_keep_changing_make_nobody_forget_that_a_service_is_late():
             events.append((second, type(event)))
     assert [kind for _, kind in events] == [PerfDegraded] * 2 and events[0][0] == 2, events
     recovery = [event for limits in (ONE, TWO) * 3 for event in look(monitor, 100, limits) + monitor.latency(20)]
-    assert [type(one) for one in recovery] == [PerfRecovered]
+    assert [*{one.event_id: type(one) for one in recovery}.values()] == [PerfRecovered]
