@@ -87,6 +87,7 @@ max_memory_factor = 2
 observe = true
 preallocate = "memory"
 instant = false
+raise_on = "throttling"
 
 [[source]]
 workload = "nav_map"

@@ -7,7 +7,7 @@ import math
 from array import array
 from collections.abc import Sequence
 from itertools import dropwhile, takewhile
-from statistics import NormalDist, median, median_low
+from statistics import NormalDist, median_low
 from typing import Final
 
 from components.monitoring_server.pace import NEVER
@@ -71,7 +71,7 @@ def _slope(newest_first: Sequence[float], interval_s: float) -> float | None:
     noise = _recent_noise(newest_first)
     size = min(len(newest_first) // 3, max(PART_SAMPLES_MIN, round(SLOPE_S / interval_s / 3)))
     for part in range(size, PART_SAMPLES_MIN - 1, -max(1, size // 4)):  # it may have begun to move only just now
-        new, middle, old = (median(newest_first[at : at + part]) for at in (0, part, 2 * part))
+        new, middle, old = (median_low(newest_first[at : at + part]) for at in (0, part, 2 * part))
         chance = CHANCE_SIGMAS * noise * math.sqrt(math.pi / part)  # the deviation of a difference of two medians
         if min(new - middle, middle - old) > chance or max(new - middle, middle - old) < -chance:
             return max(-LARGEST_INTEGER, min(LARGEST_INTEGER, (new - old) / (2 * part * interval_s)))

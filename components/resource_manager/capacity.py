@@ -87,14 +87,14 @@ class Rank(NamedTuple):
     is_greedy: bool = False
 
 
-def greedy(shares: Mapping[str, Share], known: frozenset[str], node_cpu: int) -> frozenset[str]:
-    """The containers without a CPU limit, if they have used more than half of the node together.
+def greedy(shares: Mapping[str, Share], known: frozenset[str], usable_cpu: int) -> frozenset[str]:
+    """The containers without a CPU limit, if they use over half of the node, and more than the limits leave.
 
     Their usage is then whatever the others leave, and says nothing about a need. It falls when services get more,
     so those that are `known` stay greedy until one of them has ended.
     """
     usage = {name: _capacity.amount(one.taken).cpu for name, one in shares.items() if one.cpu_by_use}
-    if 2 * sum(usage.values()) > node_cpu:
+    if usable_cpu < 2 * sum(usage.values()) and usable_cpu < together(shares.values()).cpu:
         return frozenset(usage)
     return known if known <= usage.keys() else frozenset()
 

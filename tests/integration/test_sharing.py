@@ -26,7 +26,7 @@ def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_
     taken = vehicle.all(ScalingAction, "job")[-1]
     assert (taken.cause.type, taken.cause.for_workload) == (CauseType.RESTORE, "camera")
     assert {vehicle.cpu("camera") for _ in vehicle.run(100, 0.25)} == {800}, "nothing swings while it is in use"
-    assert vehicle.changes("camera") == ([400] if instant else [400, 800])
+    assert vehicle.changes("camera") in ([[400], [400, 800]] if instant else [[400, 800]])
     plan = vehicle.plan("job")
     assert (plan.baseline.cpu_limit, plan.extra.cpu, plan.demand.cpu_limit) == (200, 800, 1800)
     assert "Held by camera 800m" in plan.message

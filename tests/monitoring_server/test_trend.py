@@ -18,6 +18,24 @@ def trend_of(values, *, lower_is_worse=False):
     return meter.trend(len(values), 0)
 
 
+def slope_of(values):
+    meter = TrendMeter(Threshold("x", 100))
+    for at, value in enumerate(values):
+        meter.add(value, at)
+    return meter.trend(len(values), 1.0).slope
+
+
+@pytest.mark.parametrize("since", range(1, 10))
+def test_a_step_is_no_slope(since):
+    assert [slope_of([old] * 20 + [new] * since) for old, new in ((10, 5000), (5000, 10))] == [0, 0]
+
+
+@pytest.mark.parametrize("per_s", [-250, 0, 40])
+def test_a_slope_is_found_in_noise(per_s):
+    rng = random.Random(1)
+    assert slope_of([per_s * at + rng.gauss(1e5, 15) for at in range(40)]) == pytest.approx(per_s, rel=0.2)
+
+
 @pytest.mark.parametrize("shape", [lambda _: 0, lambda at: 200 * at, lambda at: 5000 * (at < 30)])
 def test_neither_a_growing_queue_nor_a_step_is_noise(shape):
     rng = random.Random(1)

@@ -131,6 +131,8 @@ def remember_peaks(facts: Facts) -> Record:
     if headroom := facts.headroom:
         headroom = headroom.with_need(need, facts.running_s, facts.headroom_s)
     headroom = headroom if headroom and headroom.peaks else None
+    if headroom and not record.headroom:  # the spare must not step back to this peak just before it expires
+        record = replace(record, held_since=facts.now)
     return record if headroom == record.headroom else replace(record, headroom=headroom)
 
 

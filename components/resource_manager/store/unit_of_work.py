@@ -150,7 +150,7 @@ class UnitOfWork:
             self.live.greedy.get(node.node, frozenset()),
             self.ledger.shares(node.node, {}, lambda _: Rank()),
         )
-        if (found := greedy(unranked, known, (node.total or Amount()).cpu)) != known:
+        if (found := greedy(unranked, known, (node.total or Amount()).less(self.reserved(node)).cpu)) != known:
             self.live.greedy[node.node] = found
         room, usage = with_host(self.capacity(node), node.host, self.rules), Amount()
         if room.unlimited:
