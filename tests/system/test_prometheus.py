@@ -39,7 +39,7 @@ def system() -> Iterator[Bench]:
             "window": 2,
             "needed": 2,
             "repeat_s": 1,
-            "thresholds": [{"workload": CAPPED, "latency_ms": 300}],
+            "thresholds": [{"workload": CAPPED, "latency_ms": 300, "fps_min": 5, "throughput_min": 5}],
         },
         policy=[{"workload": CAPPED, "cpu_percent": 10, "max": {"cpu": "500m"}, "cooldown_s": 0}],
         resource_manager={"drift": "report"},
