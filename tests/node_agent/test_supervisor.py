@@ -1,6 +1,10 @@
-"""The supervisor tells a watcher that starts slowly from one that hangs."""
+"""The supervisor tells a watcher that starts slowly from one that hangs, and lets it have its own priority."""
 
+import os
 import queue
+from pathlib import Path
+
+import pytest
 
 from components.node_agent.permit import supervisor
 
@@ -18,3 +22,18 @@ def test_a_watcher_may_take_longer_for_its_start_than_for_a_heartbeat(monkeypatc
         assert "did not answer for 0.1 s" in posted.get(timeout=30).problem
     finally:
         watcher.close()
+
+
+@pytest.mark.skipif(os.geteuid() != 0 or not os.access("/proc/self/autogroup", os.F_OK), reason="root's autogroup")
+def test_the_watcher_raises_the_priority_of_its_own_scheduling_group_and_of_no_other(tmp_path):
+    ours = Path("/proc/self/autogroup").read_text()
+    watcher = supervisor.Supervisor(tmp_path, lambda _news: None)
+    try:
+        watcher.start()
+        pid = watcher._process.pid
+        group, _, niceness = Path(f"/proc/{pid}/autogroup").read_text().split()
+        assert (niceness, os.getpriority(os.PRIO_PROCESS, pid)) == ("-10", -10)
+    finally:
+        watcher.close()
+    assert group not in ours.split()
+    assert Path("/proc/self/autogroup").read_text() == ours

@@ -142,8 +142,15 @@ class Supervisor:
                 return
 
     def _run_once(self) -> str:
-        """Run one watcher until it ends or hangs, and return what happened to it."""
-        with subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+        """Run one watcher until it ends or hangs, and return what happened to it.
+
+        In a session of its own it has its own scheduling group, and a terminal's signals do not reach it. After
+        Ctrl-Z, nobody else would release a brake.
+        """
+        pipe = subprocess.PIPE
+        with subprocess.Popen(
+            self._command, stdin=pipe, stdout=pipe, bufsize=0, start_new_session=True
+        ) as process:
             assert process.stdin and process.stdout  # noqa: S101, PT018 - both are pipes
             os.set_blocking(process.stdin.fileno(), False)
             with self._lock:

@@ -10,7 +10,6 @@ import json
 import os
 import resource
 import select
-import signal
 import sys
 import time
 from contextlib import suppress
@@ -22,14 +21,13 @@ from components.node_agent.watcher.cgroup import MIB, CgroupFiles, oom_kills
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.plan import MEMORY, Member, Plan
 from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.priority import raise_priority
 from components.node_agent.watcher.watcher import Report, Watcher
 
 HEARTBEAT_S: Final = 1.0
 HIGHEST_S: Final = 0.25
 HIGHEST_IN_LINE: Final = 20
 """More containers would not fit into the 4096 bytes that a pipe takes whole or not at all."""
-NICENESS: Final = -10
-"""On a busy node the watcher should get a processor at once. Without the right to ask for that, it still works."""
 RETRY_S: Final = 0.1
 _INPUT, _OUTPUT = 0, 1
 _MCL_CURRENT, _MCL_ONFAULT = 1, 4
@@ -106,14 +104,10 @@ def _available_mib(enough: int) -> float:
 
 
 def _prepare() -> None:
-    # Ctrl-C in a terminal is for the agent, which then ends the input.
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTSTP, signal.SIG_IGN)  # after Ctrl-Z, nobody else would release a brake
     reclaiming.allow_interrupts()
     _lock_memory()
     os.set_blocking(_OUTPUT, False)
-    with suppress(OSError):
-        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+    raise_priority()
     with suppress(OSError, ValueError):  # it keeps about five files open for each container
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

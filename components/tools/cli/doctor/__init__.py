@@ -18,6 +18,7 @@ from components.tools.cli.doctor.checks import Check, Finding, Level, note, run_
 from components.tools.cli.doctor.kernel import check_kernel
 from components.tools.cli.doctor.mosquitto_conf import check_configuration
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
+from components.tools.cli.doctor.priority import check_priority
 from components.tools.cli.doctor.retained import check_retained
 from components.tools.cli.doctor.rights import check_rights, ourselves
 from components.tools.cli.doctor.storage import check_storage
@@ -65,6 +66,7 @@ def doctor(
     ]
     if settings.node_agent.runtime != "simulated":
         on_this_machine.append(Check("kernel", check_kernel, "see whether /proc and /sys can be read"))
+        on_this_machine.append(Check("watcher", check_priority, "see whether /proc and /sys can be read"))
         on_this_machine.append(Check("brakes", check_brakes, "see whether /sys/fs/cgroup can be read"))
     connected = all(one.level is Level.OK for one in found)
     found += run_all(on_the_bus + on_this_machine if connected else on_this_machine)

@@ -1,0 +1,29 @@
+"""The watcher's CPU priority. On a busy node it should get a processor at once.
+
+Niceness counts only among the processes of one scheduling group. In a cpu cgroup, such as that of the agent's
+unit, that group is the cgroup. Otherwise it is the session's autogroup (see sched(7)), which has a niceness too.
+"""
+
+import os
+from contextlib import suppress
+from typing import Final
+
+NICENESS: Final = -10
+"""About ten times the usual weight, like the CPUWeight= of the agent's unit."""
+
+
+def raise_priority() -> None:
+    """Take what the user's rights allow. The autogroup ends with its session, so nothing is left to undo."""
+    lower_niceness()
+    if os.getsid(0) == os.getpid():  # another session has other people's processes
+        with suppress(OSError), open("/proc/self/autogroup", "w", encoding="ascii") as autogroup:
+            autogroup.write(str(NICENESS))
+
+
+def lower_niceness() -> bool:
+    """Lower the niceness of the calling thread. Returns whether that is allowed."""
+    try:
+        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+    except OSError:
+        return False
+    return True
