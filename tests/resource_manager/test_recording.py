@@ -201,3 +201,40 @@ def test_a_record_in_the_very_moment_the_lease_ends_lets_the_next_attempt_in(ben
     assert bench.record(cpu_limit=4000).reason is Reason.EXPIRED
     assert bench.validate(cpu=4000, attempt=2).allowed
     assert bench.record(cpu_limit=4000, attempt=2).success
+
+
+RAISED = Limits(cpu_limit=3000, memory_limit=3000)
+
+
+def validate_beside_an_instant_raise(bench, action_id, target, *, reported_first=False):
+    """While the container is busy or an action is open, the raise gets no generation."""
+    bench.scaled("a-0", cpu_limit=2000, memory_limit=1024)
+    raised = container("cam", 3000, 3000, instant=RAISED, instant_waits=True, busy=reported_first)
+    decided_on = bench.state().generation
+    if reported_first:
+        bench.snapshot(raised)
+    cpu, memory = target.get("cpu_limit"), target.get("memory_limit")
+    assert bench.validate(action_id, cpu=cpu, memory=memory, base_generation=decided_on).allowed
+    bench.snapshot(raised)
+
+
+@pytest.mark.parametrize("reported_first", [False, True])
+@pytest.mark.parametrize("target", [{"cpu_limit": 1500}, {"cpu_limit": 2500}, {"memory_limit": 2048}], ids=str)
+def test_an_automatic_action_does_not_lower_an_instant_raise_that_it_did_not_know(bench, target, reported_first):
+    validate_beside_an_instant_raise(bench, "act-1", target, reported_first=reported_first)
+
+    reply = bench.record("act-1", **target)
+
+    assert (reply.success, reply.reason) == (False, Reason.SUPERSEDED)
+    assert bench.state().desired == RAISED
+    assert bench.capacity().reservations == ()
+    assert bench.recorded("act-2", **target).replaces == RAISED  # this decision knows it
+
+
+@pytest.mark.parametrize(("action_id", "cpu"), [("by-hand", 1500), ("act-1", 3000), ("act-1", 3500)])
+def test_an_instant_raise_stops_neither_a_manual_action_nor_a_higher_target(bench, action_id, cpu):
+    validate_beside_an_instant_raise(bench, action_id, {"cpu_limit": cpu})
+
+    reply = bench.record(action_id, cpu_limit=cpu)
+
+    assert (reply.desired, reply.replaces) == (Limits(cpu_limit=cpu, memory_limit=3000), RAISED)

@@ -24,7 +24,7 @@ from schemas.enums import DesiredOperation, Reason, SyncState
 from schemas.limits import KINDS, ROOMS, Amount, Limits, is_lowest_weight
 from schemas.node import why_unsupported
 from schemas.resources import DesiredReply, DesiredRequest
-from schemas.scaling import LOAN
+from schemas.scaling import AUTOMATIC, LOAN
 
 _RESERVATION_ENDED: Final = Refusal(Reason.EXPIRED, "the reservation has ended; validate again")
 _EARLY_RECORD_REFUSED: Final = Refusal(Reason.EXPIRED, "this RECORD did not wait for a grant, and does not hold")
@@ -82,7 +82,7 @@ def _record_target(work: UnitOfWork, request: DesiredRequest) -> Result:
     if record is None or not record.can_take(row.target):
         text = f"{row.workload} stopped in the meantime"
         return close_action(work, row, failed(Reason.NOT_RUNNING, text))
-    end = _why_not_recorded(work, request, row, record)
+    end = _why_not_recorded(work, request, row, record) or _why_outdated(work, request, record)
     if end is not None:
         return close_action(work, row, end)
     recorded = _record_granted(work, request, row, record)
@@ -116,6 +116,19 @@ def _why_not_recorded(
     unsupported = work.node(row.node).unsupported
     text = why_unsupported(row.node, unsupported, request.target) or why_bound_unreadable(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
+
+
+def _why_outdated(work: UnitOfWork, request: DesiredRequest, record: WorkloadRecord) -> Refusal | None:
+    """Refuse an automatic action that would lower an instant change which is not desired yet.
+
+    PolicyManager decides on the desired limits, so it cannot have known that change. Its `base_generation` is
+    still the present one, because a change gets no generation while an action or a reconcile is under way.
+    """
+    is_automatic = request.action_id.startswith(AUTOMATIC) and not request.manual
+    if not (is_automatic and (why := instant.why_undoes_change(record, request.target))):
+        return None
+    instant.record_changes(work, record)  # the next decision knows it
+    return Refusal(Reason.SUPERSEDED, f"{why}; decide again")
 
 
 def _own_cpu(record: WorkloadRecord, request: DesiredRequest) -> int | None:

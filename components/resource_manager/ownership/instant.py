@@ -1,5 +1,6 @@
 """The limits that an agent has changed within its permit. They become desired, and never become a baseline."""
 
+import math
 from typing import Final
 
 from components.resource_manager.records import ActionRow, Key, SyncEvent, WorkloadRecord, equal_part, replace
@@ -51,10 +52,22 @@ def why_overtaken(row: ActionRow, record: WorkloadRecord) -> str | None:
     for name, value in (record.unrecorded or Limits()).numbers.items():
         target, kind = row.target.number(name), ROOMS[name]
         if target and not kind.same(target, value) and not (row.rollback.number(name) or 0) <= target < value:
-            return (
-                f"the agent has meanwhile changed {name} of {record.name} to {kind.show(value)} within its permit"
-            )
+            return _describe_change(record, name, value)
     return None
+
+
+def why_undoes_change(record: WorkloadRecord, target: Limits) -> str | None:
+    """Which instant change that is not desired yet a target would lower; None: it lowers none."""
+    changes = _desirable(record) if record.running else Limits()
+    for name in mismatches(changes, record.desired_limits):
+        if (target.number(name) or math.inf) < (value := changes.numbers[name]):
+            return _describe_change(record, name, value)
+    return None
+
+
+def _describe_change(record: WorkloadRecord, name: str, value: int) -> str:
+    shown = ROOMS[name].show(value)
+    return f"the agent has meanwhile changed {name} of {record.name} to {shown} within its permit"
 
 
 def as_owner_left(
