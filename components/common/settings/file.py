@@ -29,6 +29,12 @@ _TOKEN: Final = re.compile(
 _UNQUOTED: Final = re.compile(r"=\s*([0-9.]+ ?[A-Za-z%]+|\.[0-9]+)")
 _WITH_PASSWORD: Final = re.compile(r"(://).*@")
 """Finds a password in a URL. Such a URL is refused, and the error text must not repeat the password."""
+_DEPLOYMENT_SUFFIXES: Final = frozenset({".yaml", ".yml", ".json", ".container", ".pod", ".kube", ".service"})
+"""Files that create containers end in these. People name them by mistake, because they hold piriscale's labels."""
+_NOT_A_CONFIGURATION: Final = (
+    "This must be piriscale's own configuration, such as piriscale.toml, and not a compose, Kubernetes or quadlet "
+    "file. To check the labels in such a file, create its containers, and then run `piriscale check` without it"
+)
 
 
 class _Brief(reprlib.Repr):
@@ -69,6 +75,8 @@ def read_toml(path: Path) -> dict[str, Any]:
     except RecursionError:
         raise ValueError("nested too deeply; look for a [ or { that is not closed") from None
     except ValueError as error:
+        if path.suffix.lower() in _DEPLOYMENT_SUFFIXES:
+            raise ValueError(f"no TOML: {error}. {_NOT_A_CONFIGURATION}") from error
         place = re.search(r"at line (\d+)", str(error))
         line = int(place[1]) if place else text.count("\n") + 1
         written = text.split("\n")[line - 1][:1000]

@@ -57,6 +57,40 @@ def test_an_entry_is_unreachable_only_if_no_name_can_select_it(tmp_path, section
     assert [int(re.match(rf"\[\[{section}]] no\. (\d+)", note)[1]) for note in notes] == unreachable
 
 
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("compose.yaml", "services:\n  web:\n    labels: {piriscale.class: service}\n"),
+        ("POD.YML", "apiVersion: v1\nkind: Pod\n"),
+        ("web.container", "[Container]\nMemory=64m\nLabel=piriscale.class=service\n"),
+    ],
+)
+def test_a_file_that_creates_containers_is_refused_with_the_way_to_check_its_labels(tmp_path, name, text):
+    (tmp_path / name).write_text(text, encoding="utf-8")
+
+    result = Configuration(tmp_path / name, 1).cli("check", str(tmp_path / name))
+
+    said = " ".join(result.stderr.split())
+    assert result.exit_code == 2
+    assert "piriscale's own configuration" in said
+    assert "create its containers, and then run `piriscale check` without it" in said
+    assert "write it in quotes" not in said
+
+
+@pytest.mark.parametrize("name", ["web", "."])
+def test_a_container_or_a_folder_as_the_argument_is_refused_with_what_it_is_for(tmp_path, name):
+    result = written(tmp_path, SIMULATED).cli("check", str(tmp_path / name))
+
+    assert result.exit_code == 2
+    assert "is not a file. Name piriscale's configuration, or nothing" in " ".join(result.stderr.split())
+
+
+def test_a_configuration_is_read_whatever_its_file_is_called(tmp_path):
+    (tmp_path / "piriscale.yaml").write_text(SIMULATED, encoding="utf-8")
+
+    assert Configuration(tmp_path / "piriscale.yaml", 1).cli("check").exit_code == 0
+
+
 def test_check_names_both_entries_and_the_first_match_still_counts(tmp_path):
     settings = written(tmp_path, SIMULATED + SHADOWED)
 

@@ -80,7 +80,9 @@ class Applied:
 
 def check(
     context: typer.Context,
-    file: Annotated[Path | None, typer.Argument(help="The configuration. By default, that of -c.")] = None,
+    file: Annotated[
+        Path | None, typer.Argument(help="piriscale's configuration (TOML). By default, that of -c.")
+    ] = None,
     config: Annotated[
         Path | None, typer.Option("--config", "-c", metavar="FILE", help="Configuration (TOML).")
     ] = None,
@@ -90,11 +92,15 @@ def check(
 ) -> int:
     """Check a configuration, and show what applies to each container.
 
-    It needs no broker, and changes nothing. Exit code: 0 valid; 1 valid, but with a warning, such as an entry that
-    can never match; 2 not valid.
+    It needs no broker, and changes nothing. Labels are read from this machine's containers, so create those first.
+    Exit code: 0 valid; 1 valid, but with a warning, such as an entry that can never match; 2 not valid.
     """
     if file and config and file != config:
         raise UsageError(f"name one configuration, not both {file} and {config}")
+    if file and (file.is_dir() or not file.exists()):
+        raise UsageError(
+            f"{file} is not a file. Name piriscale's configuration, or nothing to check only the containers' labels"
+        )
     written = load(context, file or config)
     try:
         settings = with_models(written)
