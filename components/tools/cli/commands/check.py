@@ -99,7 +99,7 @@ def check(
         raise UsageError(f"name one configuration, not both {file} and {config}")
     if file and (file.is_dir() or not file.exists()):
         raise UsageError(
-            f"{file} is not a file. Name piriscale's configuration, or nothing to check only the containers' labels"
+            f"{file} is not a file. Name piriscale's configuration, or nothing to check only the labels"
         )
     written = load(context, file or config)
     try:
