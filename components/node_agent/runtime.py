@@ -59,8 +59,7 @@ NO_PROGRAM: Final = Program()
 class Container:
     """One container as the runtime reports it."""
 
-    name: str
-    """See `workload_name`."""
+    name: str  # see `workload_name`
     id: str
     """The full id; a re-created container has another one."""
     state: ContainerState
@@ -71,6 +70,7 @@ class Container:
     """The container's first process in the host's PID namespace; 0: none."""
     restarts: bool = False
     """Whether a restart policy may start the container again when this run ends."""
+    has_restart_policy: bool = False  # unlike `restarts`, also in the policy's last try
     infra: bool = False
     """Whether the container only holds the namespaces of a pod."""
     pod: str = ""

@@ -28,11 +28,10 @@ class Endings:
         """A snapshot's observation, with the containers that ended by themselves and are gone."""
         self._last |= {one.id: (one, seen.at) for one in seen.ended}
         ids, names = {one.id for one in seen.containers}, {one.name for one in seen.containers}
-        # A container that restarts can be missing for a long time, because the runtime may not answer.
+        # While the runtime does not answer, a missing container may be in its next run.
+        kept_s = SHOWN_S if seen.complete else CRASH_SHOWN_S
         self._last = {
-            key: (one, at)
-            for key, (one, at) in self._last.items()
-            if key in ids or seen.at < at + (CRASH_SHOWN_S if one.restarts else SHOWN_S)
+            key: (one, at) for key, (one, at) in self._last.items() if key in ids or seen.at < at + kept_s
         }
         removed = {
             one.name: ContainerSample(one)
@@ -48,13 +47,7 @@ class Endings:
         """The sample with the cause of its container's ending, if that is known."""
         listed = sample.container
         ended, since = self._last.get(listed.id, (None, 0.0))
-        # The list has no restart policy for a run that could not be inspected, or that is the policy's last try.
-        if (
-            ended is not None
-            and listed.alive
-            and (ended.restarts or listed.restarts)
-            and at < since + CRASH_SHOWN_S
-        ):
+        if ended is not None and listed.alive and listed.has_restart_policy and at < since + CRASH_SHOWN_S:
             code = None if ended.exit_code in ORDINARY_EXITS else ended.exit_code
             return replace(sample, container=replace(listed, exit_code=code))
         if ended is None or listed.alive or listed.exit_code not in (None, ended.exit_code):

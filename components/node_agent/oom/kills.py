@@ -248,7 +248,8 @@ class OomDeaths:
             if run is None:
                 if len(runs) == RUNS_KEPT:
                     runs[0].dismiss_witness()
-                started_at = min(container.started_at / 1000, now)
+                # A start that is known to the second only must not seem to precede the last run's death.
+                started_at = min(container.started_at / 1000 + (1 if container.starts_with is None else 0), now)
                 runs.append(
                     run := _Run(container, reading.limits, started_at, self._known_kills(container, kills))
                 )

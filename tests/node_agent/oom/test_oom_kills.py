@@ -240,6 +240,14 @@ def test_a_failed_script_is_not_blamed_for_a_kill_elsewhere(machine, why):
     assert "a" not in [name for name, *_ in machine.told()]
 
 
+def test_a_death_is_not_that_of_the_next_run_whose_start_is_known_to_the_second_only(machine):
+    machine.read("a", 0, started_at=90_000)
+    machine.now, machine.kills = 100.4, 8
+    machine.read("a", 0, limit=128, pid=11, starts_with=None)
+    assert machine.dies("a", ago=0.2) is True
+    assert machine.told() == [("a", 1, 64)]
+
+
 def test_nothing_is_claimed_of_a_death_that_nobody_watched():
     assert Machine(kills=None).dies("a") is None
     assert Machine().dies("a", ago=1) is None
@@ -342,9 +350,12 @@ def test_a_real_removed_job_that_aborts_tells_its_exit_code(live, box):
     assert not any(one.oom_killed for one in snapshot.containers if one.workload_id == job.name)
 
 
-def test_a_real_container_that_aborts_and_runs_again_still_tells_its_exit_code(live, box):
-    script = "[ -e /ran ] && exec /bin/busybox sleep 99; : >/ran; exit 134"
-    again = box("aborts-once", "sh", "-c", script, options=["--restart", "always"])
+ONLY_ONCE = "[ -e /ran ] && exec /bin/busybox sleep 99; : >/ran"
+
+
+@pytest.mark.parametrize("policy", ["always", "on-failure:1"])
+def test_a_real_container_that_aborts_and_runs_again_still_tells_its_exit_code(live, box, policy):
+    again = box("aborts-once", "sh", "-c", f"{ONLY_ONCE}; exit 134", options=["--restart", policy])
     live.wait_for_report(again.name, lambda report: report.exit_code == 134 and report.actual is not None)
 
 
@@ -355,9 +366,7 @@ def test_also_if_podman_does_not_answer_the_inspection_of_its_new_run(live, box,
         return body
 
     monkeypatch.setattr(PodmanRest, "inspect", only_before_the_restart)
-    script = (
-        "[ -e /go ] && exec /bin/busybox sleep 99; until [ -e /go ]; do /bin/busybox sleep 0.1; done; exit 134"
-    )
+    script = f"{ONLY_ONCE}; until [ -e /go ]; do /bin/busybox sleep 0.1; done; exit 134"
     again = box("aborts-later", "sh", "-c", script, options=["--restart", "always"])
     live.wait_for_report(again.name, lambda report: report.actual is not None)
     Path(f"/proc/{again.pid}/root/go").touch()

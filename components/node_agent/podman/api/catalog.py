@@ -101,6 +101,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         started_at=started_at,
         pid=int(state.get("Pid") or 0),
         restarts=_restarts(body, failed=True),
+        has_restart_policy=_restart_policy(body).get("Name") in ("always", "unless-stopped", "on-failure"),
         infra=bool(body.get("IsInfra")),
         pod=str(body.get("Pod") or ""),
         created_with=stored,
@@ -163,9 +164,13 @@ def _options(command: Sequence[str]) -> dict[str, str]:
     return found
 
 
+def _restart_policy(body: Mapping[str, Any]) -> Mapping[str, Any]:
+    return (body.get("HostConfig") or {}).get("RestartPolicy") or {}
+
+
 def _restarts(body: Mapping[str, Any], *, failed: bool) -> bool:
     """Whether the restart policy starts a container again after an end, with or without a failure."""
-    policy = (body.get("HostConfig") or {}).get("RestartPolicy") or {}
+    policy = _restart_policy(body)
     if policy.get("Name") != "on-failure":
         return policy.get("Name") in ("always", "unless-stopped")
     most = int(policy.get("MaximumRetryCount") or 0)
@@ -247,12 +252,14 @@ class Catalog:
             return self.all()
         if not fresh and self._containers and time.monotonic() < self._retry_at:
             raise RuntimeUnavailableError(self._failure)
-        changes = self._changes
+        with self._lock:
+            changes, inspected_before = self._changes, set(self._starts)
         rows = self._rows(self._patience if fresh else 1)
         containers = self._with_exact_starts([container for container in map(from_list, rows) if container.name])
         with self._lock:
             self._containers = {container.id: container for container in containers}
-            self._starts = {key: run for key, run in self._starts.items() if key in self._containers}
+            removed = inspected_before - self._containers.keys()  # others may be newer than the list
+            self._starts = {key: run for key, run in self._starts.items() if key not in removed}
             self._setups = {key: one for key, one in self._setups.items() if key in self._starts}
             self._complete = changes == self._changes
         return containers
@@ -299,6 +306,7 @@ class Catalog:
             further_labels=earlier.further_labels,
             deployment=earlier.deployment,
             program=earlier.program,
+            has_restart_policy=earlier.has_restart_policy,
         )
 
     def _of_model(self, container: Container) -> OwnPolicy | None:
@@ -306,6 +314,7 @@ class Catalog:
 
     def inspect(self, workload: str) -> Container:
         """Ask Podman for one container. It replaces any other container with the same name."""
+        changes = self._changes
         body = self._rest.inspect(workload)
         container = from_inspect(body)
         kind, _, owner = _network_mode(body).partition(":")
@@ -322,6 +331,7 @@ class Catalog:
             self._containers = others | {container.id: container}
             self._starts[container.id] = container
             self._setups[container.id] = _setup_from(body)
+            self._complete &= changes == self._changes  # a slow answer may have replaced a newer one
         return container
 
     def device_setup(self, container: Container) -> DeviceSetup:

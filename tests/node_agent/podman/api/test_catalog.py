@@ -6,6 +6,7 @@ import pytest
 
 from components.node_agent.observing.observe import Observer
 from components.node_agent.podman.adapter import PodmanRuntime
+from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.runtime import Enforced, RuntimeUnavailableError
 from schemas.limits import Limits
 
@@ -45,3 +46,33 @@ def test_a_cached_list_is_not_reported_as_complete_while_podman_is_down(monkeypa
     service.down = False
     assert observer.all(fresh=True).complete
     assert observer.all(fresh=False).complete
+
+
+def test_a_slow_inspection_does_not_hide_the_run_that_began_meanwhile():
+    catalog = Catalog(service := Service())
+    catalog.watched(begins=True)
+
+    def between_two_runs(name):
+        del service.inspect
+        catalog.changed(name)
+        catalog.listed(fresh=True)
+        return {"Name": name, "Id": name, "State": {"Status": "stopped"}}
+
+    service.inspect = between_two_runs
+    assert not catalog.inspect("nav").alive
+    assert [one.alive for one in catalog.listed(fresh=False)] == [True, True]
+
+
+def test_a_slow_list_does_not_erase_what_is_known_of_a_container_that_was_created_meanwhile():
+    catalog, new = Catalog(service := Service()), []
+
+    def before_the_creation(_patience):
+        del service.containers
+        new.append(catalog.inspect("new"))
+        return []
+
+    service.containers = before_the_creation
+    catalog.listed(fresh=True)
+    assert catalog.inspected(*new)
+    catalog.listed(fresh=True)
+    assert not catalog.inspected(*new), "a later list shows that it was removed"
