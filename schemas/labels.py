@@ -74,7 +74,8 @@ class OwnPolicy(Frozen):
     @property
     def held(self) -> frozenset[str]:
         """The limits, such as `memory_limit`, that nobody may change because a bound of theirs is unreadable."""
-        labels = self.unreadable or {}
+        if not (labels := self.unreadable):
+            return frozenset()
         return frozenset(
             name
             for name, setting in SETTINGS.items()

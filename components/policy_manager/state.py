@@ -190,8 +190,9 @@ class State:
         workload.latency_ms = thresholds.latency_ms if thresholds else None
 
     def _latency_ms(self, node: str, name: str) -> float | None:
-        workload = self.known(node, name)
-        thresholds = thresholds_for(self.settings, name, workload.labels if workload else None)
+        if workload := self.known(node, name):
+            return workload.latency_ms
+        thresholds = thresholds_for(self.settings, name, None)
         return thresholds.latency_ms if thresholds else None
 
     def _set_mode(self, mode: str | None) -> None:

@@ -56,6 +56,11 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use, limits)
 
 
+def counts_usage(record: WorkloadRecord) -> bool:
+    """Whether the share of a workload without an action depends on its usage."""
+    return bool(record.unlimited) or not all(map(record.in_force.number, ROOMS))
+
+
 def _taken(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> Numbers:
     granted = [row.target.cpu_limit or 0 for row in active if not row.action_id.startswith(LOAN)]
     possible = zip(ROOMS.values(), zip(*_possible_amounts(record, active, unset), strict=True), strict=True)

@@ -3,6 +3,7 @@
 Records are frozen; a change is a new record.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING, Final
@@ -99,6 +100,11 @@ def transition(state: SyncState, event: SyncEvent) -> SyncState:
     if after is None:
         raise IllegalTransitionError(f"{event.name} cannot happen in {state}")
     return after
+
+
+def is_same_but_for(fields: Iterable[str], one: object, other: object) -> bool:
+    """Whether two records or reports differ at most in these fields."""
+    return vars(one) | {name: getattr(other, name) for name in fields} == vars(other)
 
 
 def equal_part(limits: Limits | None, other: Limits | None) -> Limits | None:

@@ -1,7 +1,6 @@
 """Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
 
 from collections.abc import Iterator, Sequence
-from operator import is_
 from typing import Final
 
 from components.policy_manager.allocation import displacement
@@ -13,8 +12,9 @@ from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import instant
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
+from schemas._capacity import usable
 from schemas.instant import PERMITTED_MAX, InstantBounds, NodePause, PermitRequest, PermitStatus, StartTerms
-from schemas.limits import ROOMS, Limits
+from schemas.limits import ROOMS, Amount, Limits
 
 REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
@@ -33,10 +33,11 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     sharing = _sharing_cpus(node)
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
     early = displacement.return_times(node.workloads.values(), plans, at)
+    planned, room = {plan.workload for plan in plans}, usable(node.capacity) if node.capacity else None
     found = (
         (one, displacement.returning_after(bounds, early.get(one)))
         for one in watched
-        if (bounds := _bounds(state, node, one, at, shares_cpus=one in sharing))
+        if (bounds := _bounds(state, one, room, at, shares_cpus=one in sharing, is_planned=one in planned))
     )
     ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
@@ -128,34 +129,36 @@ def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
         yield request
 
 
-def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_cpus: bool) -> InstantBounds | None:
-    """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input."""
+def _bounds(
+    state: State, workload: Workload, room: Amount | None, at: float, *, shares_cpus: bool, is_planned: bool
+) -> InstantBounds | None:
+    """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input.
+
+    Those of a workload that has a plan also depend on time, so each of the agent's reports renews them.
+    """
     reported, report, labels = workload.reported, workload.report, workload.labels
     if reported is None or report is None or not report.running or (labels is not None and labels.untouchable):
         return None
-    total = node.capacity.total.cpu if node.capacity else None
-    inputs = (
-        reported,
-        report.runtime_id,
-        workload.record,
+    node, second, known = state.nodes[workload.node], comes_second(workload), workload.permitted
+    present = (reported, report.runtime_id, workload.record, node.reports if is_planned else None, room)
+    terms = (
         workload.policy,
+        workload.priority,
         workload.serves,
+        workload.raised_on_throttling,
+        workload.watches_memory,
+        node.policy_at_risk,
         state.pauses,
         shares_cpus,
-        second := comes_second(workload),
+        second,
     )
-    known = workload.permitted
     rereads = (
         workload.usage is not None and workload.usage.working_set and MEMORY_LIMIT in workload.record.accounts
     )
-    if known is not None and not rereads and total == known.node_cpu and all(map(is_, inputs, known.inputs)):
+    if known is not None and not rereads and (present, terms) == (known.state, known.terms):
         return known.bounds
     facts = state.facts(workload, at)
-    if (
-        known is not None
-        and reported.off_baseline - facts.record.accounts.keys()
-        and known.inputs[3:] == inputs[3:]
-    ):
+    if known is not None and reported.off_baseline - facts.record.accounts.keys() and known.terms == terms:
         return known.bounds  # a change is under way, so its new limit would be taken for the baseline
     bounds = instant.bounds(
         facts,
@@ -165,5 +168,5 @@ def _bounds(state: State, node: Node, workload: Workload, at: float, *, shares_c
         shares_cpus=shares_cpus,
         second=second,
     )
-    workload.permitted = Permitted(inputs, total, bounds)
+    workload.permitted = Permitted(present, terms, bounds)
     return bounds

@@ -33,8 +33,10 @@ _DEFAULT: Final = PolicySettings()
 class Permitted(NamedTuple):
     """A workload's bounds for instant raises, and what they were computed from."""
 
-    inputs: tuple[object, ...]
-    node_cpu: int | None
+    state: tuple[object, ...]
+    """What changes with its limits."""
+    terms: tuple[object, ...]
+    """What its policy, its neighbours and its node allow."""
     bounds: InstantBounds | None
 
 

@@ -121,8 +121,8 @@ class MemoryFloor:
         if container != sample.runtime_id or self._run[1] < age_ms / 2:
             self.freed = self.rising = None
             points.clear()
-        elif points and (freed := next((one for one in self.last_rises if _undoes(used, one, points[-1])), None)):
-            self.freed = None if self.kill and self.kill.at >= freed.start.at else freed
+        elif points and (undone := [one for one in self.last_rises if _undoes(used, one, points[-1])]):
+            self.freed = None if self.kill and self.kill.at >= undone[0].start.at else undone[0]
         while points and points[-1].mib >= used:
             points.pop()
         points.append(Point(now, used))
@@ -130,9 +130,10 @@ class MemoryFloor:
             inner = range(1, POINTS_MAX)
             gaps = {at: (points[at + 1].at - points[at - 1].at) / (now - points[at].at + 1) for at in inner}
             del points[min(gaps, key=gaps.__getitem__)]
-        self.rises = tuple(self._rises(now))
+        self.rises = tuple(self._rises(now)) if used - points[0].mib >= LEAST_MIB else ()
         self.last_rises = self.rises or self.last_rises
-        self.rising = self._still_rising(used, now)
+        if self.rises or self.rising:
+            self.rising = self._still_rising(used, now)
 
     def _still_rising(self, used: int, now: float) -> Rise | None:
         """Growth in steps is not steady at every sample, so a rise outlasts a short pause."""

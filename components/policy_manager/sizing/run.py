@@ -89,10 +89,15 @@ class Run:
     def learn(self, record: Profile, use: ContainerUse, at: float) -> bool:
         """Add all of a sample except its CPU usage to the profile. Returns whether the advice may have changed."""
         self._age_ms = use.age_ms or self._age_ms
-        steps = (self._learn_start, self._learn_peaks, self._learn_shortage, self._learn_growth, self._learn_shm)
-        return sum(step(record, use, at) for step in steps) > 0
+        return (  # each step must run
+            self._learn_start(record, use)
+            | self._learn_peaks(record, use, at)
+            | self._learn_shortage(record, use, at)
+            | self._learn_growth(record, use, at)
+            | self._learn_shm(record, use, at)
+        )
 
-    def _learn_start(self, record: Profile, use: ContainerUse, _at: float) -> bool:
+    def _learn_start(self, record: Profile, use: ContainerUse) -> bool:
         start, counted, before = self._start, self._start.seen, self._start.millicores
         if not start.add(use):
             return False

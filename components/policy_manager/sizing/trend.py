@@ -31,7 +31,7 @@ class Trend:
     def growth_mib(self) -> int:
         """By how much it grew, if it did in every part of the run and does not level off; else 0."""
         lows = self._lows[1:-1]  # the first slice contains the start, and the last is incomplete
-        if len(lows) <= PARTS:
+        if len(lows) <= PARTS or lows[-1] - min(lows) < GROWTH_MIN_MIB:
             return 0
         marks = [min(lows[part * (len(lows) - 1) // PARTS :]) for part in range(PARTS + 1)]
         growth = marks[-1] - marks[0]

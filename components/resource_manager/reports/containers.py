@@ -16,13 +16,15 @@ from components.resource_manager.records import (
     Stamp,
     SyncEvent,
     WorkloadRecord,
+    is_same_but_for,
     replace,
 )
 from components.resource_manager.reports import absent_containers, presence
 from components.resource_manager.reports.retained import take_over
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from components.resource_manager.store.volatile import Live, Query
+from components.resource_manager.store.volatile import Live, Query, Settled
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState, Verdict
+from schemas.limits import Amount
 from schemas.message import is_name
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import credible
@@ -166,8 +168,43 @@ def _apply_container_report(
         return
     work.live.missing.pop(key, None)
     instant.note_report(work, key, container)
-    known = min(known, record.generation)
-    record = _follow_owner(work, record, container)
+    total = work.node(node).total
+    if _is_at_rest(work, record) and _repeats(work.live.settled.get(key), container, record, total):
+        record = work.ledger.measure(record, stamp, container.usage)
+    else:
+        record, cause = _follow_report(work, record, container, stamp, cause, min(known, record.generation))
+    _judge_container(work, record, container, cause)
+    is_taken_whole = container.actual is not None and container.fence == record.fence
+    if is_taken_whole and _is_at_rest(work, record):
+        work.live.settled[key] = Settled(container, record, total)
+
+
+def _is_at_rest(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    """Whether a record is unchanged so far, and a report's effect on it depends on nothing else in the ledger."""
+    key, ledger = record.key, work.ledger
+    is_busy = record.withheld or key in ledger.changed or key in ledger.active or ledger.replaces_lost
+    return record.running and not is_busy
+
+
+def _repeats(
+    last: Settled | None, container: ContainerReport, record: WorkloadRecord, total: Amount | None
+) -> bool:
+    """Whether only the usage is new since a report that changed nothing. That is so for most of a snapshot."""
+    if last is None or last.record is not record or last.total is not total:
+        return False
+    return is_same_but_for(("usage", "peak"), container, last.report)
+
+
+def _follow_report(
+    work: UnitOfWork,
+    record: WorkloadRecord,
+    container: ContainerReport,
+    stamp: Stamp,
+    cause: ReconcileCause,
+    known: int,
+) -> tuple[WorkloadRecord, ReconcileCause]:
+    """Bring a record up to date with its container's report. Also returns the cause for a reconcile."""
+    key, record = record.key, _follow_owner(work, record, container)
     was_running, was_dormant = record.running, record.dormant
     if _is_new_oom_kill(record, container):
         record = _hold_killed(work, record, container)
@@ -186,7 +223,7 @@ def _apply_container_report(
     if container.running and not was_running:
         work.live.retry_at.pop(key, None)
         cause = cause if cause is ReconcileCause.STARTUP else ReconcileCause.CONTAINER_START
-    _judge_container(work, record, container, cause)
+    return record, cause
 
 
 def _follow_owner(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:

@@ -4,6 +4,7 @@ Nothing here is stored, because PolicyManager repeats its request. While PolicyM
 renewed, but its terms still follow the node.
 """
 
+from collections.abc import Mapping
 from itertools import islice
 from typing import Final
 
@@ -51,7 +52,9 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     for_unlimited = capacity.grantable.less(kept_for_host(capacity)).less(ceiling)
     # A ledger that replaces a lost one may not know every reservation yet.
     asked = () if work.ledger.replaces_lost else requested.request.workloads
-    allowed = [_allowed(work, one, running.get(one.workload_id), capacity) for one in asked]
+    unsupported = work.node(node).unsupported
+    of_node = {name: max(1, most) for name, most in rooms(usable(capacity)).items() if name not in unsupported}
+    allowed = [_allowed(work, one, running.get(one.workload_id), of_node) for one in asked]
     refused = {
         one.workload_id
         for one, granted in zip(asked, allowed, strict=True)
@@ -115,7 +118,7 @@ def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> d
         row, limit = work.ledger.open_row(record.key), record.in_force.memory_limit
         if row and limit and (row.target.memory_limit or 0) > limit:
             owed[record.name] = owed.get(record.name, Limits()).merged(row.target.only(["memory_limit"]))
-        if not (regained := _regained(work, record)).empty:
+        if record.reconcile is not None and not (regained := _regained(work, record)).empty:
             owed[record.name] = regained.merged(owed.get(record.name, Limits()))
     return owed
 
@@ -125,7 +128,7 @@ def _regained(work: UnitOfWork, record: WorkloadRecord) -> Limits:
 
     Memory that may be reclaimed needs no reservation, because the watcher gives it at the moment of need.
     """
-    if record.reconcile is None or record.confirmed_start == record.start:
+    if record.confirmed_start == record.start:
         return Limits()
     names = ["cpu_limit"] if work.policy(record).reclaim else ROOMS
     desired, present = record.desired_limits.only(names), record.in_force.numbers
@@ -139,31 +142,37 @@ def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]
 
 
 def _allowed(
-    work: UnitOfWork, asked: InstantBounds, record: WorkloadRecord | None, capacity: NodeCapacity
+    work: UnitOfWork, asked: InstantBounds, record: WorkloadRecord | None, of_node: Mapping[str, int]
 ) -> InstantBounds | None:
-    """The part of a request that an ordinary action could get too; None: nothing."""
+    """The part of a request that an ordinary action could get too; None: nothing.
+
+    `of_node` has the highest value of each limit that the node can change. Most requests are granted as they are.
+    """
     if record is None or record.runtime_id != asked.runtime_id:
         return None
     if record.withheld and record.reason is not Reason.INSUFFICIENT_CPU:  # waiting for CPU must not cause a kill
         return None
     if record.reason is Reason.CONTESTED or (record.policy is not None and record.policy.untouchable):
         return None
-    barred = {
-        *work.node(record.node).unsupported,
-        *record.unlimited,
-        *(record.policy.held if record.policy else ()),
-    }
+    barred = {*record.unlimited, *(record.policy.held if record.policy else ())}
     if record.borrows_above is not None or record.withheld:
         barred.add("cpu_limit")
-    of_node = Limits.model_validate({name: max(1, most) for name, most in rooms(usable(capacity)).items()})
-    most = asked.most.only(ROOMS.keys() - barred).at_most(work.policy(record).max).at_most(of_node)
+    wanted, maximum = asked.most.numbers, work.policy(record).max
+    most = {
+        name: min(wanted[name], maximum.number(name) or highest, highest)
+        for name, highest in of_node.items()
+        if name in wanted and name not in barred
+    }
+    changes: dict[str, object] = {} if most == asked.most.by_name else {"most": Limits.model_validate(most)}
     if (memory := asked.memory) and memory.floor:
         # PolicyManager may not know of a new baseline yet, or of an action that is about to set one.
         row = work.ledger.open_row(record.key)
-        floor = max(memory.floor, record.baseline("memory_limit"), (row and row.target.memory_limit) or 0)
-        memory = memory.model_copy(update={"floor": floor})
-    if asked.least_cpu and (cpu := (record.baselines or {}).get("cpu_limit")) and cpu.manual:
-        asked = asked.model_copy(update={"least_cpu": max(asked.least_cpu, cpu.value)})
-    if asked.cpu and "cpu_limit" in barred:
-        asked = asked.model_copy(update={"cpu": None, "least_cpu": None})
-    return None if most.empty and not asked.cpu else asked.model_copy(update={"most": most, "memory": memory})
+        if (floor := max(record.baseline("memory_limit"), (row and row.target.memory_limit) or 0)) > memory.floor:
+            changes["memory"] = memory.model_copy(update={"floor": floor})
+    cpu = (record.baselines or {}).get("cpu_limit")
+    if asked.least_cpu and cpu and cpu.manual and cpu.value > asked.least_cpu:
+        changes["least_cpu"] = cpu.value
+    if asked.cpu and ("cpu_limit" in barred or "cpu_limit" not in of_node):
+        changes |= {"cpu": None, "least_cpu": None}
+    granted = asked.model_copy(update=changes) if changes else asked
+    return granted if most or granted.cpu else None

@@ -17,8 +17,17 @@ from pydantic import TypeAdapter
 from components.common.database._bodies import body_of, filling_a_block
 from components.common.database.storage import Database
 from components.common.messaging.repeater import request_id
-from components.resource_manager.capacity import Rank, Share, share, together, without_outranked_use
-from components.resource_manager.records import ActionRow, Key, NodeRecord, Stage, WorkloadRecord
+from components.resource_manager.capacity import Rank, Share, counts_usage, share, together, without_outranked_use
+from components.resource_manager.records import (
+    ActionRow,
+    Key,
+    NodeRecord,
+    Stage,
+    Stamp,
+    WorkloadRecord,
+    is_same_but_for,
+    replace,
+)
 from schemas.limits import Amount
 
 _MIGRATIONS: Final = (
@@ -147,6 +156,8 @@ class Ledger:
         self.generations: Table[Key, int] = Table()
         """The highest generation ever used for a name. It outlives the container; see `last_generation`."""
         self._active_rows: Table[str, ActionRow] = Table()
+        self.changed: dict[Key, None] = {}
+        """The workloads in which more than a measurement has changed since the commit, in the order of that."""
         self.tables = tables_of(self)
         """The tables that change all together or not at all. The owner adds others that are not stored."""
         meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}
@@ -178,6 +189,7 @@ class Ledger:
     def _clear_changes(self) -> None:
         for table in self.tables:
             table.before.clear()
+        self.changed.clear()
 
     def _rebuild_indexes(self) -> None:
         """Index workloads by node and actions by workload, and mark all allocations for recounting."""
@@ -206,7 +218,8 @@ class Ledger:
 
     def workloads_of(self, node: str) -> list[WorkloadRecord]:
         """All workloads of a node."""
-        return [self.workloads[node, name] for name in sorted(self.by_node.get(node, ()))]
+        records = self.workloads.data
+        return [records[node, name] for name in sorted(self.by_node.get(node, ()))]
 
     def row(self, action_id: str) -> ActionRow | None:
         """The row of an action. Closed rows are only on disk, because a day of them would take too much memory."""
@@ -220,7 +233,7 @@ class Ledger:
 
     def open_row(self, key: Key) -> ActionRow | None:
         """The one open row of a workload."""
-        return next((row for row in self.active_rows(key) if row.open), None)
+        return next((row for row in self.active_rows(key) if row.open), None) if key in self.active else None
 
     def taken(
         self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, rank_of: Callable[[str], Rank] = lambda _: Rank()
@@ -270,17 +283,33 @@ class Ledger:
 
     def save(self, record: WorkloadRecord) -> None:
         """Save a workload, and remember its generation."""
-        self.workloads[record.key] = record
+        key, known = record.key, self.workloads.get(record.key)
+        if known is not None and is_same_but_for(("usage", "stamp"), record, known):
+            self._save_measured(record)
+            return
+        self.workloads[key] = record
+        self.changed[key] = None
         self.by_node[record.node].setdefault(record.name, Share())
-        self._uncounted.add(record.key)
-        (self.borrowers.discard if record.cpu_baseline is None else self.borrowers.add)(record.key)
+        self._uncounted.add(key)
+        (self.borrowers.discard if record.cpu_baseline is None else self.borrowers.add)(key)
         if record.generation > self.last_generation(record.key):
             self.generations[record.key] = record.generation
+
+    def measure(self, record: WorkloadRecord, stamp: Stamp, usage: Amount) -> WorkloadRecord:
+        """Note a saved workload's newest usage. That is neither stored nor published."""
+        self._save_measured(measured := replace(record, stamp=stamp, usage=usage))
+        return measured
+
+    def _save_measured(self, record: WorkloadRecord) -> None:
+        self.workloads[key := record.key] = record
+        if key in self.active or counts_usage(record):
+            self._uncounted.add(key)
 
     def remove(self, key: Key) -> None:
         """Forget a workload; its generation stays remembered."""
         node, name = key
         del self.workloads[key], self.by_node[node][name]
+        self.changed[key] = None
         self._uncounted.discard(key)
         self.borrowers.discard(key)
         if not self.by_node[node]:
@@ -304,7 +333,7 @@ class Ledger:
 
     def commit(self, notices: Collection[Notice] = ()) -> None:
         """Store the changes and the notices about them, all or nothing. Raises StorageError."""
-        changed = [key for key in self.workloads.before if self._must_store(key)]
+        changed = [key for key in self.changed if self._must_store(key)]
         stored = (self._flags, self.nodes, self.generations, self._active_rows)
         if changed or notices or any(table.before for table in stored):
             with self.database.transaction() as connection:
@@ -319,6 +348,7 @@ class Ledger:
         """Restore the state of the last commit."""
         for table in self.tables:
             table.undo()
+        self.changed.clear()
         self._rebuild_indexes()
 
     def _must_store(self, key: Key) -> bool:
@@ -328,7 +358,7 @@ class Ledger:
             return record is not before
         same_actual = (record.actual, record.actual_known) == (before.actual, before.actual_known)
         follows = ("usage", "busy", "stamp") if same_actual else ("usage", "busy")
-        return vars(record) | {name: getattr(before, name) for name in follows} != vars(before)
+        return not is_same_but_for(follows, record, before)
 
     def _write(self, connection: sqlite3.Connection, changed: Collection[Key]) -> None:
         """Write the changes inside the caller's transaction. Only the workloads in `changed` are written."""

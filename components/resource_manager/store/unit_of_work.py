@@ -226,6 +226,7 @@ class UnitOfWork:
             live.reclaimable,
             live.preallocated,
             live.policies,
+            live.settled,
         ):
             about.pop(key, None)
         self.ledger.remove(key)
@@ -238,8 +239,9 @@ class UnitOfWork:
 
     def finish(self) -> list[Output]:
         """Publish every state and capacity that changed in this unit of work."""
-        for key, known in list(self.ledger.workloads.before.items()):
-            record, before = self.ledger.workloads.get(key), self._published.get(key) or known
+        for key in list(self.ledger.changed):
+            record = self.ledger.workloads.get(key)
+            before = self._published.get(key) or self.ledger.workloads.before[key]
             if record is None or record.dormant:
                 continue
             if before is None or before.dormant or before.published_fields != record.published_fields:

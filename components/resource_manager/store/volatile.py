@@ -15,6 +15,7 @@ from components.resource_manager.records import (
     NEVER,
     Key,
     Stamp,
+    WorkloadRecord,
 )
 from components.resource_manager.store.ledger import Table, Tally
 from schemas.allocation import WorkloadDemand
@@ -23,6 +24,7 @@ from schemas.instant import Permit, PermitRequest
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.message import Reply
+from schemas.node import ContainerReport
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
 
@@ -151,6 +153,15 @@ class FoundPolicy:
 
 
 @dataclass(frozen=True)
+class Settled:
+    """A container's report that changed nothing in this record, on a node of this size."""
+
+    report: ContainerReport
+    record: WorkloadRecord
+    total: Amount | None
+
+
+@dataclass(frozen=True)
 class RequestedPermit:
     """PolicyManager's newest request for a node, and when the permit that answers it expires."""
 
@@ -219,6 +230,7 @@ class Live:
     """When we last deleted a retained state."""
     echoes: Table[Key, Echo] = field(default_factory=Table)
     policies: Table[Key, FoundPolicy] = field(default_factory=Table)
+    settled: Table[Key, Settled] = field(default_factory=Table)
     claims: Table[Key, ResourceState] = field(default_factory=Table)
     """Newer states that arrived soon after the start. They are adopted if a fence confirms them."""
     unread_models: Table[str, frozenset[str]] = field(default_factory=Table)

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from pydantic_core import to_json
 
+from schemas import _overflow
 from schemas.codec import HEAD_BYTES, MESSAGE_BYTES_MAX, unpack
 
 JSON_BYTES_MAX: Final = 18_000
@@ -15,7 +16,10 @@ def render(payload: bytes) -> bytes:
     """The payload's map as JSON of at most 18 kB. For an unreadable payload: why, and its first bytes."""
     if len(payload) > MESSAGE_BYTES_MAX:
         return to_json(_unreadable(payload, f"a message has at most {MESSAGE_BYTES_MAX} bytes"))
-    return fit(body_of(payload), JSON_BYTES_MAX)
+    body = body_of(payload)
+    if len(payload) > JSON_BYTES_MAX and body.pop(_overflow.FIELD, None):  # compressed entries, which come last
+        body["cut"] = True
+    return fit(body, JSON_BYTES_MAX)
 
 
 def body_of(payload: bytes) -> dict[str, Any]:
@@ -35,24 +39,20 @@ def fit(body: dict[str, Any], most: int) -> bytes:
     kept = max((len(one) for one in body.values() if isinstance(one, list)), default=0)
     while len(text) > most and kept:
         kept = min(kept - 1, kept * most // len(text))  # members are of much the same size
-        text = _cut(body, kept, (list,))
+        short = {name: one[:kept] for name, one in body.items() if isinstance(one, list)}
+        text = to_json(body | short | {"cut": True})
     kept = most
     while len(text) > most:
         kept //= 2
-        text = _cut(body, kept, (list, dict))
+        text = to_json(_first(body, kept) | {"cut": True})
     return text
 
 
-def _cut(body: dict[str, Any], kept: int, kinds: tuple[type, ...]) -> bytes:
-    """JSON with `kept` members of each list, or of each list and map."""
-    return to_json({**_first(body, kept, kinds), "cut": True})
-
-
-def _first(value: Any, kept: int, kinds: tuple[type, ...]) -> Any:
-    most = kept if isinstance(value, kinds) else None
+def _first(value: Any, kept: int) -> Any:
+    """The value with only the first members of each list and map in it."""
     if isinstance(value, dict):
-        return {name: _first(one, kept, kinds) for name, one in islice(value.items(), most)}
-    return [_first(one, kept, kinds) for one in value[:most]] if isinstance(value, list) else value
+        return {name: _first(one, kept) for name, one in islice(value.items(), kept)}
+    return [_first(one, kept) for one in value[:kept]] if isinstance(value, list) else value
 
 
 def _unreadable(payload: bytes, why: str) -> dict[str, Any]:
