@@ -9,7 +9,7 @@ It imports only the standard library, as the watcher must. The module is private
 - A member without a limit of its own, such as an infra container, counts there with its usage and a margin.
 - If the members' baselines exceed the parent's limit, their owner has overcommitted it. A member that has not been
   raised then counts with its usage too.
-- The margin is a guess at a member's growth. A workload that has run out of memory leaves it only the least one.
+- The margin only guesses a member's growth. So it is minimal when a workload that has run out of memory asks.
 """
 
 import math

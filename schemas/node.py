@@ -16,7 +16,7 @@ CGROUP_PATH_MAX: Final = 1024
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 """Pullpiri's label with the name of the model that a container belongs to."""
 FULL_SHM_MAX: Final = 8
-"""The most workloads that a snapshot names for a full /dev/shm."""
+"""The maximum number of workloads with a full /dev/shm that a snapshot lists."""
 STATED_MAX: Final = 128
 Stated = Annotated[str, Field(max_length=STATED_MAX)]
 """A limit in its owner's words."""

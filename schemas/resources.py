@@ -13,7 +13,7 @@ from schemas.units import LARGEST_QUANTITY
 ATTEMPT_MAX: Final = 1_000_000
 CREDIBLE_MAX: Final = LARGEST_INTEGER // 4
 HOLDS_MAX: Final = 200
-"""The most holds that a message names."""
+"""The maximum number of holds that a message lists."""
 
 Attempt = Annotated[int, Field(strict=True, ge=1, le=ATTEMPT_MAX)]
 

@@ -1,4 +1,4 @@
-"""Which earlier scrape a scrape's counters are compared with. Pure.
+"""Chooses the earlier scrape with which the counters of a new scrape are compared. Pure.
 
 Usually that is the previous one. But each worker of a server such as gunicorn may keep its own counters, and any
 worker may answer. The difference between two workers counts old requests again.
@@ -19,7 +19,7 @@ from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped
 PROCESSES_MAX: Final = 32
 SOON_SCRAPES: Final = 10
 REMEMBERED_SCRAPES: Final = 120
-"""After so many scrapes without a sign of several processes, there is only one again."""
+"""After this many scrapes without a sign of several processes, the endpoint counts as one process again."""
 
 
 class Seen(NamedTuple):
@@ -51,7 +51,7 @@ class Processes:
         if last:
             self._look_for_several(now, last, own)
         if self.are_several:
-            # Without a start time, several may fit. The highest sum leaves no old slow request in the difference.
+            # Without a start time, several scrapes may fit. The highest counts no old slow request again.
             last = max(own, key=lambda one: sum(one.scraped.values.values()), default=None)
         replaced = last if any(one is last for one in own) else None
         self._seen = [*(one for one in self._seen if one is not replaced), new][-PROCESSES_MAX:]
@@ -71,7 +71,7 @@ class Processes:
 
 
 def _continues(after: Scraped, before: Scraped) -> bool:
-    """Whether no counter fell. A missing series of a distribution is at 0, because it returns from there."""
+    """Whether no counter decreased. A series that a histogram or summary lacks counts as 0."""
     from_zero = after.kind in DISTRIBUTIONS
     pairs = ((after.counts, before.counts), (after.values, before.values), (after.buckets, before.buckets))
     return not any(

@@ -102,7 +102,7 @@ def lines_about(body: bytes, names: Iterable[str]) -> bytes:
 
 
 def start_time(body: bytes) -> bytes | None:
-    """When the process that answered was started, as it writes that; None: it does not say."""
+    """The start time of the process that answered, unparsed; None: the answer has none."""
     found = _START_TIME.search(body)
     return found[1] if found else None
 

@@ -16,7 +16,7 @@ from schemas.metrics import ContainerUse
 BEFORE_S: Final = 1.0
 """The usage before a sample is the mean over this time, which is longer than a typical burst."""
 USES_KEPT: Final = 12
-"""So many container samples cover that time at the fastest rate."""
+"""The number of container samples that cover `BEFORE_S` at the fastest sampling rate."""
 AFTER_S: Final = 0.15
 """The usage after a sample is checked this much later, when a whole CFS period of 0.1 s has passed."""
 
@@ -67,7 +67,7 @@ class Confirmation:
         near_limit = self._signs.near_limit(use.usage.cpu, self._limit)
         has_paused = not self._signs.near_limit(2 * use.usage.cpu, self._limit)
         for window, due_at in list(self._unconfirmed.items()):
-            # A low mean alone refutes nothing. It may reach back before the peak, or fall between two quotas.
+            # A low mean is no proof of calm. It may include time before the peak, or lie between two quotas.
             is_refuted = (has_paused and now - span_s >= due_at - AFTER_S) or now - due_at >= BEFORE_S
             if now >= due_at and (near_limit or is_refuted):
                 del self._unconfirmed[window]

@@ -61,7 +61,7 @@ class Episode:
     reported_late: bool = False
     """Whether an event has reported that a metric of the application misses its threshold."""
     calm_since: float | None = None
-    """Since when no metric violates its threshold, while the ending is not known yet."""
+    """The time since which all metrics have met their thresholds, while the reason for that is not known yet."""
     outcome: PerfOutcome | None = None
     """The newest outcome of its events."""
     raised_at: float = NEVER

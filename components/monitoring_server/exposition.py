@@ -85,7 +85,7 @@ def _workloads(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
 
 
 def _is_late(workload: Workload) -> bool:
-    """An episode that is only about its usage is no lateness."""
+    """Whether the workload is late. An episode that is only about high usage does not count."""
     about = (window.threshold for window in workload.episode.windows) if workload.episode else ()
     return any(one.is_app_metric or one.from_kernel for one in about)
 

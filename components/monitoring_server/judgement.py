@@ -37,7 +37,7 @@ def _recovered(workload: Workload, episode: Episode, now: float) -> bool:
     The metrics that began the episode may no longer count, such as CPU usage once the application's own metric
     arrives. Then the metrics that count now must show the recovery.
     """
-    # The kernel's windows are empty for a moment after a change of limits. Any other silent one is not awaited.
+    # A change of limits empties the kernel's windows, so wait for those. Do not wait for other empty windows.
     refills = now - workload.changed_at <= workload.rules.settings.stale_s
     deciding = [
         one

@@ -41,7 +41,7 @@ class Recurrence:
         return self._pair(now) if self._throttling and now - self._throttling.at <= covers_s else None
 
     def add_use(self, throttling: Throttling | None, now: float) -> Throttling | None:
-        """Add a container sample, as None if it shows no throttling. Returns the same as `add_bad`."""
+        """Add the throttling of a container sample, or None if it has none. Returns the same as `add_bad`."""
         if throttling is None:
             self._unexplained = None
             return None

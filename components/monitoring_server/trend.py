@@ -70,7 +70,7 @@ def _slope(newest_first: Sequence[float], interval_s: float) -> float | None:
         return None
     noise = _recent_noise(newest_first)
     size = min(len(newest_first) // 3, max(PART_SAMPLES_MIN, round(SLOPE_S / interval_s / 3)))
-    for part in range(size, PART_SAMPLES_MIN - 1, -max(1, size // 4)):  # it may have begun to move only just now
+    for part in range(size, PART_SAMPLES_MIN - 1, -max(1, size // 4)):  # shorter parts find a recent slope
         new, middle, old = (median_low(newest_first[at : at + part]) for at in (0, part, 2 * part))
         chance = CHANCE_SIGMAS * noise * math.sqrt(math.pi / part)  # the deviation of a difference of two medians
         if min(new - middle, middle - old) > chance or max(new - middle, middle - old) < -chance:
@@ -112,7 +112,7 @@ class TrendMeter:
     def begin_episode(self, now: float, interval_s: float = 0.0) -> None:
         """Record the metric's noise and level before the episode, and forget the earlier worst value.
 
-        A metric that got steadily worse at the limit was not in time there. It had only not reached its threshold.
+        A metric that got steadily worse at a limit does not prove that this limit was enough.
         """
         values = self._newest_first()
         self._worst_miss, self._worst_at = max([0.0, *map(self._miss, values[:1])]), now

@@ -68,7 +68,7 @@ class Window:
     def note_new_limits(self, *, again: bool = False) -> None:
         """Keep the samples, because a service that was late stays so until `needed` newer ones are all good.
 
-        `again` says that the limits have changed before since the last event.
+        `again` says that this is not the first change of limits since the last event.
         """
         self.new_count = self._unreported = 0
         self._renewed = self._renewed if again else 0

@@ -200,7 +200,7 @@ class _Last:
     """The rates of the last reported strain that were measured entirely under `limits`."""
     limits: Limits
     held_until: float
-    """Until then, a task may sleep at the brake."""
+    """The time until which the brake may keep a task asleep."""
 
 
 class StrainMeter:

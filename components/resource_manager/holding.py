@@ -20,9 +20,10 @@ class Hold(NamedTuple):
 
 
 def hold_of(record: WorkloadRecord, rows: Iterable[ActionRow], *, reclaim: bool) -> Hold:
-    """Such a container uses nothing, and a peak cannot wait for the hold to end.
+    """The hold of a container that does not run. All of it yields, unless `reclaim` is false.
 
-    One that was killed for lack of memory keeps its baselines, because it is expected to start again.
+    A peak cannot wait for the hold to end, and the container uses nothing. But one that was killed for lack of
+    memory keeps its baselines, because it is expected to start again.
     """
     whole = allocated(replace(record, usage=Amount()), rows)
     baselines = amount_of({name: record.baseline(name) if record.awaits_start else 0 for name in ROOMS})
@@ -31,6 +32,6 @@ def hold_of(record: WorkloadRecord, rows: Iterable[ActionRow], *, reclaim: bool)
 
 
 def largest(parts: Mapping[str, Amount]) -> dict[str, Amount] | None:
-    """As many parts of holds as a message names; None: all are empty."""
+    """The largest of these amounts, as many as fit into a message; None: all are empty."""
     some = (one for one in parts.items() if one[1].cpu or one[1].memory)
     return dict(sorted(some, key=lambda one: (-one[1].cpu, -one[1].memory, one[0]))[:HOLDS_MAX]) or None

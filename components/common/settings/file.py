@@ -30,7 +30,7 @@ _UNQUOTED: Final = re.compile(r"=\s*([0-9.]+ ?[A-Za-z%]+|\.[0-9]+)")
 _WITH_PASSWORD: Final = re.compile(r"(://).*@")
 """Finds a password in a URL. Such a URL is refused, and the error text must not repeat the password."""
 _DEPLOYMENT_SUFFIXES: Final = frozenset({".yaml", ".yml", ".json", ".container", ".pod", ".kube", ".service"})
-"""Files that create containers end in these. People name them by mistake, because they hold piriscale's labels."""
+"""Suffixes of files that create containers. They hold labels, so people mistake them for the configuration."""
 _NOT_A_CONFIGURATION: Final = (
     "This must be piriscale's own configuration, such as piriscale.toml, and not a compose, Kubernetes or quadlet "
     "file. To check the labels in such a file, create its containers, and then run `piriscale check` without it"

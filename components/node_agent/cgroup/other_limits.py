@@ -51,7 +51,7 @@ class _Run:
     shm_peak: int = 0
     """The most bytes in it at the creation of a file, since the last look."""
     is_shm_full: bool = False
-    """When it was last read."""
+    """Whether /dev/shm was full at the last reading."""
     due_at: float = 0.0
     cpu_time_us: int | None = None
     """At the last look."""
@@ -63,7 +63,7 @@ class OtherLimits:
 
     def __init__(self, proc: Path) -> None:
         self.ended_with_full_shm: tuple[str, ...] = ()
-        """The workloads whose last ended run left it so, the newest last."""
+        """The workloads whose last run ended with a full /dev/shm, the newest last."""
         self._proc = proc
         self._runs: dict[str, _Run] = {}
         self._inotify: Any = None
@@ -71,7 +71,7 @@ class OtherLimits:
         self._lock = threading.Lock()
 
     def begin(self, container: Container) -> None:
-        """Follow a run from before its program, which may fill /dev/shm and end before the first sample."""
+        """Follow a run before its program starts, which may fill /dev/shm and end before the first sample."""
         with self._lock:
             self._run_of(container)
 

@@ -77,7 +77,7 @@ class RunReader:
         self._huge_faults = HugeFaults(proc) if form.version == 1 else None
         self._unit: UnitCounters | None = None
         self._throttling, self._quick_throttling = Throttling(), Throttling()
-        """Quick readings have their own: within one period, they would count the periods of both levels."""
+        """Quick readings have their own totals, since within one period they would add both levels' periods."""
         self._last: Enforced | None = None
         self._last_counter: str | None = None
         self._quick: tuple[str | None, QuickReading] = (None, QuickReading())

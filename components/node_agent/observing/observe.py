@@ -75,7 +75,7 @@ class Observation:
         return [sample.container for sample in self.samples]
 
     def ended_among(self, container_ids: Iterable[str]) -> set[str]:
-        """Those whose end this observation shows. One that can be neither listed nor read may still run."""
+        """The containers that are seen to have ended. One that can be neither listed nor read may still run."""
         runs = dict.fromkeys(self.gone, False) | {one.id: one.alive or one.restarting for one in self.containers}
         return {key for key in container_ids if not runs.get(key, not self.complete)}
 

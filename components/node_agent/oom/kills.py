@@ -101,7 +101,7 @@ class _History:
     ended_by_kill: bool = False
     """Whether a kill may have ended the last run, and no other run has been read since."""
     recalled_kill_at: float = -1.0
-    """Podman's date of a flagged death that no signal caused, and that came while no agent ran."""
+    """The time of an exit that Podman flagged as an OOM kill while no agent ran, unless a signal caused it."""
 
     def move(self, step_s: float) -> None:
         """Follow a step of the clock."""

@@ -48,7 +48,7 @@ class Starts(NamedTuple):
     later: Mapping[str, int] = {}
     """The memory limits that are carried over once a run has sized its heap."""
     ran_out: frozenset[str] = frozenset()
-    """Those that have lacked memory in an earlier run."""
+    """The containers that have run out of memory in an earlier run."""
 
 
 class Planner:

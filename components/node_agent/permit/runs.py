@@ -47,13 +47,13 @@ class _Run:
     """The limit that the watcher has given to this run, and the one with which the run before it ended."""
 
     def ran_out(self, limit: int) -> None:
-        """A run has needed all of this limit. The next one may have begun already."""
+        """Record that a run ran out of memory at this limit. The next run may have begun already."""
         needed = min(limit, self.raised_to)
         self.needed, self.inherited = max(self.needed, needed), max(self.inherited, needed)
         self.ran_out_at = max(self.ran_out_at, limit)
 
     def exited(self, code: int | None, last_raise: int) -> None:
-        """A full heap is an ordinary error to the kernel. It is the likely cause if the limit had to be raised."""
+        """Record an exit. The kernel cannot see a full heap, so an error after a raise is taken for one."""
         if self.sizes_itself and code not in ORDINARY_EXITS:
             self.ran_out(last_raise)
 

@@ -1,4 +1,4 @@
-"""The holds that yield to running workloads. ResourceManager says which those are. Pure.
+"""Capacity that is held for stopped workloads, but that running ones may take. ResourceManager names it. Pure.
 
 They take no part in the allocation, so nobody is lowered or lacks anything because of them. The watcher takes
 their capacity without any action, and ResourceManager grants their CPU to a raise that sets `keeps_room`. For a
@@ -25,7 +25,7 @@ class Holds(NamedTuple):
 def holds_on(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: float) -> tuple[int, Holds]:
     """The free capacity for a plan, and the holds within it. `free` is that of the running workloads.
 
-    No hold ends for a workload that does not run itself, so none yields while such a one asks for more.
+    A stopped workload cannot take another's hold. So no hold yields while a stopped workload asks for more.
     """
     if not (yielded := node.yielded(name, now)):
         return free, Holds({}, 0)
@@ -36,7 +36,7 @@ def holds_on(node: Node, name: str, free: int, wanted: Mapping[Plan, int], now: 
 
 
 def lowered(name: str, kept: Mapping[Plan, int], lacks: int) -> Iterator[tuple[Plan, int]]:
-    """The limits of stopped workloads, if the chain's raises lack so much. The lowest priority gives first.
+    """The limits to which stopped workloads are lowered to free `lacks`. The lowest priority gives first.
 
     `kept` has what each would keep otherwise.
     """

@@ -154,7 +154,7 @@ class Node:
         return {one: it for one in stopped if (it := min(ROOMS[name].room(said[one.name]), one.holds(name, now)))}
 
     def permitted_holds(self, name: str) -> int:
-        """The held memory that a permit lets the running containers have. Releases up to 0.8.0 say only this."""
+        """The held memory that a permit gives to running containers. Releases up to 0.8.0 report only this."""
         held = self.capacity.held_for_absent if self.capacity and name == MEMORY_LIMIT else None
         return held.memory if held and self._has_permit else 0
 

@@ -36,7 +36,7 @@ REPORTED_S: Final = 5.0
 STARVED_PERCENT: Final = 50.0
 """A container that waits for a processor for this share of the time is short of CPU, like a saturated one."""
 QUEUE_S: Final = 60.0
-"""Growth may be a queue if CPU was short for most of this last part of it."""
+"""Growth may be a queue if CPU was short for most of the last so many seconds of that growth."""
 SHORTAGES_MAX: Final = 16
 
 
@@ -62,7 +62,7 @@ class Rise(NamedTuple):
 
     @property
     def is_short_ramp(self) -> bool:
-        """Whether it is as short as loading a file."""
+        """Whether the rise is so short that it may only be the loading of a file."""
         return is_short_ramp(self.end.mib - self.start.mib, self.mib_per_s)
 
 
@@ -82,11 +82,11 @@ class MemoryFloor:
         self.kill: Point | None = None
         """The last OOM kill at its own limit, with that limit."""
         self.rising: Rise | None = None
-        """The rise of this run that has not levelled off, as of the newest sample. A peak is none."""
+        """The rise of this run that has not levelled off, as of the newest sample. Peaks do not count."""
         self.fatal: Rise | None = None
         """What was `rising` at the last kill."""
         self._cpu_shortages: deque[tuple[float, float]] = deque(maxlen=SHORTAGES_MAX)
-        """When each began, and when it was last seen."""
+        """For each CPU shortage, when it began and when it was last seen."""
         self._sampled_at = -math.inf
 
     @property

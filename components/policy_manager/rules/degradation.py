@@ -1,6 +1,6 @@
 """The way from a `perf/degraded` event to a decision. Pure.
 
-An application's metric is a gate. It says whether to act, and is no second law for how.
+An application's metric is a gate. It decides whether to raise. How to raise is the same for every service.
 
 1. A service with a threshold is left alone while it meets it. MonitoringServer says when it is late.
 2. While it is late and short of CPU, the watcher raises it as it raises a service without a metric. The gate opens

@@ -216,7 +216,7 @@ def _cpu_of_holds(work: UnitOfWork, gainer: WorkloadRecord) -> Amount:
     """The held CPU that an automatic raise gets, just as the watcher would. The holds themselves stay."""
     if not (gainer.running and has_watcher(work, gainer.node)):
         return _NOTHING
-    on_node = work.yielding_holds(work.capacity(work.node(gainer.node))) or _NOTHING  # a pod counts only once
+    on_node = work.yielding_holds(work.capacity(work.node(gainer.node))) or _NOTHING  # capped by a pod's limit
     return Amount(cpu=min(on_node.cpu, sum(hold.yields.cpu for hold in work.holds(gainer.node).values())))
 
 

@@ -57,7 +57,7 @@ def why_overtaken(row: ActionRow, record: WorkloadRecord) -> str | None:
 
 
 def why_undoes_change(record: WorkloadRecord, target: Limits) -> str | None:
-    """Which instant change that is not desired yet a target would lower; None: it lowers none."""
+    """Describe the instant change that a target would undo before it is in the ledger; None: there is none."""
     changes = _desirable(record) if record.running else Limits()
     for name in mismatches(changes, record.desired_limits):
         if (target.number(name) or math.inf) < (value := changes.numbers[name]):

@@ -12,7 +12,7 @@ TOO_EARLY: Final = f"the brake cannot hold a peak in the first {START_S:g} s of 
 
 
 def too_early_for_brake(episode: Episode, cause: Cause) -> str:
-    """The note that only a limit which is there beforehand would have helped; empty: that is not so."""
+    """The note that a kill came too early in its run for the brake; empty: it did not."""
     return TOO_EARLY if _no_brake(episode, cause) is NoBrake.NOT_YET else ""
 
 
@@ -25,6 +25,6 @@ def brake_switch_for(episode: Episode, cause: Cause) -> Remedy | None:
 
 
 def _no_brake(episode: Episode, cause: Cause) -> NoBrake | None:
-    """A leak fills whatever limit it gets."""
+    """Why no brake held the peak. None also for a leak, which fills whatever limit it gets."""
     missed = episode.missed_raise
     return missed.no_brake if missed and cause.kind is not Kind.LEAK and not episode.switched_off else None

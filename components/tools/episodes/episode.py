@@ -132,7 +132,7 @@ class Episode(BaseModel):
     not_preallocated: str | None = None
     """Why the workload had less than that target."""
     needs_no_switch: frozenset[str] = Field(frozenset(), exclude=True)
-    """What is not advised, because it is on by now or cannot work: limits to preallocate, and `raise-on`."""
+    """The switches that `why` must not offer, because they are on or cannot work: limits' names, or `raise-on`."""
     rival_priority: int | None = None
     """The highest priority of the diagnosed neighbours that have extra."""
     lenders: list[str] = Field(default_factory=list)

@@ -246,7 +246,7 @@ def _workloads(overview: Overview, now_ms: int) -> Iterable[Need]:
 
 
 def _of_workload(overview: Overview, key: Key, now_ms: int) -> list[Need]:
-    """One line if it is not well, and one for each remark. All that is about its memory shares one line."""
+    """A line for a workload that needs attention, and one for each remark. Memory problems share one line."""
     (node, name), demand = key, overview.demands.get(key)
     found = [
         Need(remark.text, Level.WARN, remark.kind, node, name, remark.why)

@@ -41,7 +41,7 @@ def check_priority(root: Path = Path("/"), is_allowed: Callable[[], bool] = _may
 
 
 def _weights(root: Path) -> list[float]:
-    """The weights of the cpu cgroups around this process, on the scale of cgroup v2. The top one has no rival."""
+    """The weights of the cpu cgroups around this process, on the scale of cgroup v2, without the top one."""
     try:
         levels = Cgroups(root, CONTROLLERS).around_agent().get("cpu", ())[:-1]
     except QueryFailedError:
