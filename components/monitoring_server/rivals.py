@@ -7,7 +7,8 @@ of them late, it would get more weight, and the others would then really be late
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
-from schemas.limits import CPU_SHARES, parse_cpuset
+from components.common.measurement.signs import least_waiting_percent
+from schemas.limits import parse_cpuset
 from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.units import MILLICORES_PER_CPU
 
@@ -15,11 +16,6 @@ OUTWEIGHED: Final = 10
 """A container whose weight is lower by this factor gives up its CPU almost at once, so it is no rival."""
 FULL_SHARE: Final = 0.95
 """Processors count as full from this usage on. An outweighed job still gets a little of them."""
-STARVED_PERCENT: Final = 50.0
-"""A service whose weight is above the default is late only if it waits for this percentage of the time.
-
-Some waiting remains at any weight, so the usual threshold would report such a service for ever.
-"""
 
 Rivals = Callable[[ContainerUse], float]
 """Returns the percentage of time in which other processes kept a container waiting."""
@@ -57,8 +53,8 @@ def waiting_percent(use: ContainerUse, neighbours: Iterable[Neighbour], node: No
 
 def kept_waiting_percent(use: ContainerUse, rivals: Rivals, least_percent: float) -> float:
     """The percentage of time in which rivals kept a service waiting; 0 if that is too little to matter."""
-    waits, has_more_weight = rivals(use), CPU_SHARES.exceeds(weight_of(use), use.default_shares)
-    return round(waits, 2) if waits >= max(least_percent, has_more_weight * STARVED_PERCENT) else 0.0
+    waits = rivals(use)
+    return round(waits, 2) if waits >= least_waiting_percent(use, least_percent) else 0.0
 
 
 def weight_of(use: ContainerUse) -> int:

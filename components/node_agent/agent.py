@@ -21,6 +21,7 @@ from components.node_agent.observing.sampling import Bursts, Sampler
 from components.node_agent.observing.snapshots import DEBOUNCE_S, Snapshots, StatusRequests
 from components.node_agent.observing.telemetry import Info
 from components.node_agent.oom.store import KillStore
+from components.node_agent.permit.changes import is_raise
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.exposition import InstantMetrics
 from components.node_agent.permit.permits import Permits
@@ -45,6 +46,7 @@ from components.node_agent.updating.commands import Commands
 from components.node_agent.updating.store import IntentStore
 from components.node_agent.updating.update import UpdateProcedure
 from components.node_agent.updating.write_queue import ACTIVE_MAX, Settling
+from components.node_agent.watcher.plan import CPU
 from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
@@ -169,10 +171,11 @@ class NodeAgent(Component):
         if self._permits is not None:
             self.handlers[Permit] = self._permits.on_permit
             self._sampler.watched = self._permits.moves_memory
+            self._sampler.follows_cpu = self._permits.follows_cpu
             self._reporter.carries_over = self._permits.carries_over
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
-            self.handlers[WatcherRefused] = self._permits.on_refusal
+            self.handlers[WatcherRefused] = self._refused
             self.handlers[WatcherMeasured] = self._measured
             self.handlers[WatcherHeld] = self._held
             self.handlers[WatcherHealth] = self._permits.on_health
@@ -320,11 +323,19 @@ class NodeAgent(Component):
     def _changed_instantly(self, change: InstantChange, now: Instant) -> list[Output]:
         """The watcher has written."""
         self._metrics.count(change)
-        return self._snapshots.limits_changed(now, by_watcher=True)
+        is_cpu_raise = change.after.cpu_limit and is_raise(change)
+        samples = self._sampler.cpu_held_back(change.runtime_id, now) if is_cpu_raise else ()
+        return [*samples, *self._snapshots.limits_changed(now, by_watcher=True)]
+
+    def _refused(self, news: WatcherRefused, now: Instant) -> list[Output]:
+        status = self._permits.on_refusal(news, now) if self._permits else []
+        is_of_cpu = news.refusal["limit"] == CPU
+        return [*status, *(self._sampler.cpu_held_back(news.refusal["runtime_id"], now) if is_of_cpu else ())]
 
     def _measured(self, news: WatcherMeasured, _now: Instant) -> list[Output]:
         if self._permits is not None:
             self._permits.measured(news.highest)
+        self._sampler.add_cpu_peaks(news.cpu_peaks)
         return self._sampler.add_highest(news.highest)
 
     def _held(self, news: WatcherHeld, _now: Instant) -> list[Output]:

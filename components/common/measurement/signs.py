@@ -7,12 +7,18 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
 from components.common.settings.policy import PolicySettings
+from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse, Strain
 
 SATURATED_PERCENT: Final = 90.0
 """A sample and the kernel's periods do not begin together, so a full quota can read this low."""
 SATURATED_PERIODS_PERCENT: Final = 75.0
 """A container that is throttled in fewer of its periods empties its queue in between."""
+STARVED_PERCENT: Final = 50.0
+"""A service whose weight is above the default is late only if it waits for this percentage of the time.
+
+Some waiting remains at any weight, so the usual threshold would report such a service for ever.
+"""
 WAITS: Final = "waits for a processor"
 REREADS: Final = "rereads files from disk"
 REFAULTS_MIN: Final = 64
@@ -56,6 +62,12 @@ def spends_quota(used: float, limit: int | None) -> bool:
 def exhausts_limit(used: float, limit: int | None, *, throttled: bool) -> bool:
     """Whether a container has used all that it may, and wanted more. If that lasts, it is saturated."""
     return throttled and spends_quota(used, limit)
+
+
+def least_waiting_percent(use: ContainerUse, pressure_percent: float) -> float:
+    """From which percentage of time the waiting for a processor matters at the container's present weight."""
+    has_more_weight = CPU_SHARES.exceeds(use.limits.cpu_shares or use.default_shares, use.default_shares)
+    return max(pressure_percent, has_more_weight * STARVED_PERCENT)
 
 
 class CpuSigns(NamedTuple):

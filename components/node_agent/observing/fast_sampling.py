@@ -1,13 +1,15 @@
 """Which containers are sampled ten times a second: those that have just become short, or just got more. Pure.
 
-A shortage that only goes on shows well enough in the regular samples.
+A shortage that only goes on shows well enough in the regular samples. While the watcher follows a CPU limit, the
+chain decides only the weight. The only shortage that counts then is the waiting for a processor.
 """
 
 import math
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from components.common.measurement.signs import DEFAULT_SIGNS
+from components.common.measurement.signs import DEFAULT_SIGNS, least_waiting_percent
 from schemas.metrics import ContainerUse
 
 CPU_LONGEST_S: Final = 1.0
@@ -16,6 +18,8 @@ MEMORY_LONGEST_S: Final = 10.0
 """Memory is watched for longer, because running out of it kills."""
 SHORTAGE_OVER_S: Final = 1.0
 """Fast sampling ends after this long without a sign of shortage."""
+WAITING_OVER_S: Final = 0.25
+"""The same under a followed CPU limit. A single sample of 0.1 s can lack the waiting by chance."""
 REST_S: Final = 30.0
 """The pause after the longest time."""
 CALM_S: Final = 5.0
@@ -35,9 +39,9 @@ class _Period:
 class FastPeriods:
     """The periods of fast sampling for one resource, by container id. Times are monotonic seconds."""
 
-    def __init__(self, longest_s: float) -> None:
+    def __init__(self, longest_s: float, is_followed: Callable[[str], bool] = lambda _id: False) -> None:
         self.running: dict[str, _Period] = {}
-        self._longest_s = longest_s
+        self._longest_s, self._is_followed = longest_s, is_followed
         self._rests: dict[str, _Period] = {}
 
     def note_shortage(self, container_id: str, at: float) -> None:
@@ -62,13 +66,16 @@ class FastPeriods:
         for key, period in list(self.running.items()):
             if at >= period.until:
                 self._rests[key] = _Period(at + REST_S, at)
-            if at >= period.until or at - period.short_at > SHORTAGE_OVER_S:
+            over_s = WAITING_OVER_S if self._is_followed(key) else SHORTAGE_OVER_S
+            if at >= period.until or at - period.short_at > over_s:
                 del self.running[key]
         self._rests = {key: one for key, one in self._rests.items() if at < min(one.until, one.short_at + CALM_S)}
 
 
-def cpu_is_short(use: ContainerUse) -> bool:
+def cpu_is_short(use: ContainerUse, *, is_followed: bool = False) -> bool:
     """Whether a sample shows that the container may get too little CPU."""
+    if is_followed:
+        return (use.cpu_pressure_percent or 0) >= least_waiting_percent(use, DEFAULT_SIGNS.pressure_percent)
     return any(DEFAULT_SIGNS.cpu_in(use))
 
 

@@ -1,8 +1,8 @@
 """The periodic metrics: a regular sample of all containers each second, and fast samples of some in between.
 
 A quick check finds the containers that have just reached a limit (`fast_sampling.py`).
-It reads how often the kernel throttled each one, and how quickly its memory fills. For containers that may lend
-room, the peak CPU usage is measured too.
+It reads how often the kernel throttled each one, and how quickly its memory fills. It leaves out the limits that
+the watcher follows. For containers that may lend room, the peak CPU usage is measured too.
 
 PSI triggers would be slower than the check: without CAP_SYS_RESOURCE the kernel looks at them only every 2 s.
 """
@@ -122,6 +122,8 @@ class Sampler:
         self._observed = observed
         self.watched: Callable[[str], bool] = lambda _container_id: False
         """Whether the watcher alone moves a container's memory limit. Fast samples would then decide nothing."""
+        self.follows_cpu: Callable[[str], bool] = lambda _container_id: False
+        """Whether the watcher finds out when a container's CPU limit holds it back, and can raise that limit."""
         self._node, self._interval_s = settings.node, settings.metrics_interval_s
         self._observer = observer
         self._reporter = reporter
@@ -132,12 +134,13 @@ class Sampler:
         """The containers that may reach a limit before the next regular observation."""
         self._checked: dict[str, _Checked] = {}
         self._cpu_peaks: dict[str, int] = {}
-        """The most millicores between two checks since the last regular sample, by id."""
+        """The most millicores within `CHECK_S` since the last regular sample, by id."""
         self._highest: dict[str, int] = {}
         """The watcher's highest readings of memory since the last regular sample, MiB by workload."""
         self._memory: dict[str, _Memory] = {}
         self._limits: dict[str, Limits] = {}
-        self._for_cpu, self._for_memory = FastPeriods(CPU_LONGEST_S), FastPeriods(MEMORY_LONGEST_S)
+        self._for_cpu = FastPeriods(CPU_LONGEST_S, lambda key: self.follows_cpu(key))  # noqa: PLW0108 - set later
+        self._for_memory = FastPeriods(MEMORY_LONGEST_S)
         self._check_at = self._sample_at = 0.0
         self._all_sleep = False
         self._regular, self._between = Poller("metrics"), Poller("fast sample")
@@ -147,7 +150,8 @@ class Sampler:
         """When the next read is due, monotonic seconds."""
         if not self._samples_between:
             return self._regular.due_at
-        return min(self._regular.due_at, self._check_at, self._sample_at if self._fast else math.inf)
+        check_at = self._check_at if self._limited else math.inf
+        return min(self._regular.due_at, check_at, self._sample_at if self._fast else math.inf)
 
     @property
     def _fast(self) -> tuple[Container, ...]:
@@ -168,6 +172,15 @@ class Sampler:
         """Keep the watcher's readings for the next regular sample. They show the peaks between two samples."""
         self._highest |= {name: max(mib, self._highest.get(name, 0)) for name, mib in highest.items()}
         return []
+
+    def add_cpu_peaks(self, peaks: Mapping[str, int]) -> None:
+        """Keep the highest CPU usages for the next regular sample, in millicores by container id."""
+        self._cpu_peaks |= {key: max(peak, self._cpu_peaks.get(key, 0)) for key, peak in peaks.items()}
+
+    def cpu_held_back(self, container_id: str, now: Instant) -> list[Output]:
+        """The watcher has raised a CPU limit, or could not. Fast samples show whether more is needed."""
+        self._for_cpu.restart(container_id, now.monotonic)
+        return self._begin_between(now)
 
     def _peaks_between(self, highest: Mapping[str, int], uses: Iterable[ContainerUse]) -> list[Output]:
         """The readings that the samples do not show, including those of containers that have ended."""
@@ -218,10 +231,14 @@ class Sampler:
             if kernel.limits.memory_limit and not self.watched(one.id)
         }
         self._limited = tuple(
-            one for one, kernel in read if kernel.limits.cpu_limit or one.id in self._memory or self._observed(one)
+            one
+            for one, kernel in read
+            if (kernel.limits.cpu_limit and not self.follows_cpu(one.id))
+            or one.id in self._memory
+            or self._observed(one)
         )
         self._running = {container.id: container for container, _ in read}
-        self._checked = {key: last for key, last in self._checked.items() if key in self._running}
+        self._checked = {one.id: self._checked[one.id] for one in self._limited if one.id in self._checked}
         before, self._limits = self._limits, {one.id: kernel.limits for one, kernel in read}
         for periods, name in ((self._for_cpu, "cpu_limit"), (self._for_memory, "memory_limit")):
             periods.expire(now.monotonic)
@@ -235,7 +252,8 @@ class Sampler:
         """Begin a sample of the containers near a limit, or a quick check of all that may get there, or both."""
         if not self._samples_between:
             return []
-        sample, check = bool(self._fast) and now.monotonic >= self._sample_at, now.monotonic >= self._check_at
+        sample = bool(self._fast) and now.monotonic >= self._sample_at
+        check = bool(self._limited) and now.monotonic >= self._check_at
         if not self._between.due(now) or not (sample or check):
             return []
         self._sample_at = next_period(self._sample_at, now, FAST_PERIOD_S) if sample else self._sample_at
@@ -284,8 +302,8 @@ class Sampler:
             last = self._checked.get(key) or _Checked(check.at, reading, _BurstMeter(CHECK_S), check.at)
             before, memory = last.reading, self._memory.get(key)
             if millicores := last.meter.measure(reading.cpu_time_us, check.at) or 0:
-                self._cpu_peaks[key] = max(millicores, self._cpu_peaks.get(key, 0))
-            throttled = reading.throttled > before.throttled and key in self._limits
+                self.add_cpu_peaks({key: millicores})
+            throttled = reading.throttled > before.throttled and key in self._limits and not self.follows_cpu(key)
             exhausted = exhausts_limit(millicores, self._limits.get(key, NO_LIMITS).cpu_limit, throttled=throttled)
             if exhausted and check.at - last.exhausted_at > SHORTAGE_OVER_S:
                 self._for_cpu.restart(key, at)
@@ -302,7 +320,7 @@ class Sampler:
     def _track(self, uses: Iterable[ContainerUse], at: float) -> None:
         """Begin or prolong the fast sampling of containers that show a shortage."""
         for use in uses:
-            if cpu_is_short(use):
+            if cpu_is_short(use, is_followed=self.follows_cpu(use.runtime_id)):
                 self._for_cpu.note_shortage(use.runtime_id, at)
             if memory_is_short(use) and not self.watched(use.runtime_id):
                 self._for_memory.note_shortage(use.runtime_id, at)

@@ -22,6 +22,7 @@ from components.node_agent.permit.store import PermitStore
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
 from components.node_agent.permit.validity import Validity
 from components.node_agent.runtime import Container, ContainerRuntime, RunBegins
+from components.node_agent.watcher.plan import CPU
 from components.node_agent.work import Poller, explain
 from schemas.instant import REFUSALS_MAX, InstantChange, Permit, PermitStatus
 from schemas.operations import ComponentStatus
@@ -60,6 +61,8 @@ class Permits:
         self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
         self._expired = False
         self._moved: set[str] = set()
+        self._followed: set[str] = set()
+        """The containers whose memory limit, and whose CPU limit, the watcher alone moves."""
         self._seen: tuple[Observation, int] | None = None
         """The newest snapshot's observation, and its wall time."""
         self._installed: tuple[Permit, Planned] | None = None
@@ -102,6 +105,10 @@ class Permits:
     def moves_memory(self, container_id: str) -> bool:
         """Whether the watcher alone moves a container's memory limit."""
         return container_id in self._moved and not self.problem
+
+    def follows_cpu(self, container_id: str) -> bool:
+        """The same for its CPU limit. After a refusal, the chain may have to find the capacity."""
+        return container_id in self._followed and not (self.problem or self._refusals.has(container_id, CPU))
 
     def on_permit(self, permit: Permit, now: Instant) -> list[Output]:
         """Accept a permit for this boot of the agent, unless it is older than a valid one."""
@@ -218,6 +225,7 @@ class Permits:
         before = {one.runtime_id for one in self._installed[1].watched} if self._installed else set()
         self._installed, self._install_problem = (permit, planned), None
         self._moved = {one.runtime_id for one in planned.watched if one.memory and one.most.memory_limit}
+        self._followed = {one.runtime_id for one in planned.watched if one.cpu and one.most.cpu_limit}
         withdrawn = self._withdrawn(now) if before - self._pool.most.keys() else ()
         # An earlier agent may have died between a raise and its protection.
         protection = self._scopes.protect(self._pool.most.keys() - before, now)

@@ -9,7 +9,7 @@ import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -48,9 +48,12 @@ class WatcherRefused:
 
 @dataclass(frozen=True)
 class WatcherMeasured:
-    """By workload, the highest memory usage in MiB that the watcher has read since its last such report."""
+    """The highest usages that the watcher has read since its last such report."""
 
     highest: dict[str, int]
+    """Memory in MiB, by workload."""
+    cpu_peaks: dict[str, int] = field(default_factory=dict)
+    """Millicores, by container id."""
 
 
 @dataclass(frozen=True)
@@ -180,6 +183,8 @@ class Supervisor:
                     self._post(WatcherRefused(fields["refused"]))
                 elif "highest" in fields:
                     self._post(WatcherMeasured(fields["highest"]))
+                elif "cpu_peaks" in fields:
+                    self._post(WatcherMeasured({}, fields["cpu_peaks"]))
                 elif "held" in fields:
                     self._post(WatcherHeld(fields["held"]))
                 else:

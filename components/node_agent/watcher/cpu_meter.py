@@ -25,6 +25,8 @@ START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 WINDOW_S: Final = 0.3
 """Usage is a mean over this time. A container that was not held back for this long has had enough."""
+PEAK_S: Final = 0.2
+"""A sample's `cpu_peak` is the highest mean over this time."""
 USUAL_WINDOWS: Final = 10
 """The usual usage is the median of this many windows. A neighbour that keeps asking would find every short dip."""
 BURSTS_S: Final = 60.0
@@ -181,9 +183,9 @@ class CpuMeter:
             self._windows.append(used)
         self._run_queue, self._hidden = (now, waited_us, used_us), waited if used + waited >= NEVER_IDLE else 0.0
 
-    def recent_usage(self, now: float) -> float:
-        """Its mean within `WINDOW_S`, whether or not it was held back."""
-        return self._mean(WINDOW_S) if self._readings and now - self._readings[-1].at < WINDOW_S else 0.0
+    def recent_usage(self, now: float, seconds: float = WINDOW_S) -> float:
+        """Its mean within these seconds, whether or not it was held back."""
+        return self._mean(seconds) if self._readings and now - self._readings[-1].at < WINDOW_S else 0.0
 
     def usage(self, now: float) -> Usage | None:
         """None: the container was short of CPU a moment ago, or that is not known."""

@@ -9,7 +9,7 @@ from components.node_agent.watcher import cpu_rule
 from components.node_agent.watcher.activity import Activity, Siblings
 from components.node_agent.watcher.brake import Brake, Lever
 from components.node_agent.watcher.budget import Budget
-from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, CpuMeter, Shortage, Usage
+from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, PEAK_S, CpuMeter, Shortage, Usage
 from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, SHORTEST_PERIOD_S, MemoryRule
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Growth, Member, Need, Plan, Transfer
 from components.node_agent.watcher.pool import Change, Pool
@@ -88,6 +88,8 @@ class Watcher:
         """When `look` has work next. One wake-up serves all containers."""
         self.highest: dict[str, int] = {}
         """By workload, the highest memory usage that was read since the caller last cleared this."""
+        self.cpu_peaks: dict[str, int] = {}
+        """By container id, the same for the CPU usage within `PEAK_S`, if the watcher may raise that limit."""
         self.held: dict[str, float] = {}
         """By workload, the seconds for which its brake has held it since the caller last cleared this."""
         self.sets_brakes = open_lever is not None
@@ -317,6 +319,8 @@ class Watcher:
     def _cpu_shortage(self, one: _Watched, now: float) -> Shortage | None:
         read_limit = partial(one.read_cpu_limit, now)
         limit = read_limit() if one.cpu.may_be_short(one.cgroup.cpu(), now, read_limit) else None
+        if CPU in one.member["most"] and (peak := round(one.cpu.recent_usage(now, PEAK_S))):
+            self.cpu_peaks[one.key] = max(peak, self.cpu_peaks.get(one.key, 0))
         if one.cpu.is_run_queue_due(now):
             has_extra = (read_limit() or 0) > one.member["least"].get(CPU, math.inf)
             one.cpu.add_run_queue(one.cgroup.waited_us(now) if has_extra else None, now)
