@@ -28,7 +28,7 @@ def test_it_holds_command_units_user_configuration_and_broker_files(package: Pat
         *(
             "/usr/bin/piriscale",
             "/usr/lib/piriscale/components/tools/cli/main.py",
-            "/etc/piriscale/piriscale.toml",
+            "/usr/share/piriscale/piriscale.toml",
         ),
         *(f"/usr/lib/systemd/system/piriscale{name}" for name in ("@.service", "-agent.service", ".target")),
         *("/usr/lib/sysusers.d/piriscale.conf", "/usr/share/piriscale/mosquitto/locked.conf"),
@@ -37,6 +37,7 @@ def test_it_holds_command_units_user_configuration_and_broker_files(package: Pat
         "/usr/share/man/man1/piriscale.1.gz",
     }
     assert wanted <= paths
+    assert "/etc/piriscale/piriscale.toml" not in paths, "a first installation writes it, and no upgrade may"
     assert not [path for path in paths if "__pycache__" in path or path.startswith("/usr/lib/python3")]
 
 
