@@ -22,6 +22,7 @@ BROKEN_BY_0_8_0 = [
     ("it needs what the others in its pod leave", ("failed runs", 1, 3)),
     ("its heap is a share of its limit", ("failed runs", 1, 3)),
     ("it keeps its raise beside a preallocation", ("memory", "raised", "not raised")),
+    ("it streams a file at its own pace", ("memory", "not raised", "raised")),
     ("a leak that pauses", ("leak", True, False)),
 ]
 """The regressions that 0.8.0 is known to have: a trait of the workload, and how it differs from 0.7.0."""

@@ -360,6 +360,12 @@ ALLOWED = [
         {("memory", "not raised", "raised"), ("memory", "preallocated", "lacks preallocation")},
         lambda one: one.anybody_has("it keeps its raise beside a preallocation"),
     ),
+    Allowed(
+        "0.8.0",
+        "It took a service that streams a file at its own pace for late, and raised its memory limit.",
+        None,
+        lambda one: (one.has if one.workload else one.anybody_has)("it streams a file at its own pace"),
+    ),
     corrected(
         "0.8.0",
         "A restart of piriscale erased a likely leak.",

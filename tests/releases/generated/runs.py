@@ -1,4 +1,4 @@
-"""Draws the setups in which memory grows and stays, a run fails and is tried again, or piriscale itself restarts.
+"""Draws the setups in which memory fills and stays, a run fails and is tried again, or piriscale itself restarts.
 
 All have the same phases. Each takes the next of `STORIES`, whose first turn has the plainest numbers.
 """
@@ -69,6 +69,11 @@ def _paused_leak(pick, one, _other):
     _loads(one, pick((230, 240)), pick((4, 6)), "a leak that pauses")
 
 
+def _stream(pick, one, _other):
+    one.streams_mib_s = pick((25, 8, 15))
+    one.traits.append("it streams a file at its own pace")
+
+
 STORIES = (
     _warm_up,
     _observed_until_its_kill,
@@ -76,4 +81,5 @@ STORIES = (
     _heap,
     _never_beside_a_preallocation,
     _paused_leak,
+    _stream,
 )

@@ -22,6 +22,8 @@ class Workload:
     mib_s: float = 0
     heap_percent: int = 0
     """If set, it is a JVM whose heap is this share of the limit at its start. It fails if that is too little."""
+    streams_mib_s: float = 0
+    """If set, it reads a file in a loop at this pace, and never waits. The file fits into none of its limits."""
     events: dict = field(default_factory=dict)
     """By phase, what is done to it at the beginning: "restart", "re-creation", "stop" or "remove"."""
     pod: dict = field(default_factory=dict)

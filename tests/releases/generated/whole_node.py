@@ -38,6 +38,7 @@ GROWING_STEP_S = 0.02
 FAST_MIB_S = 50
 """Slower growth is played in the usual steps."""
 BESIDE_THE_HEAP_MIB = 30
+PAGES_PER_MIB = 256
 
 
 @cache
@@ -81,7 +82,7 @@ class WholeNode(Node):
 
     def _make_runtime(self, total):
         runtime = fixture("simulated")["FaultyRuntime"](total, sleep=sleep)
-        runtime.read = partial(self._read_in_pod, runtime.read)
+        runtime.read = partial(self._read_stream, partial(self._read_in_pod, runtime.read))
         kind = fixture("instant")["InlineWatcher"]
         more = {"sleep": sleep} if "sleep" in inspect.signature(kind).parameters else {}
         self._watcher = kind(runtime, lambda: CLOCK.seconds, **more)
@@ -99,6 +100,16 @@ class WholeNode(Node):
         return (
             replace(read(container), groups=(Parent(id="/pod", limits=Limits(**pod)),)) if pod else read(container)
         )
+
+    def _read_stream(self, read, container):
+        """The counters are those of cgroup v1, which measures no waits."""
+        reading, mib_s = read(container), self._drawn(container.name)["streams_mib_s"]
+        if not mib_s:
+            return reading
+        pages = round(CLOCK.seconds * mib_s * PAGES_PER_MIB)
+        full = {"memory_limit_hits": pages, "cache_left": True, "memory_fill_percent": 100}
+        counters = replace(reading.counters, memory_refaults=pages, **full)
+        return replace(reading, working_set_bytes=reading.limits.memory_limit << 20, counters=counters)
 
     def _begin(self, number, phase):
         super()._begin(number, phase)
