@@ -1,6 +1,7 @@
 """Real programs that publish their own metric, under the default settings."""
 
 import time
+from pathlib import Path
 
 import pytest
 
@@ -12,7 +13,7 @@ from tests.system.foreign import ForeignClient
 
 WITHIN_S = 90
 COMMON = """
-import subprocess, time
+import os, subprocess, time
 command = ["mosquitto_pub", "-p", "{port}", "-t", "{topic}", "-l"]
 sender = subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0)
 def publish(value):
@@ -24,7 +25,7 @@ def work(seconds):
 """
 SLOW_START = """
 until = time.monotonic() + 2
-while time.monotonic() < until:
+while time.monotonic() < until or not os.path.exists("/tmp/noticed"):
     pass
 while True:
     publish(10)
@@ -88,8 +89,9 @@ def first(client, topic, name):
 
 
 def test_a_service_that_computes_at_its_start_does_not_stay_late(start):
-    _, client = start("starter", "latency_ms", SLOW_START, {"class": "service", "latency-ms": 150})
+    box, client = start("starter", "latency_ms", SLOW_START, {"class": "service", "latency-ms": 150})
     began = first(client, "perf/degraded", "starter")
+    Path(f"/proc/{box.pid}/root/tmp/noticed").touch()  # on a busy machine, two seconds can pass unnoticed
     assert first(client, "perf/recovered", "starter")["episode_id"] == began["episode_id"]
 
 

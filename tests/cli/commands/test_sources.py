@@ -101,14 +101,17 @@ def test_what_applications_publish_is_shown_with_its_threshold_and_so_is_a_thres
         "typo": b'{"latency": 5}',
         "web": b'{"latency_ms": 3, "source": "metrics_adapter/hpc-1"}',
     }
-    with running_broker() as broker, retained(broker.port, *known):
+    with (
+        running_broker() as broker,
+        retained(broker.port, *known),
+        PlainClient("127.0.0.1", broker.port, "ecu") as ecu,
+    ):
         settings, ended = configuration(tmp_path, port=broker.port), threading.Event()
 
         def publish():
-            with PlainClient("127.0.0.1", broker.port, "ecu") as ecu:
-                while not ended.wait(0.05):
-                    for name, payload in samples.items():
-                        ecu.publish(f"metrics/{NODE}/app/{name}", payload)
+            while not ended.wait(0.05):
+                for name, payload in samples.items():
+                    ecu.publish(f"metrics/{NODE}/app/{name}", payload)
 
         (publisher := threading.Thread(target=publish)).start()
         try:
