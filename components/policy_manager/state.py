@@ -216,6 +216,7 @@ class State:
             now=at,
             running_s=at - self.journal.stopped_s,
             program=workload.program,
+            watched=workload.watched,
             serves=workload.is_service,
             preallocates=workload.preallocates,
             instant=frozenset(node.instant_limits(workload)),

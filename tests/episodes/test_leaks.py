@@ -155,15 +155,40 @@ def test_usage_that_has_levelled_off_is_advised_more_memory(car, mib, seconds, h
     assert (needs(car), metric(car, OUTGROWN)) == ([], 64 << 20)
 
 
+def test_a_container_that_is_not_watched_and_was_raised_by_hand_gets_the_same_account():
+    with closing(SmallNode()) as car:
+        car.add("app", 100, 64)
+        car.wait(1)
+        car.scale("app", memory_limit=256)
+        play(car, 60, app=lambda s: 32 + 1.5 * s)
+        for text in views(car):
+            assert re.search("still rising by 1.[456] MiB/s", text) and "Create it with more" not in text, text
+        assert metric(car, OUTGROWN) == 0
+        play(car, 35)
+        assert "Create it with more memory" in views(car)[0]
+
+
+@pytest.mark.extended
+def test_a_guess_gives_no_attention_to_a_container_that_is_not_watched():
+    with closing(SmallNode()) as car:
+        car.add("app", 100, 64)
+        car.wait(1)
+        car.scale("app", memory_limit=256)
+        play(car, 2.1 * HOUR_S, 10, app=lambda s: 40 + 40 * s / HOUR_S)
+        assert car.plan("app").rising and (leak_of(car), needs(car)) == (None, [])
+
+
 def test_a_leak_that_has_paused_may_have_loaded_data(car):
     play(car, 80, app=lambda s: min(220, 10 + 4 * s))
     for text in views(car)[:2]:
         assert "has paused" in text and "only loaded data" in text and "only delay" not in text, text
 
 
-def test_the_growing_queue_of_a_service_that_is_held_back_names_the_shortage_first(drive):
+@pytest.mark.parametrize("calm_s", [0, 120])
+def test_the_growing_queue_of_a_service_that_is_held_back_names_the_shortage_first(drive, calm_s):
     with closing(SmallNode()) as car:
         car.serve("app", cpu_max="100m")
+        play(car, calm_s, 1)
         car.need("app", cpu=300)
         for seconds, start in ((30, 10), (26, 130)):
             play(car, seconds, app=lambda s, start=start: start + 4 * s)

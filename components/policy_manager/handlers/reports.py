@@ -95,11 +95,9 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
                 background=workload.policy.background,
                 max_memory_factor=_max_memory_factor(state, workload),
             )
-            _note_outgrowth(state, workload, sample, work.at)
+            _note_memory_usage(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
             _note_fast_growth(state, workload, sample, work.at)
-            if workload.watched and sample.limits.memory_limit:
-                workload.memory_floor.add(sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
             if (unseen := unseen_in(sample)) is not None:
                 workload.unseen = unseen
@@ -139,13 +137,19 @@ def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, no
             state.mark_changed(workload)
 
 
-def _note_outgrowth(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
-    """Note steady usage above the created memory limit. The workload's next start then depends on a raise."""
+def _note_memory_usage(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
+    """Follow the memory usage of a workload that is watched or was raised.
+
+    If it stays above the created limit, the workload's next start depends on a raise.
+    """
     baseline = (workload.reported.state.baselines or {}).get(MEMORY_LIMIT) if workload.reported else None
     created = workload.report.created_with if workload.report else None
     # Podman 5.1 and later store our raises as the container's limits, so the baseline is the better source.
     limit = baseline.value if baseline and not baseline.manual else created.memory_limit if created else None
-    if limit is None or min(sample.usage.memory, sample.limits.memory_limit or 0) <= limit:
+    in_force, floor = sample.limits.memory_limit or 0, workload.memory_floor
+    if in_force and (workload.watched or in_force > (limit or in_force) or floor.rising):
+        floor.add(sample, now)
+    if limit is None or min(sample.usage.memory, in_force) <= limit:
         workload.above_created_since = None
     elif workload.above_created_since is None:
         workload.above_created_since = now

@@ -50,6 +50,7 @@ class Facts:
     """`now` without the time in which PolicyManager did not run."""
     program: str = ""
     """The workload's stable name and its image; empty: not known."""
+    watched: bool = True
     serves: bool = False
     """Whether the workload has an application threshold or the class `service`, or a service depends on it."""
     policy: PolicySettings = field(default_factory=PolicySettings)

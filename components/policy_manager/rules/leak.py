@@ -78,9 +78,9 @@ def _rounded(mib_per_s: float) -> float:
 
 
 def judge(facts: Facts) -> Record:
-    """The record with the workload's likely leak, or without one."""
+    """The record with the workload's likely leak, or without one. A workload that is not watched gets none."""
     record = facts.record
-    if MEMORY_LIMIT in facts.limits:
+    if facts.watched and MEMORY_LIMIT in facts.limits:
         growth = _growth(facts, record.growth)
     else:  # after a restart of PolicyManager, the limits are not known yet
         growth = record.growth and _after_its_end(facts, record.growth)

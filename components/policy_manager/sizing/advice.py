@@ -24,7 +24,6 @@ MEMORY_MARGIN: Final = 1.3
 MEMORY_MARGIN_MIB: Final = 8
 MEMORY_STEP_MIB: Final = 4
 EXHAUSTED_FACTOR: Final = 2
-MOSTLY: Final = 0.5
 ENOUGH_S: Final = 3600
 NOTABLE_SHARED_MIB: Final = 16
 """With less shared memory than this, a full /dev/shm is too unlikely to be mentioned."""
@@ -132,7 +131,7 @@ def _doubts(record: Profile) -> Iterator[str]:
     elif record.leak_mib:
         rate, killed_at = record.leak_mib / max(1, record.leak_s), record.usage.highest("killed_at_limit")
         killed = killed_at > 0 and killed_at >= record.memory_peak - 1  # it never got further
-        yield str(Rising(mib_per_s=rate, killed=killed, held_back=record.usage.held_share > MOSTLY))
+        yield str(Rising(mib_per_s=rate, killed=killed, held_back=record.leak_held_back))
     if record.cache_grows:
         yield "its peak was not seen: its working set still grows"
     if record.usage.highest("foreign_kills"):

@@ -142,6 +142,8 @@ class Profile:
     leak_mib: int = 0
     leak_s: int = 0
     """Its usage rose steadily by `leak_mib` in this time, and has not been seen to level off."""
+    leak_held_back: bool = False
+    """Whether it was short of CPU during that rise, and is no background job."""
     leaks: bool = False
     """Whether PolicyManager reports a likely leak at present. It needs more evidence than `leak_mib` does."""
     cache_grows: bool = False

@@ -158,6 +158,7 @@ class Run:
         floor.add(use, at)
         if rise := floor.fatal if use.oom_kills else floor.rising:
             record.leak_mib, record.leak_s = round(rise.mib_per_s * rise.seconds), round(rise.seconds)
+            record.leak_held_back = not record.background and floor.lacked_cpu(rise.start.at, rise.end.at)
         elif at - (floor.kill.at if floor.kill else self.began) > record.leak_s:  # only a longer run disproves it
-            record.leak_mib = record.leak_s = 0
+            record.leak_mib, record.leak_s, record.leak_held_back = 0, 0, False
         return before != (record.leak_mib, record.cache_grows)
