@@ -1,7 +1,7 @@
-"""paho's client, set up from our options. paho writes and parses every packet.
+"""paho's client, set up from our options. paho writes and reads every packet.
 
-`PahoClient` is the only place that touches paho's private names. Each use mends one thing that paho 2.1 or 2.2
-lacks, and has a test that runs with both. `tests/broker/test_paho.py` lists the names.
+`PahoClient` is the only place that touches paho's private names. Each use mends a gap or a cost in paho 2.1 or
+2.2, and has a test that runs with both. `tests/broker/test_paho.py` lists the names.
 """
 
 import contextlib
@@ -28,6 +28,8 @@ _NO_SUCH_CODE: Final = (
 )
 _SHORTEST_READ_DISCONNECT: Final = 3
 _REASON_LENGTH_MAX: Final = 300
+_ID_BYTES: Final = 2
+_SUCCESS: Final = ReasonCode(PacketTypes.PUBACK)
 
 
 class PahoClient(Client):
@@ -158,6 +160,19 @@ class PahoClient(Client):
     ) -> MQTTErrorCode:
         return super()._send_publish(mid, topic, payload, qos, retain, dup or self._duplicate, *more, **named)
 
+    def _handle_publish(self) -> MQTTErrorCode:
+        """Take the usual message, which has no properties. paho's tables for them cost half of its reading."""
+        flags, packet = self._in_packet["command"], self._in_packet["packet"]
+        qos, topic_end = flags >> 1 & 3, 2 + int.from_bytes(packet[:2])
+        id_end = topic_end + qos * _ID_BYTES
+        if qos > 1 or packet[id_end : id_end + 1] != b"\0":
+            return super()._handle_publish()
+        message = MQTTMessage(int.from_bytes(packet[topic_end:id_end]), bytes(packet[2:topic_end]))
+        message.qos, message.retain, message.dup = qos, bool(flags & 1), bool(flags & 8)
+        message.payload = bytes(packet[id_end + 1 :])
+        self._handle_on_message(message)
+        return MQTTErrorCode.MQTT_ERR_SUCCESS
+
     def _handle_on_message(self, message: MQTTMessage) -> None:
         """Skip paho's callbacks by topic. Its search for them leaves a reference cycle behind for each message."""
         if self.on_message is not None:
@@ -165,6 +180,9 @@ class PahoClient(Client):
 
     def _handle_pubackcomp(self, cmd: Any) -> MQTTErrorCode:
         """Take a reason code that paho does not know as a refusal of the oldest frame: answers come in order."""
+        packet = self._in_packet["packet"]
+        if len(packet) == _ID_BYTES and (packet_id := int.from_bytes(packet)) in self._out_messages:
+            return self._do_on_publish(packet_id, _SUCCESS, _NO_PROPERTIES)  # the usual answer needs no parsing
         try:
             return super()._handle_pubackcomp(cmd)
         except Exception as error:  # paho 2.1 raises ValueError; 2.2 wraps it
@@ -191,6 +209,9 @@ def properties(packet_type: int, **values: object) -> Properties:
     for name, value in values.items():
         setattr(made, name, value)
     return made
+
+
+_NO_PROPERTIES: Final = properties(PacketTypes.PUBACK)
 
 
 def explained(reason: ReasonCode, told: Properties | None) -> str:

@@ -109,6 +109,15 @@ class MetricsAdapter(Component):
         """Stop asking: no sample could be sent."""
         self._connected = False
 
+    @property
+    def due_at(self) -> float | None:
+        """Without sources, only the status is due."""
+        return None if self._sources else self._status_due_at
+
+    @property
+    def _status_due_at(self) -> float:
+        return self._published_at + (STATUS_SOON_S if self._changed else STATUS_S)
+
     def tick(self, now: Instant) -> list[Output]:
         """Begin the requests that are due, and publish the status."""
         if not self._connected:
@@ -121,7 +130,7 @@ class MetricsAdapter(Component):
                 source.check_silence(now)
             elif isinstance(source, Polled | Probe):
                 outputs += self._request(source, now)
-        if now.monotonic >= self._published_at + (STATUS_SOON_S if self._changed else STATUS_S):
+        if now.monotonic >= self._status_due_at:
             outputs += self._status(now)
         return outputs
 

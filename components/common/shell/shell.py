@@ -36,7 +36,7 @@ OBSERVER_WAITING_MAX: Final = 50
 TICK_S: Final = 0.05
 IDLE_TICK_S: Final = 0.25
 """The longest pause between two ticks, reached when no messages come. 200 idle agents must cost little."""
-GROWTH: Final = 1.5
+GROWTH: Final = 2.0
 POSTED_MAX: Final = 10_000
 STALLED_S: Final = 10.0
 """A component that is busy with one item for this long is unhealthy."""
@@ -280,9 +280,10 @@ class Shell:
         self._dispatcher.tick(self._denial() or self._withheld_source() or self.beside)
         self._status.report("noisy", self.noise.report(now))
         self._check_denial(now)
-        shared_at = round((now + self._pause_s) / TICK_S) * TICK_S  # one wake-up serves all components
-        self._tick_within(self._until_due(max(shared_at - time.monotonic(), TICK_S / 2)))
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)
+        grid_s = IDLE_TICK_S if self._pause_s == IDLE_TICK_S else TICK_S  # one wake-up serves all components
+        shared_at = (now + self._pause_s + TICK_S / 2) // grid_s * grid_s
+        self._tick_within(self._until_due(max(shared_at - time.monotonic(), TICK_S / 2)))
         self._renew_if_asked()
 
     def _denial(self) -> str | None:

@@ -152,6 +152,11 @@ class Dashboard(Component):
             item.answer.set_exception(QueryError(f"that failed: {type(error).__name__}: {error}", 500))
         return []
 
+    @property
+    def due_at(self) -> float | None:
+        """While nobody uses the page, only the history has work."""
+        return None if self._viewers or self._requested.is_waiting else self._recorder.due_at
+
     def tick(self, now: Instant) -> list[Output]:
         """Show what changed; repeat what was asked for and is not answered."""
         self._recorder.tick(now)

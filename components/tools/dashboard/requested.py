@@ -48,6 +48,11 @@ class FormActions:
         self._open = OpenActions()
         self._rows: dict[str, Row] = {}
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether an action has not ended."""
+        return len(self._open) > 0
+
     def send(self, action: ScalingAction, now: Instant) -> Message:
         """Start an action. Raises QueryError when too much is under way."""
         if len(self._open) >= OPEN_MAX:

@@ -118,6 +118,11 @@ class Recorder(Component):
         """A message that cannot be recorded causes no dead letter."""
         return []
 
+    @property
+    def due_at(self) -> float:
+        """When the next write or pruning is due."""
+        return min(self._write_at, self._prune_at)
+
     def tick(self, now: Instant) -> list[Output]:
         """Write and prune when that is due."""
         self._advance(now)
