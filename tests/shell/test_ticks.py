@@ -42,4 +42,4 @@ def test_components_tick_at_common_moments_so_that_one_wake_up_serves_all(monkey
     with running(Probe()) as stage:
         second = int(time.monotonic())
         moments = on_loop(lambda: [next_tick(second + offset) - second for offset in (-0.01, 0.003, 0.02, 0.2)])
-    assert moments == pytest.approx([shell.IDLE_TICK_S] * 3)
+    assert moments == pytest.approx([shell.IDLE_TICK_S] * 4)
