@@ -6,7 +6,7 @@ from components.node_agent.runtime import RuntimeRefusedError
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Limits
-from schemas.performance import PerfEffect, PerfOutcome
+from schemas.performance import PerfEffect, PerfOutcome, RaiseVerdict
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction, ScalingControl
 from tests.integration.marks import both_ways, only_without_instant
@@ -97,6 +97,46 @@ def test_a_released_workload_keeps_its_limits(node):
     vehicle.need("app", 10)
     vehicle.wait(40)
     assert vehicle.cpu("app") == 800
+
+
+def follow_limit(vehicle, seconds):
+    """`app` has short bursts: it is seldom throttled, and half as late at any raised limit."""
+    for _ in range(seconds):
+        vehicle.latency["app"] = 1000 if vehicle.cpu("app") == 200 else 500
+        vehicle.wait(1)
+
+
+def raised_and_still_late(vehicle):
+    vehicle.latency["app"] = 1000
+    vehicle.add("app", 200, needs=300, **APP)
+    vehicle.until(lambda: vehicle.cpu("app") > 200, 10)
+    vehicle.need("app", 50)
+    return vehicle
+
+
+def verdicts(vehicle):
+    return {one.verdict for one in vehicle.all(PerfEffect, "app")}
+
+
+def test_a_late_service_keeps_a_raise_that_helps_it_until_it_is_in_time(node):
+    vehicle = raised_and_still_late(node(policy=[{"restore_after_s": 3}]))
+    follow_limit(vehicle, 35)
+    assert vehicle.changes("app") == [400]
+    vehicle.latency["app"] = 10
+    vehicle.until(lambda: vehicle.cpu("app") == 200, 30)
+
+
+@pytest.mark.parametrize("taken_after_s", [5, 35], ids=["before the verdict", "after it"])
+def test_a_raise_that_a_neighbour_has_taken_is_not_judged_by_what_follows(node, taken_after_s):
+    vehicle = raised_and_still_late(node())
+    follow_limit(vehicle, taken_after_s)
+    vehicle.add("brakes", 1000, needs=8000, priority="90", **{"class": "service"})
+    vehicle.until(lambda: vehicle.cpu("app") == 200, 10)
+    follow_limit(vehicle, 35)
+    assert RaiseVerdict.DID_NOT_HELP not in verdicts(vehicle)
+    vehicle.need("brakes", 10)
+    vehicle.need("app", 300)
+    vehicle.until(lambda: vehicle.cpu("app") > 200, 15)
 
 
 def test_helped_is_said_of_the_latency_with_its_threshold(node):

@@ -47,11 +47,7 @@ def step_back(facts: Facts) -> Record:
     for name, account in facts.record.accounts.items():
         if facts.is_left_to_node(name):
             continue
-        # An episode alone does not keep spare CPU. For example, a service whose camera is switched off misses its
-        # frame rate for as long as that lasts, but is not short of CPU.
-        still_short = (
-            record.search or (record.episode and facts.cpu_short) if name == CPU_LIMIT else record.episode
-        )
+        still_short = _keeps_spare_cpu(facts) if name == CPU_LIMIT else record.episode
         # A service keeps its CPU for an hour, which may span many runs.
         unused_s = held_s if name == CPU_LIMIT and facts.service else _healthy_s(facts)
         if still_short or account.with_spare <= account.baseline or unused_s < (wait_s := _wait_s(facts, name)):
@@ -67,6 +63,16 @@ def step_back(facts: Facts) -> Record:
         stepped = replace(account, with_spare=lower, why=why)
         record = replace(record.with_accounts(**{name: stepped}), held_since=facts.now)
     return record
+
+
+def _keeps_spare_cpu(facts: Facts) -> bool:
+    """Whether a workload is short of CPU, or is late and has raises that help it or still await their verdict.
+
+    An episode alone does not keep spare CPU. For example, a service whose camera is switched off misses its frame
+    rate for as long as that lasts, but is not short of CPU.
+    """
+    episode = facts.record.episode
+    return bool(facts.record.search or (episode and (facts.cpu_short or episode.steps or episode.judged)))
 
 
 def _healthy_s(facts: Facts) -> float:

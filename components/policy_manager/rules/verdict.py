@@ -76,7 +76,16 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     before = worst_before(steps)
     if reading.metric != before.metric:  # for example, the metric is no longer reported; the verdict waits for it
         return record
-    return _judge(facts, steps, before, reading)
+    return _judge(facts, steps, before, reading) if _are_in_force(facts, steps) else record
+
+
+def _are_in_force(facts: Facts, steps: Sequence[Step]) -> bool:
+    """Whether anything is left of the raises. Once a neighbour has taken them, the metric cannot judge them."""
+    return any(
+        name not in facts.limits or facts.limits[name] > limit
+        for step in steps
+        for name, limit in step.came_from.items()
+    )
 
 
 def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Reading) -> Record:
