@@ -10,8 +10,10 @@ from components.tools.overview.rows import _plain_state
 from schemas.enums import CauseType, Reason
 from schemas.limits import Amount, Limits
 from schemas.metrics import AppMetrics
+from schemas.node import NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, RaiseVerdict
-from schemas.scaling import ScalingStatus
+from schemas.resources import NodeCapacity
+from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.marks import both_ways
 from tests.integration.status import overview_of
 from tests.integration.vehicle import NODE, Vehicle
@@ -119,9 +121,34 @@ def test_a_raise_that_the_watcher_makes_while_its_action_waits_gets_a_verdict(qu
 def test_beside_a_container_without_limits_the_weight_follows_at_once(queues):
     vehicle = queues()
     add_hog(vehicle)
-    vehicle.idle(31)  # ResourceManager learns its usage from a periodic report
     assert overlap(vehicle, sample_s=1.0) <= 7, vehicle.history()
     assert [raises(vehicle, name) for name in "ab"] == [[["cpu_limit", "cpu_shares"]]] * 2, vehicle.history()
+
+
+def test_the_ledger_learns_within_seconds_that_a_container_without_limits_has_become_busy(queues):
+    vehicle = queues()
+    vehicle.runtime.add("hog", Limits(), Amount(cpu=100, memory=10))
+    vehicle.changed()
+    vehicle.wait(3)
+    vehicle.runtime.set_usage("hog", Amount(cpu=800, memory=10))
+    vehicle.wait(3)
+    assert vehicle.all(NodeCapacity)[-1].unlimited_usage.cpu == 800
+    snapshots = len(vehicle.all(NodeSnapshot))
+    vehicle.runtime.set_usage("hog", Amount(cpu=1000, memory=10))
+    vehicle.wait(5)
+    assert len(vehicle.all(NodeSnapshot)) == snapshots, "a smaller rise waits for the periodic report"
+
+
+@pytest.mark.parametrize("how", [{"labels": EARLY}, {"labels": {"class": "service"}, "threshold_ms": None}])
+def test_beside_a_container_without_limits_an_instant_raise_brings_the_weight_before_any_wait(queues, how):
+    vehicle = queues()
+    add_hog(vehicle)
+    app = vehicle.serve("app", load=0.04, **how)
+    vehicle.wait(6)
+    app.load = 0.7
+    vehicle.until(lambda: vehicle.changes("app", "cpu_shares"), 3)
+    (weight,) = (one for one in vehicle.all(ScalingAction, "app") if one.target.cpu_shares)
+    assert "containers without a CPU limit leave it less than" in weight.cause.message
 
 
 def test_a_late_service_gets_its_weight_as_soon_as_it_waits_for_a_processor(queues):

@@ -68,6 +68,10 @@ class Reporter:
         self._strain.keep_only(there)
         self._last = {key: use for key, use in self._last.items() if key in there}
 
+    def cpu_usage(self, container_id: str) -> int:
+        """The millicores of a container's newest sample."""
+        return last.usage.cpu if (last := self._last.get(container_id)) else 0
+
     def still_running(self, seen: Observation) -> Observation:
         """The observation without the containers that a later complete observation shows as not running.
 

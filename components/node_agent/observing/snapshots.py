@@ -30,6 +30,9 @@ Every component works through each of them. While many containers start, a permi
 """
 RETRY_S: Final = 2.0
 """The delay after a failed observation."""
+USAGE_JUMP_MILLICORES: Final = 250
+USAGE_JUMP_FACTOR: Final = 1.2
+"""The containers without a CPU limit count by their usage. A rise by both amounts outdates a snapshot."""
 OPEN_MAX: Final = 16
 """The most status requests handled at the same time."""
 
@@ -116,7 +119,13 @@ class Snapshots:
         if whole and living != {key for key, actual in reported.items() if actual is not None}:
             return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
         outdated = _is_outdated(self.last, seen) or self.last.host_memory != self._observer.host.steady
-        return self.limits_changed(now) if outdated else []
+        return self.limits_changed(now) if outdated or self._unlimited_usage_has_jumped(self.last) else []
+
+    def _unlimited_usage_has_jumped(self, snapshot: NodeSnapshot) -> bool:
+        unlimited = [one for one in snapshot.containers if one.actual is not None and not one.actual.cpu_limit]
+        reported = sum(one.usage.cpu for one in unlimited if one.usage)
+        present = sum(self._reporter.cpu_usage(one.runtime_id) for one in unlimited)
+        return present >= max(reported + USAGE_JUMP_MILLICORES, reported * USAGE_JUMP_FACTOR)
 
     def _begin(self, now: Instant) -> list[Output]:
         if (

@@ -67,11 +67,13 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
 
 def _limit_is_no_promise(facts: Facts) -> bool:
     """Whether a higher CPU limit alone may get a service nothing, because others can take the processors."""
-    if facts.overcommitted:
-        return True
+    return facts.overcommitted or is_crowded_out(facts, facts.limits[CPU_LIMIT] * facts.policy.factor)
+
+
+def is_crowded_out(facts: Facts, cpu_limit: float) -> bool:
+    """Whether it is the containers without a CPU limit that leave a workload less than this limit."""
     others = facts.neighbourhood()
-    wanted = facts.limits[CPU_LIMIT] * facts.policy.factor
-    return others.room < wanted <= others.room + others.unlimited_cpu
+    return others.room < cpu_limit <= others.room + others.unlimited_cpu
 
 
 def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:

@@ -7,9 +7,10 @@ from components.common._starts import default_memory_max
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning
+from components.policy_manager.rules.bottlenecks import is_crowded_out
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType
-from schemas.limits import CPU_SHARES_MIN, KERNEL_CPU_SHARES, KINDS
+from schemas.limits import CPU, CPU_SHARES_MIN, KERNEL_CPU_SHARES, KINDS
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 BORROWS: Final = "it borrows the CPU that others leave idle"
@@ -105,19 +106,23 @@ def _in_use(facts: Facts, name: str, found: Demand) -> Demand:
 
 
 def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
-    """Raise a service's weight together with another's, which would otherwise make it wait.
-
-    That holds for every service of a higher priority, and for one of the same priority that is in a peak itself.
-    """
+    """Raise a service's weight before it has to wait for a processor, if that is sure to happen."""
     if name != WEIGHT or found.limit >= (weight := ceiling(facts, name).limit):
         return found
+    return Demand(weight, CauseType.PERF, why) if (why := _why_it_would_wait(facts)) else found
+
+
+def _why_it_would_wait(facts: Facts) -> str:
+    """Who would take the processors from a service that keeps its weight; empty: nobody."""
     if facts.outweighed_by is not None:
-        why = f"it must not weigh less than {facts.outweighed_by}, which has a lower priority and a raised weight"
-        return Demand(weight, CauseType.PERF, why)
-    is_in_peak = facts.service and facts.was_raised and facts.usage.cpu.use > facts.baseline(CPU_LIMIT)
-    if is_in_peak and not facts.episode.given_up and (peer := facts.peer_needing_weight()):
-        return Demand(weight, CauseType.PERF, f"it must not weigh less than {peer}, whose peak overlaps its own")
-    return found
+        return f"it must not weigh less than {facts.outweighed_by}, which has a lower priority and a raised weight"
+    if not (facts.service and facts.was_raised) or facts.episode.given_up:
+        return ""
+    if facts.usage.cpu.use > facts.baseline(CPU_LIMIT) and (peer := facts.peer_needing_weight()):
+        return f"it must not weigh less than {peer}, whose peak overlaps its own"
+    if facts.record.search and facts.node_moves_cpu and is_crowded_out(facts, limit := facts.limits[CPU_LIMIT]):
+        return f"containers without a CPU limit leave it less than its {CPU.show(limit)} CPU"
+    return ""
 
 
 def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
