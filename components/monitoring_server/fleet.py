@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Final
 
@@ -59,15 +60,26 @@ class Node:
         """The containers that are frozen. No threshold applies to them: they are not meant to answer."""
         self.groups: dict[str, str] = {}
         """The pod or model of each container that has one."""
+        self._is_sampling = False
+        self._usage: rivals.CpuUsage | None = None
+
+    @contextmanager
+    def sampling(self) -> Iterator[None]:
+        """Sum the node's usage only once for the samples of one message. Those that wait renew their part."""
+        self._is_sampling = True
+        try:
+            yield
+        finally:
+            self._is_sampling, self._usage = False, None
 
     def waiting_percent(self, use: ContainerUse) -> float:
         """The percentage of time in which other processes kept this container waiting."""
-        neighbours = (
-            rivals.Neighbour(one.shown_use, one.rules.kernel_judges or bool(one.app_windows))
-            for one in self.workloads.values()
-            if one.shown_use and one.name != use.workload_id
-        )
-        return rivals.waiting_percent(use, neighbours, self.metrics)
+        usage = self._usage or rivals.CpuUsage()
+        for one in [self.workloads.get(use.workload_id)] if self._usage else self.workloads.values():
+            if one and one.shown_use:
+                usage.add(one.shown_use, is_service=one.rules.kernel_judges or bool(one.app_windows))
+        self._usage = usage if self._is_sampling else None
+        return rivals.waiting_percent(use, usage, self.metrics)
 
     def learn_id(self, workload: Workload) -> bool:
         """Make a workload's container id an alias.

@@ -4,7 +4,8 @@ Busy services always wait for each other a little, although each gets all the CP
 of them late, it would get more weight, and the others would then really be late.
 """
 
-from collections.abc import Callable, Iterable
+from collections import Counter
+from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from components.common.measurement.signs import least_waiting_percent
@@ -21,14 +22,35 @@ Rivals = Callable[[ContainerUse], float]
 """Returns the percentage of time in which other processes kept a container waiting."""
 
 
-class Neighbour(NamedTuple):
-    """The newest sample of another container on the node."""
+class Rank(NamedTuple):
+    """What decides whether a container is a rival or a peer of another."""
 
-    use: ContainerUse
-    is_service: bool
+    weight: int
+    is_limited_service: bool
 
 
-def waiting_percent(use: ContainerUse, neighbours: Iterable[Neighbour], node: NodeMetrics | None) -> float:
+class CpuUsage:
+    """The millicores that the containers of a node use, summed by rank. So no question visits all containers."""
+
+    def __init__(self) -> None:
+        self._containers: dict[str, tuple[Rank, int]] = {}
+        self._sums = Counter[Rank]()
+
+    def add(self, use: ContainerUse, *, is_service: bool) -> None:
+        """Count a container's sample in place of its earlier one."""
+        rank = Rank(weight_of(use), is_service and bool(use.limits.cpu_limit))
+        earlier_rank, earlier_cpu = self._containers.get(use.workload_id, (rank, 0))
+        self._containers[use.workload_id] = (rank, use.usage.cpu)
+        self._sums[earlier_rank] -= earlier_cpu
+        self._sums[rank] += use.usage.cpu
+
+    def beside(self, name: str) -> Iterator[tuple[Rank, int]]:
+        """The usage of all other containers."""
+        own_rank, own_cpu = self._containers.get(name, (None, 0))
+        return ((rank, cpu - own_cpu if rank == own_rank else cpu) for rank, cpu in self._sums.items())
+
+
+def waiting_percent(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None) -> float:
     """The percentage of time in which a service waited for its rivals.
 
     The kernel's pressure includes the time that its threads wait for each other. But processes that use 300m can
@@ -39,12 +61,11 @@ def waiting_percent(use: ContainerUse, neighbours: Iterable[Neighbour], node: No
     if node is None:
         return pressure
     of_host, of_containers, of_peers = 10 * node.cpu_usage * node.cpu_count - use.usage.cpu, 0, 0
-    for other, is_service in neighbours:
-        of_host -= other.usage.cpu
-        if weight_of(other) * OUTWEIGHED > weight_of(use):
-            is_peer = is_service and other.limits.cpu_limit and weight_of(other) <= weight_of(use)
-            of_containers += other.usage.cpu
-            of_peers += other.usage.cpu if is_peer else 0
+    for rank, cpu in usage.beside(use.workload_id):
+        of_host -= cpu
+        if rank.weight * OUTWEIGHED > weight_of(use):
+            of_containers += cpu
+            of_peers += cpu if rank.is_limited_service and rank.weight <= weight_of(use) else 0
     of_rivals = of_containers + max(0, of_host)
     cpus = len(parse_cpuset(use.limits.cpuset_cpus)) if use.limits.cpuset_cpus else node.cpu_count
     is_full = use.usage.cpu + of_rivals >= FULL_SHARE * MILLICORES_PER_CPU * min(cpus, node.cpu_count)

@@ -162,6 +162,10 @@ class MonitoringServer(Component):
         node = self.fleet.node(message.node)
         if node is None:
             return []
+        with node.sampling():
+            return self._add_uses(node, message, now)
+
+    def _add_uses(self, node: Node, message: ContainerMetrics, now: Instant) -> list[Output]:
         at = now.monotonic
         workloads = node.workloads
         out: list[Output] = []

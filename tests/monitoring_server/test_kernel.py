@@ -3,6 +3,7 @@
 import pytest
 
 from components.common.settings import ThresholdSettings
+from components.monitoring_server.rivals import CpuUsage
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
@@ -100,6 +101,22 @@ def test_a_service_that_waits_for_another_busy_service(peer, host, cpuset, late)
     monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
     limits = Limits(cpu_limit=700, cpuset_cpus=cpuset)
     assert any(monitor.use(550, limits=limits, after_s=0.1, cpu_pressure_percent=30) for _ in range(5)) == late
+
+
+def test_services_that_all_wait_are_judged_without_visiting_each_pair(monkeypatch):
+    names, visits, add = [f"service-{number}" for number in range(50)], [], CpuUsage.add
+    monitor = labelled(**SERVICE)
+    monitor.report(*(report(name, **SERVICE) for name in names))
+    monitor.hear(NodeMetrics(node="hpc-1", cpu_usage=50, cpu_count=2, used_memory=1, total_memory=2))
+    monkeypatch.setattr(CpuUsage, "add", lambda *given, **named: visits.append(add(*given, **named)))
+    waiting = {"usage": Amount(cpu=20), "limits": Limits(cpu_limit=100), "cpu_pressure_percent": 30}
+    samples = ContainerMetrics(
+        node="hpc-1", containers=[ContainerUse(workload_id=one, **waiting) for one in names]
+    )
+    monitor.hear(samples)
+    visits.clear()
+    monitor.hear(samples)
+    assert len(names) <= len(visits) <= 2 * len(names)
 
 
 @pytest.mark.parametrize(("shares", "late"), [(2598, True), (5587, False)])

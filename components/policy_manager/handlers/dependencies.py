@@ -6,6 +6,7 @@ apply to it.
 
 from collections.abc import Container, Iterable
 from dataclasses import replace
+from functools import cached_property
 from itertools import chain
 
 from components.common._service import inferring_group
@@ -32,13 +33,18 @@ class _Graph:
 
     def __init__(self, node: Node) -> None:
         self._known = [workload for workload in node.workloads.values() if workload.reported]
-        self._named: dict[str, list[Workload]] = {}
         self._groups: dict[str, list[Workload]] = {}
         for workload in self._known:
-            for name in dict.fromkeys((workload.name, stable_name(workload.labels) or workload.name)):
-                self._named.setdefault(name, []).append(workload)
             if workload.report and (group := inferring_group(workload.report.group, workload.policy)):
                 self._groups.setdefault(group, []).append(workload)
+
+    @cached_property
+    def _named(self) -> dict[str, list[Workload]]:
+        named: dict[str, list[Workload]] = {}
+        for workload in self._known:
+            for name in dict.fromkeys((workload.name, stable_name(workload.labels) or workload.name)):
+                named.setdefault(name, []).append(workload)
+        return named
 
     def named(self, pattern: str) -> list[Workload]:
         """The workloads that an entry of `depends_on` matches."""
@@ -57,7 +63,8 @@ class _Graph:
         Without `infer`, only `depends_on` counts.
         """
         found: dict[Workload, Workload] = {}
-        for caller in sorted(candidates, key=lambda candidate: -candidate.policy.priority):
+        linked = (one for one in candidates if one.policy.depends_on or (one.report and one.report.group))
+        for caller in sorted(linked, key=lambda candidate: -candidate.policy.priority):
             reached = [caller]
             for workload in reached:  # a breadth-first search: the loop appends to this list
                 in_group = infer and workload.report and inferring_group(workload.report.group, workload.policy)
@@ -81,10 +88,10 @@ def propagate(state: State, node: Node, work: Work) -> None:
         workload.caller = callers.get(workload)
         workload.serves = served.get(workload, workload.caller)
         workload.inferred = workload.serves is not None and not (workload.declared_service or workload in named)
-        workload.unknown_dependencies = tuple(
-            pattern for pattern in workload.policy.depends_on if not graph.named(pattern)
-        )
-        _update_episode(state, workload, late, work)
+        patterns = workload.policy.depends_on
+        workload.unknown_dependencies = tuple(one for one in patterns if not graph.named(one)) if patterns else ()
+        if workload.caller or workload.record.episode:
+            _update_episode(state, workload, late, work)
 
 
 def _update_episode(state: State, workload: Workload, late: Container[Workload], work: Work) -> None:

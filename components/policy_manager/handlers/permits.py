@@ -1,5 +1,6 @@
 """Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -52,9 +53,8 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
 
 def _sharing_cpus(node: Node) -> set[Workload]:
     pinned = node.pinned()
-    return {
-        one for one, cpus in pinned.items() if any(cpus & pinned[other] for other in pinned if other is not one)
-    }
+    users = Counter(cpu for cpus in pinned.values() for cpu in cpus)
+    return {one for one, cpus in pinned.items() if any(users[cpu] > 1 for cpu in cpus)}
 
 
 def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:

@@ -83,12 +83,13 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
 
     A saturation or a new estimate makes the node due for reconciling at once.
     """
-    known = (state.known(metrics.node, sample.workload_id) for sample in metrics.containers)
+    workloads = state.nodes[metrics.node].workloads if metrics.node in state.nodes else {}
+    known = [workloads.get(sample.workload_id) for sample in metrics.containers]
     state.sizing.sample(
         metrics, state.settings.mode, work.now, {workload.name for workload in known if workload and workload.late}
     )
-    for sample in metrics.containers:
-        if workload := state.known(metrics.node, sample.workload_id):
+    for sample, workload in zip(metrics.containers, known, strict=True):
+        if workload:
             state.sizing.classify(
                 workload.node,
                 workload.name,

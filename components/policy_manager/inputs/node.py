@@ -12,7 +12,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
 from schemas._capacity import allocation, kept_for_host, limits_above, margin, usable
-from schemas._room import Capacity, Holding
+from schemas._room import Capacity, Holding, taken_together
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
 from schemas.instant import InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
@@ -117,7 +117,7 @@ class Node:
         )
         if self.capacity is not None and not busy:
             allocated = rooms(self.capacity.allocated.less(self.unlimited_usage))
-            self.unexplained = {name: allocated[name] - self._as_reported(name).total for name in ROOMS}
+            self.unexplained = {name: allocated[name] - _total(name, self._as_reported(name)) for name in ROOMS}
 
     @property
     def unlimited_usage(self) -> Amount:
@@ -143,7 +143,7 @@ class Node:
         """The capacity that nobody holds. Without `yielded`, that is what ResourceManager would grant."""
         less = yielded or {}
         held = {one: one.holds(name, now) - less.get(one, 0) for one in self.workloads.values()}
-        return self.shared(name, held).free
+        return self._grantable(name) - _total(name, held)
 
     def yielded(self, name: str, now: float) -> dict[Workload, int]:
         """What ResourceManager says that each hold yields. None yields to a manual action or a withheld limit."""
@@ -172,12 +172,15 @@ class Node:
             )
             for one, limit in held.items()
         }
-        most = ROOMS[name].room(self.capacity.grantable) if self.capacity else LARGEST_QUANTITY
-        most -= ROOMS[name].room(self.unlimited_usage) + self.unexplained.get(name, 0)
-        return Capacity(holdings, most, usage=partial(self._usage, name))
+        return Capacity(holdings, self._grantable(name), usage=partial(self._usage, name))
 
-    def _as_reported(self, name: str) -> Capacity:
-        return self.shared(name, {one: one.reported.held[name] for one in self.workloads.values() if one.reported})
+    def _grantable(self, name: str) -> int:
+        """What the limits of the known workloads may add up to."""
+        most = ROOMS[name].room(self.capacity.grantable) if self.capacity else LARGEST_QUANTITY
+        return most - ROOMS[name].room(self.unlimited_usage) - self.unexplained.get(name, 0)
+
+    def _as_reported(self, name: str) -> dict[Workload, int]:
+        return {one: one.reported.held[name] for one in self.workloads.values() if one.reported}
 
     def _usage(self, name: str, workload_name: str) -> int | None:
         workload = self.workloads[workload_name]
@@ -215,18 +218,16 @@ class Node:
         """Whether a raise takes no further capacity, because the limit of a pod or slice is allocated instead."""
         if not (workload.reported and workload.report and workload.report.parents):
             return False
-        capacity = self._as_reported(name)
-        return capacity.having({workload.name: workload.reported.held[name] + 1}).total == capacity.total
+        held = self._as_reported(name)
+        return _total(name, held | {workload: held[workload] + 1}) == _total(name, held)
 
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
         """The workloads whose manual action or withheld limit waits for capacity, and how much each lacks."""
         for workload in self.workloads.values():
-            temporary = name in workload.record.accounts and workload.record.accounts[name].temporary
-            withheld = (
-                workload.reported if workload.reported and workload.reported.withheld and not temporary else None
-            )
-            if withheld and (lacks := withheld.desired.get(name, 0) - workload.holds(name, now)) > 0:
-                yield workload.name, lacks
+            if (reported := workload.reported) and reported.withheld:
+                temporary = name in workload.record.accounts and workload.record.accounts[name].temporary
+                if not temporary and (lacks := reported.desired.get(name, 0) - workload.holds(name, now)) > 0:
+                    yield workload.name, lacks
             for foreign in workload.foreign.values():
                 target = foreign.waits_for.number(name) if foreign.waits_for else None
                 if target is not None and target > workload.holds(name, now):
@@ -310,6 +311,12 @@ class Node:
         return min(raised, key=lambda workload: workload.priority, default=None)
 
 
+def _total(name: str, held: Mapping[Workload, int]) -> int:
+    return taken_together(
+        (limit, limits_above(one.report.parents if one.report else None, name)) for one, limit in held.items()
+    )
+
+
 def _has_raised_weight(workload: Workload) -> bool:
     """An open action counts, or a higher priority would weigh less until that action and its own have ended."""
     if (account := workload.record.accounts.get(WEIGHT)) is None:
@@ -323,8 +330,6 @@ def _unborrowed(workload: Workload, used: int) -> int:
 
 
 def _has_cpuset(workload: Workload) -> bool:
-    stated = (
-        workload.report and workload.report.created_with,
-        workload.reported and workload.reported.state.desired,
-    )
-    return any(limits and limits.cpuset_cpus for limits in stated)
+    created = workload.report and workload.report.created_with
+    desired = workload.reported and workload.reported.state.desired
+    return bool((created and created.cpuset_cpus) or (desired and desired.cpuset_cpus))

@@ -90,7 +90,7 @@ class Reported:
             for name, kind in ROOMS.items()
         }
 
-    @property
+    @cached_property
     def withheld(self) -> bool:
         """Whether the container returned after its capacity was freed, and its desired limits do not fit yet."""
         return self.state.actual is not None and self.state.reason in SHORTAGES

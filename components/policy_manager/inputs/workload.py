@@ -134,7 +134,8 @@ class Workload:
     @property
     def preallocates(self) -> frozenset[str]:
         """The limits for which preallocation is on: CPU and memory for a service, memory for a watched job."""
-        switch = self.policy.preallocate
+        if not (switch := self.policy.preallocate):
+            return frozenset()
         cpu = self.is_service and switch in (True, "cpu")
         memory = (self.is_service or self.watched) and switch in (True, "memory")
         return frozenset(name for name, on in ((CPU_LIMIT, cpu), (MEMORY_LIMIT, memory)) if on)
@@ -159,7 +160,8 @@ class Workload:
     @property
     def priority(self) -> int:
         """The workload's priority, or the priority of a service that depends on it if that is higher."""
-        return max(workload.policy.priority for workload in (self, self.serves, self.caller) if workload)
+        own, serves, caller = self.policy.priority, self.serves, self.caller
+        return max(own, serves.policy.priority if serves else own, caller.policy.priority if caller else own)
 
     @property
     def program(self) -> str:
@@ -178,12 +180,16 @@ class Workload:
 
         Other workloads only hold capacity or unused preallocation, so they need not be planned each second.
         """
-        record = self.record
-        changed = not all(account.at_rest for account in record.accounts.values()) or self.uses_preallocation
-        unaccounted = self.reported and self.reported.off_baseline - record.accounts.keys()
-        instant = self.reported.instant.items() if self.reported else ()
-        changed |= any(name in record.accounts and record.accounts[name].given != limit for name, limit in instant)
-        return bool(changed or self.memory_floor.rises_for_long or unaccounted or self._has_open_work)
+        accounts, reported = self.record.accounts, self.reported
+        changed = accounts and self._has_changed_limit
+        unaccounted = reported and not reported.off_baseline <= accounts.keys()
+        return bool(changed or unaccounted or self.memory_floor.rises_for_long or self._has_open_work)
+
+    @property
+    def _has_changed_limit(self) -> bool:
+        accounts, instant = self.record.accounts, self.reported.instant if self.reported else {}
+        at_rest = (one.at_rest and instant.get(name, one.given) == one.given for name, one in accounts.items())
+        return not all(at_rest) or self.uses_preallocation
 
     def awaits_run(self, now: float) -> bool:
         """Whether its container is stopped or gone, and time changes nothing for it until its next run."""

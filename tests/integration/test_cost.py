@@ -1,0 +1,77 @@
+"""A change of one container costs the work of one container. The work is counted, because time is not reliable."""
+
+import sys
+from collections import Counter
+from contextlib import closing, contextmanager
+
+from broker.bus import Delivery
+from components.policy_manager.rules import instant
+from components.policy_manager.state import State
+from components.resource_manager import capacity
+from components.resource_manager.records import WorkloadRecord
+from components.resource_manager.reports import containers, permits
+from components.resource_manager.store import ledger
+from components.tools.debug_tap import rendering
+from components.tools.debug_tap.tap import DebugTap
+from schemas.codec import encode
+from schemas.instant import InstantBounds
+from schemas.limits import Amount
+from schemas.node import NodeSnapshot
+from schemas.performance import WorkloadHealth
+from schemas.sizing import Recommendation
+from tests.integration.vehicle import Vehicle
+
+COUNTED = {
+    containers._merge_report.__code__: "reports merged into records",
+    capacity.share.__code__: "shares of the node",
+    WorkloadRecord.published_fields.fget.__code__: "states compared or published",
+    ledger.body_of.__code__: "records stored",
+    State.facts.__code__: "facts collected",
+    instant.bounds.__code__: "bounds requested",
+    rendering._first.__code__: "values cut one by one",
+}
+BY_THE_CLOCK = (Recommendation, WorkloadHealth)
+"""Each workload has these, whether anything changes or not."""
+
+
+@contextmanager
+def counting():
+    work, before = Counter(), sys.getprofile()
+
+    def note(frame, event, _result):
+        if event == "call" and frame.f_code in COUNTED:
+            work[COUNTED[frame.f_code]] += 1
+        elif event == "call" and frame.f_code is InstantBounds.model_copy.__code__:
+            work["bounds copied for the permit"] += frame.f_back.f_globals is vars(permits)
+
+    sys.setprofile(note)
+    try:
+        yield work
+    finally:
+        sys.setprofile(before)
+
+
+def work_for_one_peak(services):
+    with closing(Vehicle(Amount(cpu=100_000, memory=100_000))) as car:
+        for number in range(services):
+            car.add(f"service-{number}", 100, 64, needs=5, **{"class": "service"})
+        car.needs.clear()  # they publish no latency
+        car.start().idle(4)
+        car.changed()
+        car.idle(2)
+        car.said.clear()
+        with counting() as work:
+            car.runtime.set_usage("service-7", Amount(cpu=5, memory=60))
+            car.idle(3)
+            said, tap = [one for _, one in car.said if not isinstance(one, BY_THE_CLOCK)], DebugTap()
+            for frame in map(encode, said):
+                work["copies under debug/"] += len(tap.handle(Delivery(frame.topic, frame.payload), car.now))
+        assert car.memory("service-7") > 64
+        assert [len(one.containers) for one in said if isinstance(one, NodeSnapshot)][-1] == services
+        return work + Counter(type(one).__name__ for one in said)
+
+
+def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
+    few = work_for_one_peak(20)
+    assert few.keys() >= {"records stored", "bounds requested", "ResourceState", "copies under debug/"}
+    assert work_for_one_peak(200) == few
