@@ -65,7 +65,7 @@ def exhausts_limit(used: float, limit: int | None, *, throttled: bool) -> bool:
 
 
 def least_waiting_percent(use: ContainerUse, pressure_percent: float) -> float:
-    """From which percentage of time the waiting for a processor matters at the container's present weight."""
+    """The percentage of time from which waiting for a processor counts, at the container's present weight."""
     has_more_weight = CPU_SHARES.exceeds(use.limits.cpu_shares or use.default_shares, use.default_shares)
     return max(pressure_percent, has_more_weight * STARVED_PERCENT)
 

@@ -107,7 +107,7 @@ class Permits:
         return container_id in self._moved and not self.problem
 
     def follows_cpu(self, container_id: str) -> bool:
-        """The same for its CPU limit. After a refusal, the chain may have to find the capacity."""
+        """Whether the watcher alone moves a CPU limit. After a refusal, the chain may have to find capacity."""
         return container_id in self._followed and not (self.problem or self._refusals.has(container_id, CPU))
 
     def on_permit(self, permit: Permit, now: Instant) -> list[Output]:

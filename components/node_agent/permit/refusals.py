@@ -49,7 +49,7 @@ class RecentRefusals:
 
 
 def with_all_holders(refusal: InstantRefusal, permit: Permit) -> InstantRefusal:
-    """The watcher knows only the limits of running containers. The permit says what its ceiling leaves out."""
+    """Complete a refusal with the holders that only the permit names. The watcher sees only running limits."""
     if refusal.bound not in (Bound.NODE, Bound.HOST):
         return refusal
     room = ROOMS[refusal.limit].room

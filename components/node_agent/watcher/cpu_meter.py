@@ -184,7 +184,7 @@ class CpuMeter:
         self._run_queue, self._hidden = (now, waited_us, used_us), waited if used + waited >= NEVER_IDLE else 0.0
 
     def recent_usage(self, now: float, seconds: float = WINDOW_S) -> float:
-        """Its mean within these seconds, whether or not it was held back."""
+        """The mean CPU usage over the given time, whether or not the container was held back."""
         return self._mean(seconds) if self._readings and now - self._readings[-1].at < WINDOW_S else 0.0
 
     def usage(self, now: float) -> Usage | None:

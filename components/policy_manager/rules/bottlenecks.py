@@ -71,7 +71,7 @@ def _limit_is_no_promise(facts: Facts) -> bool:
 
 
 def is_crowded_out(facts: Facts, cpu_limit: float) -> bool:
-    """Whether it is the containers without a CPU limit that leave a workload less than this limit."""
+    """Whether containers without a CPU limit use so much that a workload cannot reach this limit."""
     others = facts.neighbourhood()
     return others.room < cpu_limit <= others.room + others.unlimited_cpu
 

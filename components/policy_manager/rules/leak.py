@@ -1,4 +1,4 @@
-"""The one account of growing memory: it is still rising, has levelled off, or is a likely leak. Pure.
+"""Decides for all views whether memory usage is still rising, has levelled off, or is a likely leak. Pure.
 
 A leak and a cache that warms up look alike for a while. So the further the usage is from its maximum, the longer
 its floor must have risen. The verdict changes no limit, and lowers no advice.
@@ -35,12 +35,12 @@ NEWS_SHARE: Final = 0.05
 
 
 class Course(NamedTuple):
-    """How a workload's memory usage develops. At most one is set, and with none there is nothing to report."""
+    """How a workload's memory usage develops. At most one field is set; none: nothing to report."""
 
     leak: Leak | None = None
     rising: Rising | None = None
     levelled_above: int | None = None
-    """The limit that it was created with, MiB."""
+    """The created limit in MiB, if the usage has levelled off above it."""
 
 
 def course_of(facts: Facts, stays_above: int | None = None) -> Course:

@@ -189,7 +189,7 @@ def _is_at_rest(work: UnitOfWork, record: WorkloadRecord) -> bool:
 def _repeats(
     last: Settled | None, container: ContainerReport, record: WorkloadRecord, total: Amount | None
 ) -> bool:
-    """Whether only the usage is new since a report that changed nothing. That is so for most of a snapshot."""
+    """Whether a report differs only in its usage from one that changed nothing, as most in a snapshot do."""
     if last is None or last.record is not record or last.total is not total:
         return False
     return is_same_but_for(("usage", "peak"), container, last.report)

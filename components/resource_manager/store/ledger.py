@@ -157,7 +157,7 @@ class Ledger:
         """The highest generation ever used for a name. It outlives the container; see `last_generation`."""
         self._active_rows: Table[str, ActionRow] = Table()
         self.changed: dict[Key, None] = {}
-        """The workloads in which more than a measurement has changed since the commit, in the order of that."""
+        """The workloads in which more than a measurement has changed since the commit, in order of change."""
         self.tables = tables_of(self)
         """The tables that change all together or not at all. The owner adds others that are not stored."""
         meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}

@@ -50,7 +50,7 @@ class FormActions:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether an action has not ended."""
+        """Whether any requested action is still open."""
         return len(self._open) > 0
 
     def send(self, action: ScalingAction, now: Instant) -> Message:
