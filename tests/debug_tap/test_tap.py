@@ -93,6 +93,15 @@ def test_a_large_snapshot_is_cut_to_what_the_explorer_can_show() -> None:
     assert (body["node"], body["boot_id"], body["short"]) == ("hpc-1", 5, [1, 2])
 
 
+def test_a_snapshot_with_an_overflow_shows_as_many_containers_as_fit() -> None:
+    containers = [{"workload_id": f"w{n}"} for n in range(2000)]
+
+    text = render(pack({"containers": containers, "overflow": "A" * 30_000}, Wire.MSGPACK))
+
+    assert JSON_BYTES_MAX * 0.9 < len(text) <= JSON_BYTES_MAX
+    assert json.loads(text).keys() == {"containers", "cut"}
+
+
 def test_a_message_without_lists_is_cut_as_well() -> None:
     body = {"node": "hpc-1", "values": {f"v{n}": n for n in range(5000)}, "text": "x" * 30_000}
 

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from components.common._service import is_service
@@ -207,11 +207,10 @@ class Facts:
         # the states of the services that depend on it may not have arrived yet.
         if not (self.service or stored):
             return None
-        by_hand = self.account(CPU_LIMIT).by_hand
+        baseline, by_hand = self.baseline(CPU_LIMIT), self.account(CPU_LIMIT).by_hand
         program = self.program or (stored.program if stored else "")
-        empty = Headroom(program=program, baseline=self.baseline(CPU_LIMIT), by_hand=by_hand)
-        still_valid = stored and replace(stored, program=stored.program or program, peaks=()) == empty
-        return replace(empty, peaks=stored.peaks) if stored and still_valid else empty
+        peaks = stored.peaks if stored and stored.belongs_to(program, baseline, by_hand=by_hand) else ()
+        return Headroom(program=program, baseline=baseline, by_hand=by_hand, peaks=peaks)
 
     @property
     def peak_need(self) -> int:

@@ -29,6 +29,10 @@ class Headroom:
         """The highest remembered need in millicores, or 0."""
         return self.peaks[0].millicores if self.peaks else 0
 
+    def belongs_to(self, program: str, baseline: int, *, by_hand: bool) -> bool:
+        """Whether the peaks are those of this program under this baseline."""
+        return self.program in ("", program) and (self.baseline, self.by_hand) == (baseline, by_hand)
+
     def with_need(self, millicores: int, running_s: float, keep_s: float) -> Self:
         """A copy that includes this need, and no longer has the peaks that are older than `keep_s`.
 

@@ -5,6 +5,7 @@ limit again, and the account ends even if all numbers are the same as before.
 """
 
 from dataclasses import replace
+from functools import partial
 
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Account, Record
 from components.policy_manager.inputs.reported import Reported
@@ -60,14 +61,14 @@ def unchanged_accounts(workload: Workload, now: float) -> dict[str, Account]:
     accounts = {}
     for name, limit in workload.limits(now).items():
         baseline = reported.baselines.get(name)
-        account = Account(baseline=limit, given=limit, need=limit)
+        account_of = partial(Account, baseline=limit, given=limit, need=limit)
         if baseline is not None and KINDS[name].same(baseline.value, limit):
-            account = replace(account, revision=baseline.revision, by_hand=bool(baseline.manual))
+            account = account_of(revision=baseline.revision, by_hand=bool(baseline.manual))
         elif baseline is not None and baseline.value < limit and name not in reported.desired:
             # While an action is open, ResourceManager does not say yet whether this is an instant raise.
-            account = replace(account, baseline=baseline.value, revision=baseline.revision)
+            account = account_of(baseline=baseline.value, revision=baseline.revision)
         else:
-            account = replace(account, by_hand=guessing.is_set_by_hand(reported, name))
+            account = account_of(by_hand=guessing.is_set_by_hand(reported, name))
         accounts[name] = _with_policy_baseline(workload, name, account)
     return accounts
 
