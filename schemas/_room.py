@@ -14,7 +14,7 @@ It imports only the standard library, as the watcher must. The module is private
 
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
 from itertools import islice
@@ -57,6 +57,19 @@ class Room(NamedTuple):
     parent: str | None = None
 
 
+class _Inside:
+    """What each member takes of its parent's limit."""
+
+    def __init__(self, taken: dict[str, int]) -> None:
+        self.taken, self.total = taken, sum(taken.values())
+        self.node_totals: dict[object, int] = {}
+        """What all take of the node if the members count like this, by the kind of member that is excepted."""
+
+    @cached_property
+    def largest_first(self) -> list[tuple[str, int]]:
+        return _largest_first(self.taken)
+
+
 @dataclass(frozen=True)
 class Capacity:
     """One resource of one node at one moment."""
@@ -72,6 +85,9 @@ class Capacity:
     """The part of the margin above a member's usage that counts."""
     ran_out: Collection[str] = ()
     """The containers that were killed at their own limit, or have failed for lack of memory, in an earlier run."""
+    _insides: dict[tuple[str, int, float], _Inside] = field(default_factory=dict, init=False, compare=False)
+    _totals_when_full: dict[object, int] = field(default_factory=dict, init=False, compare=False)
+    """The members of a parent get the same answers. Without these, asking for each would take quadratic time."""
 
     def room(self, taker: str, maximum: int | None = None) -> Room:
         """How much a workload can get without lowering another, and what stops it there."""
@@ -88,7 +104,7 @@ class Capacity:
         for parent, size in reversed(self.holdings[taker].parents):
             if size is not None:
                 inside = self._inside(parent, size, taker)
-                yield Room(size - sum(inside.values()) + inside[taker], Bound.PARENT, size, parent)
+                yield Room(size - inside.total + inside.taken[taker], Bound.PARENT, size, parent)
 
     def on_node(self, taker: str) -> Room | None:
         """What the node leaves; None: a parent is reached first, or the node counts its whole limit already."""
@@ -100,10 +116,14 @@ class Capacity:
         """A raise inside a pod takes real memory, even if the node counts the pod's whole limit already."""
         if self.host is None or self._fills_parent_within(taker, self.host):
             return None
-        parent, size = next((one for one in self.holdings[taker].parents if one[1]), ("", None))
-        inside = self._inside(parent, size, taker) if size else {}
-        mates = {key: taken for key, taken in inside.items() if key != taker}
-        total = self.having(mates).total if mates else self.total
+        own, total = self.holdings[taker], self.total
+        parent, size = next((one for one in own.parents if one[1]), ("", None))
+        if size:
+            inside = self._inside(parent, size, taker)
+            alike = (tuple(own.parents), own.limit, inside.taken[taker])
+            if alike not in inside.node_totals:
+                inside.node_totals[alike] = self.having(inside.taken | {taker: own.limit}).total
+            total = inside.node_totals[alike]
         return Room(self.holdings[taker].limit + self.host - total, Bound.HOST, self.host)
 
     def holders(self, taker: str, room: Room) -> dict[str, int]:
@@ -114,7 +134,7 @@ class Capacity:
         if room.bound is Bound.MAXIMUM:
             return {}
         inside = self._inside(room.parent, room.size, taker) if room.parent else None
-        held = _largest_first(inside) if inside else self._on_node_by_raise
+        held = inside.largest_first if inside and inside.taken else self._on_node_by_raise
         return dict(islice(((key, taken) for key, taken in held if key != taker and taken), HOLDERS_NAMED))
 
     def having(self, limits: Mapping[str, int]) -> "Capacity":
@@ -137,11 +157,20 @@ class Capacity:
         return (self.node if self.host is None else min(self.node, self.host)) - self.total
 
     def _fills_parent_within(self, taker: str, size: int) -> bool:
-        most = _lowest(self.holdings[taker].parents)
-        return most is not None and self.having({taker: max(most, self.holdings[taker].limit)}).total <= size
+        own = self.holdings[taker]
+        if (most := _lowest(own.parents)) is None:
+            return False
+        if (alike := (tuple(own.parents), own.limit)) not in self._totals_when_full:
+            self._totals_when_full[alike] = self.having({taker: max(most, own.limit)}).total
+        return self._totals_when_full[alike] <= size
 
-    def _inside(self, parent: str, size: int, taker: str) -> dict[str, int]:
+    def _inside(self, parent: str, size: int, taker: str) -> _Inside:
         """What each member takes of its parent's limit, when `taker` asks for more."""
+        if (key := (parent, size, 0 if taker in self.ran_out else USAGE_MARGIN)) not in self._insides:
+            self._insides[key] = _Inside(self._taken_inside(*key))
+        return self._insides[key]
+
+    def _taken_inside(self, parent: str, size: int, margin: float) -> dict[str, int]:
         members = {key: one for key, one in self.holdings.items() if any(parent == up for up, _ in one.parents)}
         baselines = {key: one.baseline or one.limit for key, one in members.items()}
         limited = {key: own for key, own in baselines.items() if own < (_lowest(members[key].parents) or size)}
@@ -149,7 +178,7 @@ class Capacity:
         return {
             key: one.limit
             if key in limited and not (is_overcommitted and one.limit <= limited[key])
-            else self._by_usage(key, 0 if taker in self.ran_out else USAGE_MARGIN)
+            else self._by_usage(key, margin)
             for key, one in members.items()
         }
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Final
 
 from components.common._service import is_foreground
@@ -27,10 +28,16 @@ def labelled_policy(container: Container) -> OwnPolicy | None:
     """All that counts as the container's labels, with its stable name; None: nothing does."""
     if container.infra:  # its labels are the pod's, and count for the members
         return None
-    own = combine(own_policy(container.labels), container.further_labels)
+    own = combine(_parsed(tuple(container.labels.items())), container.further_labels)
     if (own is None or own.name is None) and (name := platform_name(container)):
         return (own or OwnPolicy()).model_copy(update={"name": name})
     return own
+
+
+@lru_cache(maxsize=1024)
+def _parsed(labels: tuple[tuple[str, str], ...]) -> OwnPolicy | None:
+    """Each key is compared with ours for misspellings, which is too slow for each report."""
+    return own_policy(dict(labels))
 
 
 def scales_unit(settings: Settings, container: Container) -> bool:

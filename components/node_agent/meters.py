@@ -196,8 +196,9 @@ class _Last:
     """The container run that the counters belong to."""
     at: float
     counters: Counters
-    rates: Strain
-    """The rates of the last reported strain that were measured entirely under `limits`."""
+    strain: Strain
+    outdated: tuple[str, ...]
+    """The fields of that strain which were not measured entirely under `limits`."""
     limits: Limits
     held_until: float
     """The time until which the brake may keep a task asleep."""
@@ -230,7 +231,7 @@ class StrainMeter:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
             too_soon = span_s < SHORTEST_SPAN_S or (span_s < TWO_PERIODS_S and not counts)
             if too_soon:
-                return _without(last.rates, _outdated(before, limits))
+                return _without(last.strain, _COUNTS + last.outdated + _outdated(before, limits))
             strain = _since(counters, last.counters, span_s * 1_000_000)
             has_tripped = _risen(counters.brake_trips, last.counters.brake_trips)
             held_until = at + BRAKE_SLEEP_S if has_tripped else last.held_until
@@ -241,8 +242,8 @@ class StrainMeter:
             strain = Strain(memory_limit_hits=_hits(counters, NOT_COUNTED))
         else:
             strain = Strain()
-        rates = _without(strain, _COUNTS + _outdated(before, limits))
-        self._last[container.id] = _Last(container.pid, at, counters, rates, limits, held_until)
+        outdated = _outdated(before, limits)
+        self._last[container.id] = _Last(container.pid, at, counters, strain, outdated, limits, held_until)
         return strain if before.memory_limit == limits.memory_limit else _without(strain, _OF_MEMORY)
 
     def keep_only(self, container_ids: set[str]) -> None:

@@ -89,7 +89,7 @@ class SimulatedRuntime(ContainerRuntime):
         return NodeMetrics(
             node=node,
             cpu_usage=min(100.0, 100 * use.cpu / self.total.cpu),
-            cpu_count=len(self.host().cpus),
+            cpu_count=self._cpu_count,
             used_memory=use.memory * BYTES_PER_MIB,
             total_memory=self.total.memory * BYTES_PER_MIB,
         )
@@ -106,7 +106,11 @@ class SimulatedRuntime(ContainerRuntime):
 
     def host(self) -> Host:
         """The simulated machine."""
-        return Host(self.total, frozenset(range(max(1, self.total.cpu // MILLICORES_PER_CPU))))
+        return Host(self.total, frozenset(range(self._cpu_count)))
+
+    @property
+    def _cpu_count(self) -> int:
+        return max(1, self.total.cpu // MILLICORES_PER_CPU)
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers."""
@@ -123,7 +127,7 @@ class SimulatedRuntime(ContainerRuntime):
         """What the simulated kernel enforces."""
         with self._lock:
             one = self._counted(container)
-            every_cpu = f"0-{max(self.host().cpus)}"  # in short, as kernels write it
+            every_cpu = f"0-{self._cpu_count - 1}"  # in short, as kernels write it
             return Enforced(
                 limits=Limits(cpu_shares=self.default_shares, cpuset_cpus=every_cpu).merged(one.limits),
                 memory_bytes=one.usage.memory * BYTES_PER_MIB,

@@ -2,6 +2,7 @@
 
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 from components.tools.cli.demo.private_podman import IMAGE
 from components.tools.cli.demo.twins import CREATED_MIB, LABEL, SCRIPT, survives_its_peak
@@ -53,11 +54,14 @@ def run(scale: Scale, _progress: Progress) -> Report:
         began = time.monotonic()
         eventually(lambda: statuses and statuses[-1][0] == count, lambda: f"{statuses[-3:]} {node.log}", 90)
         report.add("from the last start until all are permitted", time.monotonic() - began, "s")
+        at_rest = partial(node.measure, partial(time.sleep, scale.of(30, short=2)))
+        report.add("share of a core before the peaks", at_rest().cpu_percent, "%")
         names = (f"service-{count - 1 - number}" for number in range(scale.of(PEAKS, short=5)))
         report.add(
             "kills", sum(not survives_its_peak(node.podman, name) for name in names), "", most=0, absolute=True
         )
-        report.add("share of a core at rest", node.measure(lambda: time.sleep(10)).cpu_percent, "%")
+        time.sleep(scale.of(30, short=2))
+        report.add("share of a core 30 s after the peaks", at_rest().cpu_percent, "%", most=15, absolute=True)
         report.add("RSS of `up`", node.process.memory_info().rss / 2**20, "MiB")
         report.add("open files of `up`", node.process.num_fds(), "")
         report.add("open files of the watcher", sum(one.num_fds() for one in node.process.children()), "")

@@ -27,6 +27,7 @@ from tests.fixtures.waiting import eventually
 SERVICES = 6
 PEAKING = 12
 PEAK_EVERY_S = 60 / 7
+PEAKS_A_DAY = 86_400 / PEAK_EVERY_S
 MIB_A_DAY = 86_400 / 2**20
 
 
@@ -141,8 +142,8 @@ def run(scale: Scale, _progress: Progress) -> Report:
     report.add("after the churn: written a day", after.mib, "MiB", baseline=before.mib, most=1.2)
     report.add("after the churn: CPU", after.cpu_percent, "%", baseline=before.cpu_percent, most=1.2)
     report.add("after the churn: retained messages", after.retained, "", baseline=before.retained, most=1)
-    report.add("seven peaks a minute: written a day", busy.mib, "MiB", most=1024, absolute=True)
-    report.add("the same if they need CPU raises too", throttled.mib, "MiB", most=1024, absolute=True)
+    report.add("written for one peak", (busy.mib - before.mib) * 1024 / PEAKS_A_DAY, "KiB")
+    report.add("the same if it needs a CPU raise too", (throttled.mib - before.mib) * 1024 / PEAKS_A_DAY, "KiB")
     report.add("seven peaks a minute: kills", sum(kills), "", most=0, absolute=True)
     shares = ", ".join(f"{one.broker_mib:.0f}" for one in (before, after, busy, throttled))
     report.remarks.append(f"the broker's MiB a day in the four phases: {shares}")

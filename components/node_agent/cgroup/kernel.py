@@ -273,7 +273,9 @@ class Kernel:
     def place(self, container: Container) -> Place:
         """Where the watcher finds the container's files."""
         seen = self.read(container, exact=False)
-        return place_of(self.cgroups.of(container), seen.period_us, with_unit=self._has_scaled_unit(container))
+        reader = self._readers.get((container.id, container.pid))
+        placement = reader.placement if reader else self.cgroups.of(container)
+        return place_of(placement, seen.period_us, with_unit=self._has_scaled_unit(container))
 
     def why_not_writable(self, container: Container, name: str) -> str | None:
         """Why a direct write of this limit is impossible, or would have no effect."""

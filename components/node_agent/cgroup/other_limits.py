@@ -115,7 +115,7 @@ class OtherLimits:
         others = (name for name in self.ended_with_full_shm if name != run.workload)
         self.ended_with_full_shm = (*others, *[run.workload] * run.is_shm_full)[-FULL_SHM_MAX:]
         if run.watch is not None and all(one.watch != run.watch for one in self._runs.values()):
-            with suppress(OSError):  # the members of a pod share a watch, and an unmount has ended it
+            with suppress(OSError, ValueError):  # an unmount has ended the watch, or the thread has closed all
                 self._inotify.rm_watch(run.watch)
 
     def _shm(self, container: Container) -> str | None:

@@ -102,14 +102,15 @@ class Observer:
         self._heaps.learn(containers, self.clock())
         return containers
 
-    def all(self, *, fresh: bool, units: bool = False) -> Observation:
-        """Every container. With `fresh`, nothing that is remembered counts: the net for changes without a notice.
+    def all(self, *, fresh: bool, exact: bool = False, units: bool = False) -> Observation:
+        """Every container. With `fresh`, the runtime is asked for its list. With `exact`, every file is read.
 
+        Both together are the net for changes without a notice.
         If the runtime cannot be asked, the containers that were seen last are still read from the kernel.
         Drift is judged by reports, so each observation for one reviews the `units` first.
         """
         try:
-            observation, stale = self._read(self._listed(fresh=fresh), exact=fresh, units=units)
+            observation, stale = self._read(self._listed(fresh=fresh), exact=exact, units=units)
             if stale and not fresh:
                 observation = self.some(self._listed(fresh=True), units=units)
         except ContainerRuntimeError as error:
@@ -126,9 +127,9 @@ class Observer:
                 return replace(observation, samples=living, problem=problem, complete=False, gone=gone)
         raise QueryFailedError(problem)
 
-    def for_snapshot(self, *, fresh: bool) -> Observation:
+    def for_snapshot(self, *, fresh: bool, exact: bool = True) -> Observation:
         """Every container, with the runs that have ended and the OOM kills."""
-        seen = self.all(fresh=fresh, units=True)
+        seen = self.all(fresh=fresh, exact=exact, units=True)
         return replace(seen, ended=self.runtime.ended(), kills=self.runtime.oom_kills())
 
     def some(self, containers: Iterable[Container], *, units: bool = False) -> Observation:

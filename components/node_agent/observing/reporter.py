@@ -1,8 +1,10 @@
 """Turns observations into reports of containers, cut to the size that a message may have."""
 
+from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Final, TypeVar
+from itertools import accumulate
+from typing import Any, Final
 
 from components.common.clock_steps import age_ms
 from components.node_agent.heaps import heap_of
@@ -22,12 +24,11 @@ from schemas.units import BYTES_PER_MIB
 
 ENVELOPE_BYTES: Final = 4096
 """Room for all fields of a message besides its containers."""
+PLAIN_BYTES_MAX: Final = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
 COMPRESSED_BYTES_MAX: Final = MESSAGE_BYTES_MAX * 5 // 8
 """The remainder is left for plain reports, because releases up to 0.7.0 read only those."""
 PEAK_ABOVE: Final = 1.1
 """A memory peak is reported if it is this far above the usage, apart from rounding."""
-
-Part = TypeVar("Part", ContainerReport, ContainerUse)
 
 
 class Reporter:
@@ -93,29 +94,20 @@ class Reporter:
         reports = [
             self._report(self.endings.explained(sample, seen.at), seen, began_at, epoch_ms) for sample in samples
         ]
-        if len(self._fitting(reports, wire)) == len(reports):
+        wire = wire or self._wire
+        bodies = {one.runtime_id: one.model_dump(exclude_none=True) for one in reports}
+        if len(pack({"": list(bodies.values())}, wire)) <= PLAIN_BYTES_MAX:
             return tuple(reports), True
         first = {one.id for one in seen.containers if self.is_watched(one)}
         reports.sort(key=lambda one: (not one.running, one.runtime_id not in first))
-        count = max(len(self._fitting(reports, wire)), self._fitting_compressed(reports, wire))
+        count = _fitting([bodies[one.runtime_id] for one in reports], wire)
         return tuple(reports[:count]), count == len(reports)
-
-    def _fitting_compressed(self, reports: Sequence[ContainerReport], wire: Wire | None) -> int:
-        bodies = [one.model_dump(exclude_none=True) for one in reports]
-        while True:
-            plain = pack({"": bodies}, wire or self._wire)
-            excess = max(
-                len(compressed(plain)) / COMPRESSED_BYTES_MAX, len(plain) / (EXPANDED_BYTES_MAX - ENVELOPE_BYTES)
-            )
-            if excess <= 1:
-                return len(bodies)
-            bodies = bodies[: int(len(bodies) / excess)]
 
     def _report(
         self, sample: ContainerSample, seen: Observation, began_at: float, epoch_ms: int
     ) -> ContainerReport:
-        container, reading = sample.container, sample.reading
-        report = ContainerReport(
+        container = sample.container
+        return ContainerReport(
             workload_id=container.name,
             runtime_id=container.id,
             image_id=container.image_id[:256],
@@ -137,10 +129,15 @@ class Reporter:
             unit=sample.unit,
             heap=seen.heaps.get(container.id) or heap_of(container.program),
             deployment=container.deployment,
+            **self._in_force(sample, seen.at, epoch_ms),
         )
+
+    def _in_force(self, sample: ContainerSample, at: float, epoch_ms: int) -> dict[str, Any]:
+        """The fields of a report that were read from the kernel."""
+        container, reading = sample.container, sample.reading
         if reading is None:
-            return report
-        usage = self._usage.usage(container, reading, seen.at, epoch_ms, snapshot=True)
+            return {}
+        usage = self._usage.usage(container, reading, at, epoch_ms, snapshot=True)
         most = self._most_cpu(container)
         memory = max(reading.memory_needed, reading.working_set_bytes // BYTES_PER_MIB)
         peak = None if most is None else Amount(cpu=most, memory=memory)
@@ -148,7 +145,7 @@ class Reporter:
         instant = (
             {"instant": part.limits, "instant_waits": part.waits_s > 0 or None} if (part := sample.instant) else {}
         )
-        return report.model_copy(update={**read, **instant, "cpu_place": reading.cpu_place})
+        return {**read, **instant, "cpu_place": reading.cpu_place}
 
     def uses(
         self,
@@ -168,7 +165,7 @@ class Reporter:
         ]
         uses = [_with_peak(use, highest.get(use.workload_id, 0)) for use in uses] if highest else uses
         self._last |= {use.runtime_id: use for use in uses}
-        return self._batches(uses) or [()]
+        return _batches(uses, self._wire)
 
     def kills(self, node: str, kills: Sequence[OomKills]) -> list[ContainerMetrics]:
         """A message for each report of OOM kills: with the limits at which they happened, and the last usage."""
@@ -211,23 +208,38 @@ class Reporter:
             **vars(strain),
         )
 
-    def _batches(self, uses: list[ContainerUse]) -> list[tuple[ContainerUse, ...]]:
-        batches: list[tuple[ContainerUse, ...]] = []
-        while uses:
-            batches.append(tuple(self._fitting(uses)))
-            uses = uses[len(batches[-1]) :]
-        return batches
 
-    def _fitting(self, parts: Sequence[Part], wire: Wire | None = None) -> Sequence[Part]:
-        """The first parts that fit into one message. JSON needs more room; None: the configured format."""
-        room = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
-        if len(pack({"": [part.model_dump(exclude_none=True) for part in parts]}, wire or self._wire)) <= room:
-            return parts
-        for number, part in enumerate(parts):
-            room -= len(pack(part.model_dump(exclude_none=True), wire or self._wire)) + 1
-            if room < 0:
-                return parts[:number]
-        return parts
+def _batches(uses: Sequence[ContainerUse], wire: Wire) -> list[tuple[ContainerUse, ...]]:
+    """At least one batch, which may be empty."""
+    batches, room = [list[ContainerUse]()], PLAIN_BYTES_MAX
+    for use in uses:
+        if (size := _size(use.model_dump(exclude_none=True), wire)) > room:
+            batches.append([])
+            room = PLAIN_BYTES_MAX
+        batches[-1].append(use)
+        room -= size
+    return [tuple(batch) for batch in batches]
+
+
+def _fitting(bodies: list[dict[str, Any]], wire: Wire) -> int:
+    """How many of the first reports fit into one message, which may be compressed."""
+    count = len(bodies)
+    while True:
+        plain = pack({"": bodies[:count]}, wire)
+        excess = max(
+            len(compressed(plain)) / COMPRESSED_BYTES_MAX, len(plain) / (EXPANDED_BYTES_MAX - ENVELOPE_BYTES)
+        )
+        if excess <= 1:
+            break
+        count = int(count / excess)
+    if count == len(bodies):
+        return count
+    return max(count, bisect_right(list(accumulate(_size(one, wire) for one in bodies)), PLAIN_BYTES_MAX))
+
+
+def _size(body: Mapping[str, Any], wire: Wire) -> int:
+    """With the comma of JSON."""
+    return len(pack(body, wire)) + 1
 
 
 def _with_peak(use: ContainerUse, mib: int) -> ContainerUse:

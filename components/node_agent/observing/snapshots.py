@@ -64,7 +64,7 @@ class Snapshots:
         self._unseen = unseen
         self._started = False
         self._wanted: SnapshotTrigger | None = None
-        self._wanted_fresh = False
+        self._wanted_fresh = self._wanted_exact = False
         self._periodic_at = math.inf
         self._began_at = self._moved_at = -math.inf
         """When the last snapshot began, and when the watcher last moved a limit."""
@@ -82,11 +82,15 @@ class Snapshots:
     def want(
         self, trigger: SnapshotTrigger, now: Instant, *, after_s: float = 0.0, fresh: bool = True
     ) -> list[Output]:
-        """Request a snapshot. The most important trigger is reported. Unless `fresh`, a cached list will do."""
+        """Request a snapshot. The most important trigger is reported. Unless `fresh`, a cached list will do.
+
+        The start or end of one container is no reason to read all files of the others again.
+        """
         due_at = now.monotonic + after_s
         self._poller.due_at = due_at if self._wanted is None else min(self._poller.due_at, due_at)
         self._wanted = max(self._wanted or trigger, trigger, key=_RANK.index)
-        self._wanted_fresh = self._wanted_fresh or fresh
+        self._wanted_fresh |= fresh
+        self._wanted_exact |= fresh and trigger is not SnapshotTrigger.CONTAINER
         return self._begin(now)
 
     def limits_changed(self, now: Instant, *, after_s: float = 0.0, by_watcher: bool = False) -> list[Output]:
@@ -135,8 +139,9 @@ class Snapshots:
             or now.monotonic < self._rests_until
         ):
             return []
-        trigger, read = self._wanted, partial(self._observer.for_snapshot, fresh=self._wanted_fresh)
-        self._wanted, self._wanted_fresh, self._began_at = None, False, now.monotonic
+        read = partial(self._observer.for_snapshot, fresh=self._wanted_fresh, exact=self._wanted_exact)
+        trigger, self._wanted, self._began_at = self._wanted, None, now.monotonic
+        self._wanted_fresh = self._wanted_exact = False
         return self._poller.poll(read, partial(self._read, trigger, now.monotonic), partial(self._failed, trigger))
 
     def _read(self, trigger: SnapshotTrigger, began_at: float, seen: Observation, now: Instant) -> list[Output]:
@@ -213,7 +218,9 @@ class StatusRequests:
         self._open.add(request.id)
         workload, observer = request.workload_id, self._observer
         observe = (
-            partial(observer.all, fresh=True, units=True) if workload is None else partial(observer.one, workload)
+            partial(observer.all, fresh=True, exact=True, units=True)
+            if workload is None
+            else partial(observer.one, workload)
         )
         read, failed = partial(self._read, request, now.monotonic), partial(self._read_failed, request)
         return [call("status", observe, read, failed)]

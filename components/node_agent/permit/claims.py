@@ -145,8 +145,9 @@ class SharedPool:
                 earlier = (one for one in self._reported.pop(key, ()) if one != parts[key][MEMORY])
                 self._reported[key] = [*earlier, parts[key][MEMORY]][-VALUES_KEPT:]
             self._reported = dict(list(self._reported.items())[-PERMITTED_MAX:])
+            turns = recording.Turns(state)
             return {
-                key: InstantPart(Limits.model_validate(limits), self._waits_s(state, key, limits))
+                key: InstantPart(Limits.model_validate(limits), self._waits_s(turns, key, limits))
                 for key, limits in parts.items()
                 if limits
             }
@@ -162,10 +163,10 @@ class SharedPool:
                     break
         return found
 
-    def _waits_s(self, state: State, key: str, limits: Amounts) -> float:
+    def _waits_s(self, turns: recording.Turns, key: str, limits: Amounts) -> float:
         if key in self.revertible or key not in self.most:
             return 0.0
-        return max(0.0, recording.due_at(state, key, limits) - self._clock())
+        return max(0.0, turns.due_at(key, limits) - self._clock())
 
     # Calls that write limits.
 

@@ -1,6 +1,8 @@
 """Joins a permit with the containers that run. The result is the watcher's plan."""
 
 from collections.abc import Mapping
+from collections.abc import Set as AbstractSet
+from itertools import islice
 from typing import Final, NamedTuple
 
 from components.node_agent.observing.observe import ContainerSample, Observation
@@ -8,14 +10,15 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked, with_all_holders
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
-from schemas.instant import InstantBounds, InstantRefusal, Permit
+from schemas.instant import REFUSALS_MAX, InstantBounds, InstantRefusal, Permit
 from schemas.limits import ROOMS, rooms
 
 OBSTACLES_S: Final = 10.0
 """Finding a run's obstacles takes many reads, and a peak causes many plans.
 
-So a result is reused for this long.
+So a result is reused for this long, and on a large node for `OBSTACLES_EACH_S` times the number of its containers.
 """
+OBSTACLES_EACH_S: Final = 0.2
 ENDED_S: Final = 60.0
 """While the control plane is away, a container that has ended counts for this long."""
 
@@ -29,7 +32,7 @@ class Planned(NamedTuple):
     unwatched: dict[str, str]
     """Why a limit of a permitted workload cannot be raised, by the workload's name."""
     blocked: tuple[InstantRefusal, ...]
-    """The watched limits for which there is no room at all."""
+    """The watched limits for which there is no room at all. Only the first ones are published."""
     permit: Permit
     """The terms that the plan was made from."""
 
@@ -62,8 +65,8 @@ class Planner:
         self._started_at: dict[tuple[str, int], float] = {}
         self._bases: dict[str, tuple[int | None, int]] = {}
         """Each member's last memory limit that may be a baseline, and the first snapshot that showed it."""
-        self._writable_at: dict[tuple[str, int, str], float] = {}
-        """When a limit of a run was last found to have no obstacle."""
+        self._writable_at: dict[tuple[str, int, str, int | None], float] = {}
+        """When a limit of a run, under its `memory.high`, was last found to have no obstacle."""
 
     def plan(self, permit: Permit, seen: Observation, epoch_ms: int, starts: Starts | None = None) -> Planned:
         """The plan for the containers in `seen`. `epoch_ms` is the wall time of that observation."""
@@ -72,7 +75,8 @@ class Planner:
         members, watched, unwatched = {}, [], {}
         runs = {(one.id, one.pid): seen.at - max(0, epoch_ms - one.started_at) / 1000 for one in seen.containers}
         self._started_at = {run: self._started_at.get(run, at) for run, at in runs.items()}
-        self._writable_at = {key: at for key, at in self._writable_at.items() if seen.at - at < OBSTACLES_S}
+        reused_s = max(OBSTACLES_S, OBSTACLES_EACH_S * len(runs))
+        self._writable_at = {key: at for key, at in self._writable_at.items() if seen.at - at < reused_s}
         self._follow_bases(seen)
         for sample in seen.samples:
             if sample.reading is None or (member := self._member(sample, sample.reading, permit)) is None:
@@ -83,13 +87,9 @@ class Planner:
                 obstacles = self._obstacles(sample, sample.reading, bounds, seen.at, is_early=is_early)
                 if whys := dict.fromkeys(why for name, why in obstacles.items() if bounds.most.number(name)):
                     unwatched[bounds.workload_id] = "; ".join(whys)[:1000]
-                most, cpu = (
-                    bounds.most.only(ROOMS.keys() - obstacles.keys()),
-                    None if CPU in obstacles else bounds.cpu,
-                )
-                if cpu or not most.empty:
-                    watched.append(bounds.model_copy(update={"most": most, "cpu": cpu}))
-                    _permit(member, watched[-1])
+                if (bounds := _without(bounds, obstacles.keys())).cpu or not bounds.most.empty:
+                    watched.append(bounds)
+                    _permit(member, bounds)
                     self._start(sample.container.id, member, starts)
         earlier = self._pool.members() if self._members is None else self._members
         ended_s = 0.0 if starts.is_stored else ENDED_S
@@ -106,7 +106,8 @@ class Planner:
             members=members,
         )
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
-        refusals = tuple(with_all_holders(one, permit) for one in blocked(plan, used))
+        found = blocked(plan, used)
+        refusals = (*(with_all_holders(one, permit) for one in islice(found, REFUSALS_MAX)), *found)
         return Planned(plan, tuple(watched), unwatched, refusals, permit)
 
     def _start(self, key: str, member: Member, starts: Starts) -> None:
@@ -162,7 +163,9 @@ class Planner:
         found = {}
         lowered = {CPU: bounds.least_cpu} if bounds.cpu and bounds.least_cpu else {}
         for name, most in (lowered | bounds.most.only(ROOMS).numbers).items():
-            if (key := (sample.container.id, sample.container.pid, name)) in self._writable_at:
+            if (
+                key := (sample.container.id, sample.container.pid, name, reading.memory_high)
+            ) in self._writable_at:
                 continue
             try:
                 why = reading.unchangeable.get(name) or self._runtime.why_not_instant(
@@ -203,6 +206,14 @@ class Planner:
         }
         counted = sorted(self._ended.keys() | (unread - over))
         return {key: _unwatched(earlier[key], permit, ended=key in over) for key in counted}
+
+
+def _without(bounds: InstantBounds, names: AbstractSet[str]) -> InstantBounds:
+    """Usually the same object, which is compared with the last status far faster than a copy."""
+    if bounds.most.by_name.keys() <= ROOMS.keys() and not names:
+        return bounds
+    cpu = None if CPU in names else bounds.cpu
+    return bounds.model_copy(update={"most": bounds.most.only(ROOMS.keys() - names), "cpu": cpu})
 
 
 def _owed(permit: Permit, name: str) -> Amounts:

@@ -18,6 +18,8 @@ ENDED_RETRY_S: Final = 0.05
 """A container whose files are gone is tried again after this long, because a restart brings them back."""
 REVIEW_S: Final = 0.5
 """How often the raises of all containers are reviewed, including those of the sleeping ones."""
+ROOM_EACH_S: Final = 0.005
+"""Checking whether all limits still fit reads each of them. So it waits this long for each, or for a new plan."""
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
 REREAD_AT_ONCE: Final = 12
@@ -102,7 +104,7 @@ class Watcher:
         self._groups: list[Siblings] = []
         self._unread: list[_Watched] = []
         self._growth: dict[str, Growth] = {}
-        self._looked_at = self._review_at = -math.inf
+        self._looked_at = self._review_at = self._room_at = -math.inf
         self._rest_s: float | None = None
         """The shortest period of all containers; None: a reading has outdated it."""
 
@@ -142,7 +144,8 @@ class Watcher:
     def _regroup(self, now: float) -> None:
         """Unwatched containers are followed too, so that their CPU time does not cause a reading of all others."""
         self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[Activity]]()
-        self._watched, self._by_activity, self._rest_s, self._review_at = {}, {}, None, -math.inf
+        self._watched, self._by_activity, self._rest_s = {}, {}, None
+        self._review_at = self._room_at = -math.inf
         for key, member in self._plan["members"].items():
             cgroup, known = self._pool.cgroups[key], before.get(key)
             is_same = known and known.cgroup is cgroup and known.member == member
@@ -304,8 +307,10 @@ class Watcher:
         for one in raised:
             if self._keeps_memory(now, one.key):
                 yield from self._step_back(one, now)
-        for change in self._pool.make_room(partial(self._keeps_memory, now), now) if raised else ():
-            yield self._memory_report(change, now)
+        if raised and now >= self._room_at:
+            self._room_at = now + ROOM_EACH_S * len(self._pool.cgroups)
+            for change in self._pool.make_room(partial(self._keeps_memory, now), now):
+                yield self._memory_report(change, now)
 
     def _memory_report(self, change: Change, now: float) -> Report:
         one, self._rest_s = self._watched[change.container_id], None
