@@ -127,7 +127,7 @@ class Snapshots:
 
     def _unlimited_usage_has_jumped(self, snapshot: NodeSnapshot) -> bool:
         unlimited = [one for one in snapshot.containers if one.actual is not None and not one.actual.cpu_limit]
-        reported = sum(one.usage.cpu for one in unlimited if one.usage)
+        reported = sum(one.usage.cpu for one in unlimited if one.usage is not None)
         present = sum(self._reporter.cpu_usage(one.runtime_id) for one in unlimited)
         return present >= max(reported + USAGE_JUMP_MILLICORES, reported * USAGE_JUMP_FACTOR)
 
