@@ -47,3 +47,11 @@ def test_the_allowance_always_covers_the_usage(reports):
         now += after_s
         allowance = allowance.following(Amount(cpu=usage), names, Amount(cpu=2000), now)
         assert allowance.amount.cpu >= usage
+
+
+def test_a_limit_above_a_node_that_has_shrunk_counts_as_none_although_its_report_is_the_same(bench):
+    for _ in range(3):
+        bench.snapshot(NAV)
+    bench.info(cpu=2000)
+    bench.snapshot(NAV)
+    assert bench.capacity().unlimited == ("nav",)
