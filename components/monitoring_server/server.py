@@ -137,8 +137,7 @@ class MonitoringServer(Component):
         out: list[Output] = list(self._repeater.due(at))
         while self._follow_ups and self._follow_ups[0][0] <= at:
             due, _, workload, episode = heapq.heappop(self._follow_ups)
-            here = workload.episode is episode and self.fleet.find(workload.node, workload.name) is workload
-            if here and due == episode.due_at:
+            if self._open_episode(workload) is episode and due == episode.due_at:
                 out += self._follow_up_episode(workload, episode, now)
         if at >= self._sweep_at:
             self._sweep_at = at + SWEEP_S
@@ -238,6 +237,10 @@ class MonitoringServer(Component):
         return []
 
     # Episodes and their events
+
+    def _open_episode(self, workload: Workload) -> Episode | None:
+        """A follow-up or an outcome can outlive its workload, whose episode ended when it was forgotten."""
+        return workload.episode if self.fleet.find(workload.node, workload.name) is workload else None
 
     def _judge(self, workload: Workload, now: Instant) -> list[Output]:
         """Raise the event that is due, if any."""
@@ -349,7 +352,7 @@ class MonitoringServer(Component):
         self._counters.outcomes.labels(message.outcome).inc()
         workload = self._events.pop(message.event_id)
         workload.outstanding -= 1
-        episode = workload.episode
+        episode = self._open_episode(workload)
         if episode is None or episode.event_id != message.event_id:
             return []
         if message.reason not in _WITHOUT_CAUSE:

@@ -306,3 +306,16 @@ def test_limits_that_keep_changing_make_nobody_forget_that_a_service_is_late():
     assert [kind for _, kind in events] == [PerfDegraded] * 2 and events[0][0] == 2, events
     recovery = [event for limits in (ONE, TWO) * 3 for event in look(monitor, 100, limits) + monitor.latency(20)]
     assert [*{one.event_id: type(one) for one in recovery}.values()] == [PerfRecovered]
+
+
+@pytest.mark.parametrize("ended_by", ["its agent", "its container"])
+def test_a_late_outcome_does_not_reopen_an_episode_that_has_ended(ended_by) -> None:
+    monitor = MonitorDriver()
+    (event,) = looks(monitor, 3, 1000, runtime_id="nav-1")
+    if ended_by == "its agent":
+        monitor.agent(ConnectionState.DISCONNECTED)
+    else:
+        monitor.report()
+    assert monitor.states == {}
+    monitor.answer(event)
+    assert (monitor.states, monitor.server.outstanding) == ({}, 0)

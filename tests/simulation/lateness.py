@@ -48,6 +48,8 @@ class Lateness:
         elif isinstance(item, AppMetrics):
             key = item.node, item.workload_id
             since, count = self._good.pop(key, (now, 0))
+            if since < self._system.monitoring_server.runs_since:  # it was paused, and heard nothing meanwhile
+                since, count = now, 0
             if max(item.measures.values()) <= THRESHOLD:
                 self._good[key] = since, count + 1
                 if count >= GOOD_SAMPLES and now - since > GOOD_S and self._is_up_to_application(key):
