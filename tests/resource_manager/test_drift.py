@@ -304,3 +304,17 @@ def test_a_refused_action_does_not_end_the_reconcile(scaled: ResourceManagerDriv
     assert not scaled.validate("a-2", cpu=6900).allowed
 
     assert scaled.reconciled(sent).verdict is Verdict.SYNCHRONIZED
+
+
+@pytest.mark.parametrize("reason", [None, Reason.SUPERSEDED, Reason.NODE_UNAVAILABLE])
+def test_an_instant_raise_ends_with_its_run_unless_an_update_may_still_restore_it(bench, reason) -> None:
+    bench.snapshot(container("cam", memory=2048, instant=Limits(memory_limit=2048), instant_waits=True))
+    if reason:
+        bench.snapshot(container("cam", started_at=2))
+        sent = bench.only(Reconcile)
+        for attempt in range(sent.attempt, sent.attempt + 4):  # it ends without an answer of the agent
+            bench.reconciled(sent, attempt=attempt, result=UpdateResult.FAILED, reason=reason, actual=None)
+
+    bench.snapshot(container("cam", started_at=2, carries_over=True))
+
+    assert bench.state().desired == Limits(memory_limit=2048 if reason else 1024)

@@ -5,6 +5,7 @@ from typing import Final
 
 from components.resource_manager.records import ActionRow, Key, SyncEvent, WorkloadRecord, equal_part, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas.enums import SyncState
 from schemas.limits import ROOMS, Limits, mismatches
 from schemas.node import ContainerReport
 from schemas.resources import ActualReport
@@ -99,6 +100,8 @@ def follow_new_run(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     limit = record.in_force.memory_limit if record.key in work.live.carries_over else None
     if not (limit and baseline and desired and record.instant and record.instant.memory_limit == desired):
         return record
+    if record.sync_state is SyncState.DRIFT_DETECTED or work.live.backoff.get(record.key):
+        return record  # a reconcile has ended without a confirmation, so its update may still come
     carried = Limits(memory_limit=min(desired, max(limit, baseline.value)))
     return record if carried.memory_limit == desired else _for_new_run(work, record, carried)
 
