@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from components.common._service import is_declared_service
 from components.common.settings import Settings
 from components.resource_manager.records import ActionRow, Key, WorkloadRecord
 from schemas.limits import KINDS, Amount, Limits
@@ -41,8 +42,13 @@ def allocation(record: WorkloadRecord, rows: list[ActionRow], used: Amount | Non
     return cpu, memory
 
 
-def allocations(ledger, settings, node, uses=None):
-    """The allocation of each workload of a node. CPU without a limit does not count below a higher priority."""
+def allocations(step, settings, node, uses=None):
+    """The allocation of each workload of a node. CPU without a limit does not count below a higher priority.
+
+    That of a greedy job does not count beside a service of its own priority either. Who is greedy depends on the
+    past, so that alone is taken from ResourceManager.
+    """
+    ledger, greedy = step.ledger, step.process.component.live.greedy.get(node, ())
     records = {key: one for key, one in ledger.workloads.data.items() if one.node == node}
     found = {key: allocation(one, rows_of(ledger, key), (uses or {}).get(key)) for key, one in records.items()}
 
@@ -52,8 +58,18 @@ def allocations(ledger, settings, node, uses=None):
         return one.running and one.actual is not None and not any(each and each.cpu_limit for each in limits)
 
     priorities = {key: settings.policy_of(key[1]).priority for key in records}
-    highest = max((priorities[key] for key in records if any(found[key]) and not has_no_limit(key)), default=0)
-    return found | {key: (0, found[key][1]) for key in records if priorities[key] < highest and has_no_limit(key)}
+    limited = [key for key in records if any(found[key]) and not has_no_limit(key)]
+
+    def is_service(key):
+        return is_declared_service(settings, key[1], records[key].policy)
+
+    def yields(key, to):
+        if priorities[key] != priorities[to]:
+            return priorities[key] < priorities[to]
+        return key[1] in greedy and not is_service(key) and is_service(to)
+
+    yielding = (key for key in records if has_no_limit(key) and any(yields(key, to) for to in limited))
+    return found | {key: (0, found[key][1]) for key in yielding}
 
 
 def together(ledger, amounts, place):
@@ -73,12 +89,13 @@ def waits(record: WorkloadRecord) -> bool:
     return record.dormant or record.withheld
 
 
-def overfull(ledger: Any, settings: Settings, key: Key) -> Iterator[str]:
+def overfull(step: Any, settings: Settings, key: Key) -> Iterator[str]:
     """What a workload that came back got beyond what it has, though there is no room, in words."""
+    ledger = step.ledger
     record, rows, total = ledger.workloads[key], rows_of(ledger, key), ledger.nodes[key[0]].total
     has, gets = allocation(replace(record, withheld=True), rows), allocation(record, rows)
     reserved = settings.resource_manager.reserved.of(total)
-    here = allocations(ledger, settings, key[0])
+    here = allocations(step, settings, key[0])
     for place, what in enumerate(("cpu", "memory")):
         taken = together(ledger, here, place) + getattr(reserved, what)
         if gets[place] > has[place] and taken > getattr(total, what):

@@ -54,7 +54,7 @@ class Grants:
             reply.reason in _SHORTAGES and reply.verdict is None
         )  # a verdict is RECORD's, which knows the weight
         if short and asked.attempt > refused and record is not None and not record.withheld:
-            cpu, memory = allocations(step.ledger, self._system.settings, asked.node)[record.key]
+            cpu, memory = allocations(step, self._system.settings, asked.node)[record.key]
             if (asked.requested_cpu or 0) <= cpu and (asked.requested_memory or 0) <= memory:
                 raise Violation("1 (what does not rise needs no room)", f"{asked.id}: {reply.reason}")
 
@@ -74,7 +74,7 @@ class Grants:
         if step.opened(action_id) and (untold := self._uses.untold(step.process, node, ledger)):
             raise Violation("1 (grants fit)", f"granted beside {untold}, whose use nobody has told this process")
         uses = {key: self._uses.of(step.process, key) for key in ledger.workloads if key[0] == node}
-        now = allocations(ledger, self._system.settings, node, uses)
+        now = allocations(step, self._system.settings, node, uses)
         for key in now if takes_held_cpu else ():
             if not ledger.workloads[key].running and self._system.settings.policy_of(key[1]).reclaim:
                 now[key] = (0, now[key][1])

@@ -139,7 +139,7 @@ class Monitor:
         self.owners.take(step)
         self.instant.take(step)
         while self._returned:
-            for text in overfull(self.ledger, self.system.settings, self._returned.pop()):
+            for text in overfull(step, self.system.settings, self._returned.pop()):
                 self.fail("1 (who returns fits)", text)
         self.transitions.take(step)
         self.verdicts.take(step)

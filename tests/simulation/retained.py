@@ -67,7 +67,7 @@ def _key(cleared: Cleared) -> Key:
 
 
 def _room_is_true(step: Step, told: NodeCapacity, settings) -> None:
-    taken = allocations(step.ledger, settings, told.node)
+    taken = allocations(step, settings, told.node)
     cpu, memory = together(step.ledger, taken, 0), together(step.ledger, taken, 1)
     if (told.allocated.cpu, told.allocated.memory) != (cpu, memory):
         raise Violation("2 (room is told as it is)", f"{told.node}: {told.allocated}, not {cpu} and {memory}")
