@@ -204,6 +204,8 @@ class Kernel(ContainerRuntime):
         """Kill the worker that holds a container's memory. It starts again at once."""
         limit = truth.limits.memory_limit
         self.world.note("kernel {}: {} is killed: {} of {} MiB", self.node, truth.name, truth.usage.memory, limit)
+        if truth.growth_mib_s:
+            truth.last_growth = (truth.growth_mib_s, self.world.now)
         self.use(truth, Amount(cpu=truth.usage.cpu, memory=min(STARTS_WITH_MIB, limit)))
 
     def _changed(self, truth: Truth) -> None:
