@@ -11,6 +11,7 @@ NOT_LOWERED = "33 (no service is lowered below what it uses)"
 RESTS = "34 (the limits come to rest)"
 SHARE = 0.4
 """In this share of the seeds that can have it, because it takes many steps."""
+FILL = (0.6, 0.85)
 STEP_S = 0.1
 BEGIN_WITHIN_S = 3.0
 RESTS_AFTER_S, ENDS_S = 24.0, 32.0
@@ -37,6 +38,8 @@ def check_steady_load(system):
         world.run(world.now + STEP_S)
         if any(truth.cgroups is not cgroups for truth, cgroups in runs):
             break  # the start that follows an earlier stop has come only now
+        if _running(kernel) - running and not _still_fit(system, kernel, loads):
+            break  # a neighbour that starts late is owed its baseline, so the services must give what they use
         system.peaks.watchers[kernel.node].look()
         before, limits = limits, {name: truth.limits.cpu_limit for name, truth in truths.items()}
         text = f"{kernel.node}: the limits went from {before} to {limits} under the loads {loads}"
@@ -57,6 +60,14 @@ def _running(kernel):
     return {one.id for one in kernel.truths if one.running}
 
 
+def _still_fit(system, kernel, loads):
+    """Whether the loads, with their slack and their floors, fit beside the limits of all others."""
+    permit = system.monitor.permits.possible[kernel.node][-1]
+    floors = {one.workload_id: one.least_cpu or 0 for one in permit.workloads}
+    others = sum(one.limits.cpu_limit or 0 for one in kernel.truths if one.running and one.name not in loads)
+    return others + sum(max(loads[name] / FILL[1], floors.get(name, 0)) for name in loads) <= permit.ceiling.cpu
+
+
 def _use(kernel, truth, cpu):
     kernel.meter(truth)
     truth.usage = Amount(cpu=cpu, memory=truth.usage.memory)
@@ -75,6 +86,6 @@ def _loads(system, kernel, rng):
     others = sum(one.limits.cpu_limit for one in running if one.name not in services)
     extra = permit.ceiling.cpu - others - sum(one.least_cpu for one in services.values())
     parts = {name: rng.uniform(0.3, 1) for name in services}
-    fill = rng.uniform(0.6, 0.85)
+    fill = rng.uniform(*FILL)
     shares = {name: one.least_cpu + extra * parts[name] / sum(parts.values()) for name, one in services.items()}
     return {name: round(fill * min(shares[name], services[name].most.cpu_limit)) for name in shares if extra > 0}
