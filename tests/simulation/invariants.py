@@ -185,8 +185,9 @@ class Monitor:
         self._reconcile_has_own_id(key, old, new)
         if (old.confirmed_generation if old else -1) != new.generation == new.confirmed_generation:
             by = (item.boot_id, item.seq) if isinstance(item, ActualReport) else new.stamp
-            # An instant change, and its end at a restart, are confirmed without a write.
-            is_instant = new.generation != before and bool(new.unrecorded or (old and old.instant))
+            # An instant change, and the end of any raise at a restart, are confirmed without a write.
+            is_for_new_run = new.instant and new.confirmed_start != new.start
+            is_instant = new.generation != before and any((new.unrecorded, old and old.instant, is_for_new_run))
             self._confirmed[key] = new.generation, self._confirmed.get(key, (0, NEVER))[1] if is_instant else by
         drifted = new.sync_state is SyncState.DRIFT_DETECTED
         if drifted and (old is None or old.sync_state is not SyncState.DRIFT_DETECTED):
