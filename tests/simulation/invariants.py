@@ -50,6 +50,7 @@ class Monitor:
     def __init__(self, system: "System") -> None:
         self.system = system
         self.ledger: Any = None
+        self._ledger_lost_epoch_s = 0
         self.generations: dict[Key, int] = defaultdict(int)
         """Highest ever recorded, as far as anybody can know."""
         self.images: dict[tuple[Key, int], str] = {}
@@ -265,26 +266,30 @@ class Monitor:
     def memory_is_lost(self, *, ledger: bool = False, old_copy: bool = False) -> None:
         """Keep in mind only which generations somebody still knows: ledger, fences, retained states of a lost one.
 
-        While the clock of ResourceManager never went back, it knows by that alone what was used before.
+        While the clock of ResourceManager never went back, it knows by that alone what was used before. That
+        leaves out the generations that had run ahead of the clock, which counts seconds.
         """
         if ledger:
             self.old_copy = old_copy  # which looks healthy, so that retained states count as forged
             self.ledger_lost_at = self.system.world.now
+            self._ledger_lost_epoch_s = int(self.system.world.epoch(self.system.central))
             self.wished.clear()  # an old copy may not know that what was wished came true
             self.spoken.ledger_lost = True
             self.transitions.ledger_lost()
             self.grants.refused.clear()
             self.retained.new_since = None if old_copy else self.system.world.now
             self.ledger = None
-        if self.ledger_lost_at is None or not self.system.central.set_back:
+        if self.ledger_lost_at is None:
             return
+        by_clock = 0 if self.system.central.set_back else self._ledger_lost_epoch_s
         kept = self.ledger.generations if self.ledger is not None else {}
-        for node, name in self.generations:
+        for node, name in [key for key, highest in self.generations.items() if highest > by_clock]:
             state = None if self.old_copy else self.system.retained_state(node, name)
             agent = self.system.agents[node]
             fence = agent.component._commands.fence_of(name) if agent.alive else None
             known = state.generation if state else 0, fence.generation if fence else 0
-            self.generations[node, name] = max(kept.get((node, name), 0), *known)
+            remembered = max(kept.get((node, name), 0), by_clock, *known)
+            self.generations[node, name] = min(self.generations[node, name], remembered)
 
     def write_begins(self, write: Write) -> None:
         """Invariants 4, 8 and 12 when a write enters the runtime."""
