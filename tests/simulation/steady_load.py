@@ -13,6 +13,8 @@ SHARE = 0.4
 """In this share of the seeds that can have it, because it takes many steps."""
 FILL = (0.6, 0.85)
 STEP_S = 0.1
+READ_S, SAMPLED_S = 1.0, 9.0
+"""The watcher has seen a load after the first of these times. Unless it acts, the chain needs a whole sample."""
 BEGIN_WITHIN_S = 3.0
 RESTS_AFTER_S, ENDS_S = 24.0, 32.0
 """The steps back to the measured need come first, and then preallocation. They are seconds apart here."""
@@ -28,6 +30,7 @@ def check_steady_load(system):
     truths = {name: kernel.containers_by_name[name] for name in loads}
     limits = {name: truth.limits.cpu_limit for name, truth in truths.items()}
     running, rests_from = _running(kernel), began + RESTS_AFTER_S
+    moved = set()  # the containers whose limit the watcher has changed since their load began
     runs = [(truth, truth.cgroups) for truth in truths.values()]
     world.note("steady loads on {}: {}", kernel.node, loads)
     while world.now < began + ENDS_S:
@@ -43,8 +46,10 @@ def check_steady_load(system):
         system.peaks.watchers[kernel.node].look()
         before, limits = limits, {name: truth.limits.cpu_limit for name, truth in truths.items()}
         text = f"{kernel.node}: the limits went from {before} to {limits} under the loads {loads}"
-        # A decrease that was decided just before a load began is no fault.
-        if any(limits[name] < cpu and world.now > begins[name] + 1 for name, cpu in used.items()):
+        moved |= {it.id for it in truths.values() if it.instant.get("cpu_limit", (0, 0))[1] >= begins[it.name]}
+        # A decrease that was decided before a load could be seen is no fault.
+        lowered = (name for name, cpu in used.items() if limits[name] < cpu)
+        if any(world.now > begins[name] + (READ_S if truths[name].id in moved else SAMPLED_S) for name in lowered):
             raise Violation(NOT_LOWERED, text)
         # A neighbour that starts late takes its baseline, so the limits move again.
         if _running(kernel) != running:
