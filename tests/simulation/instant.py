@@ -17,6 +17,11 @@ OVERTAKES_S = 100.0
 """In the simulation, no ordinary raise is written later than this after its grant."""
 
 
+def _name_in(permit, truth):
+    """A container's name in a permit, which may be from before it was renamed."""
+    return next((one.workload_id for one in permit.workloads if one.runtime_id == truth.id), truth.name)
+
+
 class Instant:
     """Sees each write of a watcher, and judges it and what follows from it. Raises Violation."""
 
@@ -97,7 +102,7 @@ class Instant:
         def held(truth, at_least=0):
             writes = (one.changes for one in kernel.writing if one.truth is truth and one is not but)
             most = max(at_least, *(one.number(name) or 0 for one in (truth.limits, *writes)))
-            own = (one.borrowers.get(truth.name, most) for one in self._permits.possible[kernel.node])
+            own = (one.borrowers.get(_name_in(one, truth), most) for one in self._permits.possible[kernel.node])
             return min([most, *own]) if name == "cpu_limit" else most
 
         others = {
