@@ -7,6 +7,8 @@ from tests.simulation.world import Violation
 BRIEF = "35 (a brake holds for one reaction)"
 STILL = "36 (a braked limit stands still during a call)"
 REACTION_S = 0.1
+LONG_SLEEP_S = 1.0
+"""A container that has slept for this long is far above its brake, and close to its limit."""
 STEP_MIB = 8
 """Four threads take a huge page each before they sleep."""
 
