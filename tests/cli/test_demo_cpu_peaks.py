@@ -33,3 +33,10 @@ def test_the_first_peak_is_measured_although_an_event_came_before_it(monkeypatch
         monkeypatch.setattr(cpu_peaks, name, value)
     story = cpu_peaks.Story(Console(file=io.StringIO()), replace(SIMULATED, request=request), AlwaysDegraded())
     assert story.run()["before"]["latency_ms_p50"] >= cpu_peaks.PEAK_CPU_MS
+
+
+def test_the_time_before_the_raise_has_no_request_under_the_new_limit():
+    old, new = Response(Limits(cpu_limit=100)), Response(Limits(cpu_limit=200))
+    first, slow, quick = (cpu_peaks.Sample(0, 30, ms, it) for ms, it in ((210, old), (300, old), (150, new)))
+    assert cpu_peaks._before_the_raise([first, slow, quick, quick], old) == [slow]
+    assert cpu_peaks._before_the_raise([first, quick], old) == [first]

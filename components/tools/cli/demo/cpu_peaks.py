@@ -126,8 +126,7 @@ class Story:
         # A busy machine can make the service late even before the peak. So wait for two requests of the peak too,
         # because the summary leaves out the first one.
         self._sample_until(lambda: any(self._timelines) and len(self.samples) > earlier + 1, give_up)
-        # The first request is quicker, because the container has unused quota.
-        before = _summary(self.samples[earlier + 1 :] or self.samples[earlier:], rested)
+        before = _summary(_before_the_raise(self.samples[earlier:], rested), rested)
         self._sample_until(self._is_steady, give_up)
         recent = self._recent()
         after = _summary(recent, replace(recent[0].response if recent else self._last, limits=self._last.limits))
@@ -251,6 +250,14 @@ class Story:
         for latency_ms in (after["latency_ms_p50"], again["latency_ms_p50"]):
             if not 0 < latency_ms < THRESHOLD_MS:
                 yield f"an answer takes {latency_ms} ms, which is not under {THRESHOLD_MS:.0f} ms"
+
+
+def _before_the_raise(peak: Sequence[Sample], rested: Response) -> Sequence[Sample]:
+    """The requests that show the old limit. The raise can come as early as the second request.
+
+    The first one is quicker, because the container has unused quota. It counts only if there is no other.
+    """
+    return [one for one in peak[1:] if one.response.limits.cpu_limit == rested.limits.cpu_limit] or peak[:1]
 
 
 def _summary(samples: Sequence[Sample], first: Response) -> dict[str, Any]:
