@@ -10,6 +10,7 @@ from rich.console import Console
 from components.tools.cli.demo import cpu_peaks
 from components.tools.cli.demo.applications import SIMULATED, Response
 from schemas.examples import EXAMPLES
+from schemas.limits import Limits
 from schemas.performance import PerfDegraded
 
 
