@@ -123,6 +123,9 @@ class Story:
         self._rest()
         give_up, earlier, rested = time.monotonic() + FAST_WITHIN_S, len(self.samples), self._last
         self._screen.print("• first peak")
+        # The old limit may last for one request only. Calm periods before it would halve its throttled share.
+        with contextlib.suppress(OSError):
+            rested = self._application.request(0, self._state.actual or Limits())
         # A busy machine can make the service late even before the peak. So wait for two requests of the peak too,
         # because the summary leaves out the first one.
         self._sample_until(lambda: any(self._timelines) and len(self.samples) > earlier + 1, give_up)
