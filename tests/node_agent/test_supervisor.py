@@ -4,9 +4,8 @@ import os
 import queue
 from pathlib import Path
 
-import pytest
-
 from components.node_agent.permit import supervisor
+from tests.requirements import require
 
 SLOW_START = """import time; time.sleep(0.5); print('{"problem": "first words"}', flush=True); time.sleep(60)"""
 
@@ -24,8 +23,8 @@ def test_a_watcher_may_take_longer_for_its_start_than_for_a_heartbeat(monkeypatc
         watcher.close()
 
 
-@pytest.mark.skipif(os.geteuid() != 0 or not os.access("/proc/self/autogroup", os.F_OK), reason="root's autogroup")
 def test_the_watcher_raises_the_priority_of_its_own_scheduling_group_and_of_no_other(tmp_path):
+    require(os.geteuid() == 0 and Path("/proc/self/autogroup").exists(), "root, and a kernel with autogroups")
     ours = Path("/proc/self/autogroup").read_text()
     watcher = supervisor.Supervisor(tmp_path, lambda _news: None)
     try:
