@@ -62,25 +62,24 @@ def on_loop(work: Callable[[], T], within_s: float | None = None) -> T:
     if _is_here():
         return work()
 
-    async def do() -> T:
-        return work()
-
-    return asyncio.run_coroutine_threadsafe(do(), loop()).result(within_s)
+    done: Future[T] = Future()
+    loop().call_soon_threadsafe(_settle, done, work)
+    return done.result(within_s)
 
 
 async def apart(work: Callable[[], T]) -> T:
     """Run blocking work in another thread and return its result."""
     done: Future[T] = Future()
     done.set_running_or_notify_cancel()
-
-    def do() -> None:
-        try:
-            done.set_result(work())
-        except BaseException as error:  # noqa: BLE001 - raised again where it is awaited
-            done.set_exception(error)
-
-    in_thread(do)
+    in_thread(partial(_settle, done, work))
     return await asyncio.wrap_future(done)
+
+
+def _settle(done: Future[T], work: Callable[[], T]) -> None:
+    try:
+        done.set_result(work())
+    except BaseException as error:  # noqa: BLE001 - raised again where the result is taken
+        done.set_exception(error)
 
 
 def in_thread(work: Callable[[], None]) -> None:
