@@ -23,7 +23,9 @@ class Aliases:
                     members[alias].append(container.workload_id)
         found = {alias: named[0] for alias, named in members.items() if len(named) == 1}
         self._stable = {**self._stable, **found} if snapshot.truncated else found
-        ids = {c.runtime_id: c.workload_id for c in snapshot.containers if c.runtime_id not in ("", *names)}
+        ids = {
+            c.runtime_id: c.workload_id for c in snapshot.containers if c.runtime_id and c.runtime_id not in names
+        }
         self.known = {**ids, **self._stable}
 
     def forget(self, alias: str, name: str) -> None:
