@@ -5,6 +5,8 @@ from collections import Counter
 from contextlib import closing, contextmanager
 
 from broker.bus import Delivery
+from components.node_agent.observing import reporter
+from components.node_agent.permit import standing
 from components.policy_manager.rules import instant
 from components.policy_manager.state import State
 from components.resource_manager import capacity
@@ -22,6 +24,9 @@ from schemas.sizing import Recommendation
 from tests.integration.vehicle import Vehicle
 
 COUNTED = {
+    reporter._new_report.__code__: "reports made",
+    standing._of_memory.__code__: "bounds kept for the next run",
+    standing.StandingPermit._start_bounds.__code__: "bounds for a start",
     containers._merge_report.__code__: "reports merged into records",
     capacity.share.__code__: "shares of the node",
     WorkloadRecord.published_fields.fget.__code__: "states compared or published",
@@ -73,5 +78,11 @@ def work_for_one_peak(services):
 
 def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
     few = work_for_one_peak(20)
-    assert few.keys() >= {"records stored", "bounds requested", "ResourceState", "copies under debug/"}
+    assert few.keys() >= {
+        "reports made",
+        "records stored",
+        "bounds requested",
+        "ResourceState",
+        "copies under debug/",
+    }
     assert work_for_one_peak(200) == few

@@ -3,12 +3,14 @@
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import accumulate
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from components.common.clock_steps import age_ms
 from components.node_agent.heaps import heap_of
 from components.node_agent.identity import group_of, labelled_policy, pullpiris
+from components.node_agent.memo import Memo
 from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observing.endings import Endings
 from components.node_agent.observing.observe import ContainerSample, Observation
@@ -29,6 +31,12 @@ COMPRESSED_BYTES_MAX: Final = MESSAGE_BYTES_MAX * 5 // 8
 """The remainder is left for plain reports, because releases up to 0.7.0 read only those."""
 PEAK_ABOVE: Final = 1.1
 """A memory peak is reported if it is this far above the usage, apart from rounding."""
+
+
+class _Report(NamedTuple):
+    message: ContainerReport
+    body: dict[str, Any]
+    """As it is packed."""
 
 
 class Reporter:
@@ -57,6 +65,7 @@ class Reporter:
         self.endings = Endings()
         self._usage = UsageMeter()
         self._strain = StrainMeter()
+        self._reports = Memo[_Report]()
         self._newest: Observation | None = None
         """The newest observation of all containers."""
         self._last: dict[str, ContainerUse] = {}
@@ -67,6 +76,7 @@ class Reporter:
         self._newest, there = all_, {container.id for container in all_.containers}
         self._usage.keep_only(there)
         self._strain.keep_only(there)
+        self._reports.keep_only(there)
         self._last = {key: use for key, use in self._last.items() if key in there}
 
     def cpu_usage(self, container_id: str) -> int:
@@ -91,11 +101,11 @@ class Reporter:
         If they need more than a plain message, the watched ones come first among the living.
         """
         samples = sorted(seen.samples, key=lambda sample: (not sample.container.alive, sample.container.name))
-        reports = [
+        made = [
             self._report(self.endings.explained(sample, seen.at), seen, began_at, epoch_ms) for sample in samples
         ]
         wire = wire or self._wire
-        bodies = {one.runtime_id: one.model_dump(exclude_none=True) for one in reports}
+        reports, bodies = [one.message for one in made], {one.message.runtime_id: one.body for one in made}
         if len(pack({"": list(bodies.values())}, wire)) <= PLAIN_BYTES_MAX:
             return tuple(reports), True
         first = {one.id for one in seen.containers if self.is_watched(one)}
@@ -103,34 +113,18 @@ class Reporter:
         count = _fitting([bodies[one.runtime_id] for one in reports], wire)
         return tuple(reports[:count]), count == len(reports)
 
-    def _report(
-        self, sample: ContainerSample, seen: Observation, began_at: float, epoch_ms: int
-    ) -> ContainerReport:
+    def _report(self, sample: ContainerSample, seen: Observation, began_at: float, epoch_ms: int) -> _Report:
         container = sample.container
-        return ContainerReport(
-            workload_id=container.name,
-            runtime_id=container.id,
-            image_id=container.image_id[:256],
-            started_at=container.started_at,
-            running=container.alive or container.restarting,
-            restarting=container.restarting or None,
-            paused=container.state is ContainerState.PAUSED or None,
-            fence=self._fence_of(container.name),
-            busy=self._was_busy(container.name, container.id, began_at),
-            carries_over=(container.alive and self.carries_over(container, seen)) or None,
-            created_with=container.created_with,
-            options=container.options,
-            exit_code=container.exit_code,
-            oom_killed=container.oom_killed,
-            address=container.address,
-            labels=pullpiris(container.labels),
-            policy=seen.member_labels.get(container.id) or labelled_policy(container),
-            group=group_of(container),
-            unit=sample.unit,
-            heap=seen.heaps.get(container.id) or heap_of(container.program),
-            deployment=container.deployment,
+        observed = {
+            "fence": self._fence_of(container.name),
+            "busy": self._was_busy(container.name, container.id, began_at),
+            "carries_over": (container.alive and self.carries_over(container, seen)) or None,
+            "policy": seen.member_labels.get(container.id),
+            "unit": sample.unit,
+            "heap": seen.heaps.get(container.id),
             **self._in_force(sample, seen.at, epoch_ms),
-        )
+        }
+        return self._reports.get(container.id, (container, observed), partial(_new_report, container, observed))
 
     def _in_force(self, sample: ContainerSample, at: float, epoch_ms: int) -> dict[str, Any]:
         """The fields of a report that were read from the kernel."""
@@ -207,6 +201,33 @@ class Reporter:
             cpu_shares_default=None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares,
             **vars(strain),
         )
+
+
+def _new_report(container: Container, observed: Mapping[str, Any]) -> _Report:
+    """The labels and the heap in `observed` replace the container's own."""
+    own = {
+        "policy": observed["policy"] or labelled_policy(container),
+        "heap": observed["heap"] or heap_of(container.program),
+    }
+    report = ContainerReport(
+        workload_id=container.name,
+        runtime_id=container.id,
+        image_id=container.image_id[:256],
+        started_at=container.started_at,
+        running=container.alive or container.restarting,
+        restarting=container.restarting or None,
+        paused=container.state is ContainerState.PAUSED or None,
+        created_with=container.created_with,
+        options=container.options,
+        exit_code=container.exit_code,
+        oom_killed=container.oom_killed,
+        address=container.address,
+        labels=pullpiris(container.labels),
+        group=group_of(container),
+        deployment=container.deployment,
+        **{**observed, **own},
+    )
+    return _Report(report, report.model_dump(exclude_none=True))
 
 
 def _batches(uses: Sequence[ContainerUse], wire: Wire) -> list[tuple[ContainerUse, ...]]:

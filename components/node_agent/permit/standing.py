@@ -5,12 +5,14 @@ bounds, and a new one gets those of its policy, if PolicyManager has the same se
 """
 
 from collections.abc import Mapping
+from functools import partial
 
 from components.common._starts import default_memory_max, policy_checksum, watches_memory
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.settings import PolicySettings, Settings
 from components.node_agent.identity import labelled_policy
+from components.node_agent.memo import Memo
 from components.node_agent.observing.observe import Observation
 from components.node_agent.permit.store import Identity, Known, LastRun, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
@@ -28,9 +30,10 @@ class StandingPermit:
 
     def __init__(self, settings: Settings, stored: StoredPermit | None) -> None:
         self._settings, self._checksum, self._stored = settings, policy_checksum(settings), stored
-        self._identities: dict[str, tuple[Container, Identity]] = {}
-        self._policies: dict[tuple[str, str], tuple[OwnPolicy | None, PolicySettings | None, bool]] = {}
-        """The arguments and results of `_policy`. There may be thousands of policies to search."""
+        self._identities, self._of_memory = Memo[Identity](), Memo[InstantBounds]()
+        self._policies = Memo[tuple[PolicySettings | None, bool]]()
+        """There may be thousands of policies to search."""
+        self._bounds = Memo[InstantBounds | None]()
 
     def stored(self, runs: Mapping[str, LastRun]) -> StoredPermit | None:
         """What the next agent needs."""
@@ -48,15 +51,13 @@ class StandingPermit:
             return
         known = dict(before.workloads) if before else {}
         if before and _rules(before.terms.starts) != _rules(starts):
-            known, self._policies = {}, {}
+            known = {}
         containers = {one.id: one for one in seen.containers}
         for bounds in permit.workloads:
             container = containers.get(bounds.runtime_id)
             if container and container.alive and bounds.memory and bounds.most.memory_limit:
                 last = known.pop(bounds.workload_id, None)
-                of_memory = bounds.model_copy(
-                    update={"most": bounds.most.only([MEMORY]), "least_cpu": None, "cpu": None}
-                )
+                of_memory = self._of_memory.get(container.id, (bounds,), partial(_of_memory, bounds))
                 known[bounds.workload_id] = Known(identity=self._identity(container, last), bounds=of_memory)
         known = {name: known[name] for name in list(known)[-PERMITTED_MAX:] if name not in starts.excluded}
         baselines = _baselines(seen, known)
@@ -85,8 +86,8 @@ class StandingPermit:
     def completed(self, permit: Permit, seen: Observation) -> Permit:
         """The permit, with bounds for the running containers that it does not name."""
         named, there = {one.runtime_id for one in permit.workloads}, {one.id for one in seen.containers}
-        self._policies = {key: one for key, one in self._policies.items() if key[0] in there}
-        self._identities = {key: one for key, one in self._identities.items() if key in there}
+        for memo in (self._identities, self._of_memory, self._policies, self._bounds):
+            memo.keep_only(there)
         further = filter(
             None, (self.bounds(one, seen) for one in seen.containers if one.alive and one.id not in named)
         )
@@ -97,12 +98,25 @@ class StandingPermit:
         stored, name = self._stored, container.name
         if stored is None or (starts := stored.terms.starts) is None or name in starts.excluded or container.infra:
             return None
-        known = stored.workloads.get(name)
-        identity = self._identity(container, known)
-        labels = seen.member_labels.get(container.id) or identity.labels
-        policy, is_watched = self._policy(container, labels, starts)
+        known, labels = stored.workloads.get(name), seen.member_labels.get(container.id)
+        inputs = (container, known, labels, starts, stored.terms.node, seen.total.memory)
+        return self._bounds.get(container.id, inputs, partial(self._start_bounds, *inputs))
+
+    def _start_bounds(
+        self,
+        container: Container,
+        known: Known | None,
+        member_labels: OwnPolicy | None,
+        starts: StartTerms,
+        node: str,
+        node_mib: int,
+    ) -> InstantBounds | None:
+        name, identity = container.name, self._identity(container, known)
+        labels = member_labels or identity.labels
+        inputs = (name, labels, starts.mode)
+        policy, is_watched = self._policies.get(container.id, inputs, partial(self._policy, *inputs))
         pauses = tuple(Pause(one.paused, None, one.workload) for one in starts.pauses)
-        if policy is None or pause_of(pauses, stored.terms.node, name, stable_name(labels)):
+        if policy is None or pause_of(pauses, node, name, stable_name(labels)):
             return None
         if known and known.identity == identity:
             most = known.bounds.most.at_most(policy.max).only([MEMORY])
@@ -110,8 +124,8 @@ class StandingPermit:
         created = (identity.created_with or NO_LIMITS).memory_limit
         if not (created and is_watched and starts.policy_checksum == self._checksum):
             return None
-        maximum = policy.max.memory_limit or default_memory_max(policy, created) or seen.total.memory
-        if (maximum := min(maximum, seen.total.memory)) <= created:
+        maximum = policy.max.memory_limit or default_memory_max(policy, created) or node_mib
+        if (maximum := min(maximum, node_mib)) <= created:
             return None
         return InstantBounds(
             workload_id=name,
@@ -130,27 +144,24 @@ class StandingPermit:
             created: Limits | None = known.identity.created_with
         else:
             created = container.created_with
-        if (cached := self._identities.get(container.id)) is None or cached[0] != container:
-            identity = Identity(
-                image_id=container.image_id, created_with=created, labels=labelled_policy(container)
-            )
-            cached = self._identities[container.id] = (container, identity)
-        return cached[1]
+        return self._identities.get(
+            container.id,
+            (container,),  # without `created`, so that the first one stays
+            lambda: Identity(image_id=container.image_id, created_with=created, labels=labelled_policy(container)),
+        )
 
-    def _policy(
-        self, container: Container, labels: OwnPolicy | None, starts: StartTerms
-    ) -> tuple[PolicySettings | None, bool]:
+    def _policy(self, name: str, labels: OwnPolicy | None, mode: str | None) -> tuple[PolicySettings | None, bool]:
         """The agent's own policy for it, unless it forbids instant raises, and whether memory is watched."""
-        key = (container.id, container.name)
-        if key not in self._policies or self._policies[key][0] != labels:
-            settings = self._settings.in_mode(starts.mode)
-            policy, switches = policy_for(settings, container.name, labels), settings.policy_manager
-            is_barred = labels is not None and (labels.untouchable or MEMORY in labels.held)
-            instant = policy.instant if "instant" in policy.model_fields_set else switches.instant
-            allows = instant and not (policy.observe or switches.observe or is_barred)
-            is_watched = watches_memory(thresholds_for(settings, container.name, labels))
-            self._policies[key] = (labels, policy if allows else None, is_watched)
-        return self._policies[key][1:]
+        settings = self._settings.in_mode(mode)
+        policy, switches = policy_for(settings, name, labels), settings.policy_manager
+        is_barred = labels is not None and (labels.untouchable or MEMORY in labels.held)
+        instant = policy.instant if "instant" in policy.model_fields_set else switches.instant
+        allows = instant and not (policy.observe or switches.observe or is_barred)
+        return policy if allows else None, watches_memory(thresholds_for(settings, name, labels))
+
+
+def _of_memory(bounds: InstantBounds) -> InstantBounds:
+    return bounds.model_copy(update={"most": bounds.most.only([MEMORY]), "least_cpu": None, "cpu": None})
 
 
 def _rules(starts: StartTerms | None) -> object:
