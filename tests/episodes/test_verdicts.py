@@ -35,6 +35,19 @@ def test_a_seed_of_each_cause_is_judged_truly():
     assert meets_goals(counts), counts
 
 
+@pytest.mark.parametrize("seed", [437, 459], ids=["a step to a noisy level", "noise that begins at the limit"])
+def test_noise_that_has_just_begun_is_not_taken_for_help(seed):
+    counts, text = judge(seed)
+    assert counts["raised"] == 1
+    assert not counts["said"], text
+
+
+def test_a_maximum_that_only_the_raise_after_a_kill_has_reached_is_not_its_cause():
+    counts, text = judge(98, KILLS)
+    assert counts["named"], text
+    assert "memory-max" not in text
+
+
 @pytest.mark.extended
 @pytest.mark.timeout(3600)
 def test_500_seeds_are_judged_truly():

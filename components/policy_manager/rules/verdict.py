@@ -214,8 +214,11 @@ def _doubt(steps: Sequence[Step], after: Reading) -> str:
     """Why the last reading does not prove that the raises helped; empty: there is no such doubt."""
     if after.from_kernel and not after.better_than(worst_before(steps)):
         return "it is held back no less than before"  # its load may have grown, so the raises stay
-    if (trend := after.trend) is None or (not after.in_time and _changed_course(steps, after)):
+    if (trend := after.trend) is None:
         return ""
+    if not after.in_time and _changed_course(steps, after):
+        # The first samples of a noisy level can look like a slope, which then seems to have ended.
+        return _within_noise(steps, after) if trend.noise and not after.course else ""
     if doubt := _within_noise(steps, after):
         return doubt
     if any(MEMORY_LIMIT in step.target for step in steps):  # a cache fills slowly, so a late gain is no doubt

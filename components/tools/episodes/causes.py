@@ -3,6 +3,7 @@
 `find_cause` is the one ranking. Lost work comes before lateness, and lateness before a rescue.
 """
 
+import math
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Final
@@ -214,6 +215,8 @@ def _with_kill_first(episode: Episode, found: tuple[Diagnosis, ...]) -> tuple[Di
     The agent knows best at which bound its raises ended. PolicyManager sees only the state after the kill, and
     may name the CPU alone, or nothing at all. If it says why the memory limit was not raised, that comes next.
     """
+    if (episode.memory_raised_to or 0) > (episode.killed_under_mib or math.inf):  # no maximum held it back then
+        found = tuple(one for one in found if (one.bottleneck, one.limit) != (Bottleneck.MAXIMUM, MEMORY_LIMIT))
     missed, of_memory = episode.missed_raise, list(filter(_is_about_usage, found))
     if missed and missed.obstacle is Obstacle.MAXIMUM:
         first = Diagnosis(bottleneck=Bottleneck.MAXIMUM, evidence=missed.text, limit=MEMORY_LIMIT)
