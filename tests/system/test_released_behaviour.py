@@ -25,7 +25,7 @@ def system(module_podman):
     with running(
         {"podman_url": module_podman.url, "capacity": {"cpu": "2", "memory": 320}},
         resource_manager={"reserved": {"cpu": "0m", "memory": 0}, "absent_hold_s": 0},
-        policy=[{"workload": "keeps", "restore_after_s": "never"}],
+        policy=[{"workload": name, "restore_after_s": "never"} for name in ("keeps", "takes")],
         monitoring={"thresholds": [{"workload": "job"}]},
     ) as bench:
         yield bench
@@ -112,7 +112,8 @@ def test_why_has_the_last_episode_after_a_harmless_peak(system, start):
 
 
 def test_a_raise_that_never_returns_stays_beside_a_preallocation_that_lacks_it(system, start):
-    keeps, ready = start("keeps", 170), start("lacks", 1, {"piriscale.preallocate": "memory"})
+    """The name "keeps" would bring the raise of an earlier test with it."""
+    keeps, ready = start("takes", 170), start("lacks", 1, {"piriscale.preallocate": "memory"})
     eventually(lambda: ready.memory == 256 << 20, "it has its preallocation")
     eventually(lambda: finals(system, ready.name), "the call to Podman has ended, so it can give")
     peak(system, keeps)
