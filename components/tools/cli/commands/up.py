@@ -39,7 +39,7 @@ from components.tools.cli.assembly import (
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
-from components.tools.cli.skipping import run_skippable
+from components.tools.cli.skipping import Tell, run_skippable
 from components.tools.overview.events import Event, Level
 from components.tools.overview.steps import event_of
 from schemas.instant import InstantChange
@@ -272,11 +272,14 @@ def _give_back(settings: Settings, *, in_log: bool) -> None:
         else:
             print(printable(f"piriscale: {text}"), file=sys.stderr)
 
-    remedy = "containers may keep borrowed or preallocated limits; re-create them, or use `piriscale scale`"
-    try:
+    def work(progress: Tell) -> None:
         from components.tools.cli.restoring.temporary import give_back  # it would stay in memory for the whole run
 
-        if not run_skippable(partial(give_back, settings.broker), tell, _SIGNALS):
+        give_back(settings.broker, progress)
+
+    remedy = "containers may keep borrowed or preallocated limits; re-create them, or use `piriscale scale`"
+    try:
+        if not run_skippable(work, tell, _SIGNALS):
             tell(f"skipped, so {remedy}")
     except CliError as error:
         tell(f"{error}. So {remedy}")
