@@ -117,11 +117,10 @@ class TrendMeter:
         values = self._newest_first()
         self._worst_miss, self._worst_at = max([0.0, *map(self._miss, values[:1])]), now
         before, at_limit = [*dropwhile(lambda one: not self._in_time(one), values)], values[: self._saturated]
+        self._noise_before = _recent_noise(before)
         was_in_time = len(at_limit) >= SAMPLES_AT_LIMIT and self._in_time(median_low(at_limit))
         got_worse = (_slope(values, interval_s) or 0) * (-1 if self._threshold.lower_is_worse else 1) > 0
         self._before_at_limit = median_low(at_limit) if was_in_time and not got_worse else None
-        # A later value is compared with that level, whose samples may be far noisier than the idle ones before.
-        self._noise_before = max(_recent_noise(before), 0 if self._before_at_limit is None else _spread(at_limit))
 
     def trend(self, now: float, interval_s: float, *, in_time: bool = False) -> Trend:
         """The trend in the open episode. `interval_s` is the time between two samples.

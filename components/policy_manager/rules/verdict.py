@@ -21,7 +21,7 @@ from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.rules.demand import ceiling
 from schemas.diagnosis import Bottleneck
 from schemas.enums import RaiseOn
-from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict
+from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
 
 CLEAR_DROP: Final = 0.3
 """CPU usage has clearly dropped when it is lower by this share."""
@@ -166,8 +166,9 @@ def _after_relapse(facts: Facts) -> Record:
         return record
     if facts.now - last.after.at > RELAPSE_S:
         return replace(record, last_help=None)
+    noisier = replace(last.after, trend=reading.trend)
     if reading.trend.crosses_by_chance and (
-        doubt := _within_noise(last.steps, replace(last.after, trend=reading.trend))
+        doubt := _within_noise(last.steps, noisier) or _as_good_before(noisier, last.after.trend)
     ):
         return replace(record, last_help=None, results=_queued(record, replace(last, doubt=doubt)))
     return record
@@ -178,6 +179,14 @@ def _within_noise(steps: Sequence[Step], after: Reading) -> str:
     if after.trend is None or after.beyond_noise(worst_before(steps).value):
         return ""
     return f"that is within its noise of ± {rounded(after.trend.noise)}"
+
+
+def _as_good_before(after: Reading, trend: Trend | None) -> str:
+    """The doubt about a metric that is no better than it was at the earlier limit; empty: it is better."""
+    if trend is None or trend.before_at_limit is None:
+        return ""
+    is_better = after.better_than(replace(after, value=trend.before_at_limit))
+    return "" if is_better else "it was as good at its earlier limit, so that may be noise"
 
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
@@ -223,8 +232,8 @@ def _doubt(steps: Sequence[Step], after: Reading) -> str:
         return doubt
     if any(MEMORY_LIMIT in step.target for step in steps):  # a cache fills slowly, so a late gain is no doubt
         return ""
-    if trend.before_at_limit is not None and not after.better_than(replace(after, value=trend.before_at_limit)):
-        return "it was as good at its earlier limit, so that may be noise"
+    if doubt := _as_good_before(after, trend):
+        return doubt
     delay_s = after.at - trend.improving_s - steps[-1].at
     return f"it stayed as bad for {delay_s:.0f} s after the last raise" if delay_s > TURNS_WITHIN_S else ""
 
