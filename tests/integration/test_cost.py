@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 
 from broker.bus import Delivery
 from components.node_agent.observing import reporter
-from components.node_agent.permit import standing
+from components.node_agent.permit import planning, standing
 from components.policy_manager.rules import instant
 from components.policy_manager.state import State
 from components.resource_manager import capacity
@@ -27,6 +27,7 @@ COUNTED = {
     reporter._new_report.__code__: "reports made",
     standing._of_memory.__code__: "bounds kept for the next run",
     standing.StandingPermit._start_bounds.__code__: "bounds for a start",
+    planning._member.__code__: "members of the watcher's plan",
     containers._merge_report.__code__: "reports merged into records",
     capacity.share.__code__: "shares of the node",
     WorkloadRecord.published_fields.fget.__code__: "states compared or published",
@@ -82,6 +83,7 @@ def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
         "reports made",
         "records stored",
         "bounds requested",
+        "members of the watcher's plan",
         "ResourceState",
         "copies under debug/",
     }

@@ -271,11 +271,12 @@ class Kernel:
         return PodCgroup(self._form, self.cgroups.root_directory("cpu") or "", path)
 
     def place(self, container: Container) -> Place:
-        """Where the watcher finds the container's files."""
-        seen = self.read(container, exact=False)
-        reader = self._readers.get((container.id, container.pid))
-        placement = reader.placement if reader else self.cgroups.of(container)
-        return place_of(placement, seen.period_us, with_unit=self._has_scaled_unit(container))
+        """Where the watcher finds the container's files. Reads nothing for a run whose limits are unchanged."""
+        run = (container.id, container.pid)
+        known = self._readers.get(run)
+        period_us = (known and known.period_us) or self.read(container, exact=False).period_us
+        placement = reader.placement if (reader := self._readers.get(run)) else self.cgroups.of(container)
+        return place_of(placement, period_us, with_unit=self._has_scaled_unit(container))
 
     def why_not_writable(self, container: Container, name: str) -> str | None:
         """Why a direct write of this limit is impossible, or would have no effect."""

@@ -84,6 +84,12 @@ class RunReader:
         self._lock = threading.Lock()
         """Without it, limits from before an update could be stored after those that the update read back."""
 
+    @property
+    def period_us(self) -> int | None:
+        """The CPU period of the last reading; None: a limit may have been written since."""
+        with self._lock:
+            return self._last.period_us if self._last is not None and self.watch.quiet else None
+
     def unchanged(self) -> Enforced | None:
         """The last reading, if it still holds. Reads one file."""
         with self._lock:

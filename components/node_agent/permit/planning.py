@@ -2,16 +2,19 @@
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
+from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from components.node_agent.memo import Memo
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked, with_all_holders
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Place, Plan
 from schemas.instant import REFUSALS_MAX, InstantBounds, InstantRefusal, Permit
-from schemas.limits import ROOMS, rooms
+from schemas.limits import ROOMS, Limits, rooms
+from schemas.node import Parent
 
 OBSTACLES_S: Final = 10.0
 """Finding a run's obstacles takes many reads, and a peak causes many plans.
@@ -54,6 +57,19 @@ class Starts(NamedTuple):
     """The containers that have run out of memory in an earlier run."""
 
 
+class _Run(NamedTuple):
+    """What a member of the plan is made from, besides its bounds."""
+
+    name: str
+    place: Place
+    limits: Limits
+    parents: tuple[Parent, ...]
+    borrows_above: int | None
+    owed: Limits
+    base: int | None
+    started_at: float
+
+
 class Planner:
     """Remembers the members of the last plan. Its method blocks, and must not run twice at once."""
 
@@ -67,6 +83,7 @@ class Planner:
         """Each member's last memory limit that may be a baseline, and the first snapshot that showed it."""
         self._writable_at: dict[tuple[str, int, str, int | None], float] = {}
         """When a limit of a run, under its `memory.high`, was last found to have no obstacle."""
+        self._made = Memo[tuple[Member, InstantBounds | None]]()
 
     def plan(self, permit: Permit, seen: Observation, epoch_ms: int, starts: Starts | None = None) -> Planned:
         """The plan for the containers in `seen`. `epoch_ms` is the wall time of that observation."""
@@ -79,18 +96,20 @@ class Planner:
         self._writable_at = {key: at for key, at in self._writable_at.items() if seen.at - at < reused_s}
         self._follow_bases(seen)
         for sample in seen.samples:
-            if sample.reading is None or (member := self._member(sample, sample.reading, permit)) is None:
+            if sample.reading is None or (run := self._run(sample, sample.reading, permit)) is None:
                 continue
-            members[sample.container.id] = member
-            if (bounds := permitted.get(sample.container.id)) and bounds.workload_id == sample.container.name:
-                is_early = sample.container.id in starts.early
-                obstacles = self._obstacles(sample, sample.reading, bounds, seen.at, is_early=is_early)
+            key, obstacles = sample.container.id, dict[str, str]()
+            if (bounds := permitted.get(key)) and bounds.workload_id == run.name:
+                obstacles = self._obstacles(sample, sample.reading, bounds, seen.at, is_early=key in starts.early)
                 if whys := dict.fromkeys(why for name, why in obstacles.items() if bounds.most.number(name)):
-                    unwatched[bounds.workload_id] = "; ".join(whys)[:1000]
-                if (bounds := _without(bounds, obstacles.keys())).cpu or not bounds.most.empty:
-                    watched.append(bounds)
-                    _permit(member, bounds)
-                    self._start(sample.container.id, member, starts)
+                    unwatched[run.name] = "; ".join(whys)[:1000]
+            else:
+                bounds = None
+            inputs = (run, bounds, frozenset(obstacles))
+            member, applied = self._made.get(key, inputs, partial(_member, *inputs))
+            members[key] = self._starting(key, member, starts) if applied else member
+            watched += [applied] if applied else []
+        self._made.keep_only(members)
         earlier = self._pool.members() if self._members is None else self._members
         ended_s = 0.0 if starts.is_stored else ENDED_S
         members = self._still_counted(earlier, members, permit, seen, ended_s) | members
@@ -110,7 +129,8 @@ class Planner:
         refusals = (*(with_all_holders(one, permit) for one in islice(found, REFUSALS_MAX)), *found)
         return Planned(plan, tuple(watched), unwatched, refusals, permit)
 
-    def _start(self, key: str, member: Member, starts: Starts) -> None:
+    def _starting(self, key: str, usual: Member, starts: Starts) -> Member:
+        member = usual.copy()
         if key in starts.unnamed:
             member["base"] = None
         if key in starts.ran_out:
@@ -121,6 +141,7 @@ class Planner:
             member["start_limit"], base = limit, self._bases[key][0]
             if base and limit < base:
                 member["base"] = base
+        return member
 
     def _follow_bases(self, seen: Observation) -> None:
         read = {one.container.id: one.reading.limits.memory_limit for one in seen.samples if one.reading}
@@ -130,39 +151,32 @@ class Planner:
             for key, base in (read | self._pool.bases()).items()
         }
 
-    def _member(self, sample: ContainerSample, reading: Enforced, permit: Permit) -> Member | None:
+    def _run(self, sample: ContainerSample, reading: Enforced, permit: Permit) -> _Run | None:
         """None: the container has just ended."""
         container = sample.container
         try:
             place = self._runtime.place(container)
         except ContainerRuntimeError:
             return None
-        borrows = permit.borrowers.get(container.name)
         base, base_seq = self._bases[container.id]
-        return Member(
+        return _Run(
             name=container.name,
             place=place,
-            limits=reading.limits.only(ROOMS).numbers,
-            parents={parent.id: parent.limits.numbers for parent in reading.groups},
-            counts_up_to={} if borrows is None else {CPU: borrows},
-            most={},
-            least={},
+            limits=reading.limits,
+            parents=reading.groups,
+            borrows_above=permit.borrowers.get(container.name),
             owed=_owed(permit, container.name),
             base=base if base_seq <= permit.seq else None,
-            restore_after_s=None,
-            priority=0,
-            factor=1.0,
-            ended=False,
             started_at=self._started_at[container.id, container.pid],
         )
 
     def _obstacles(
         self, sample: ContainerSample, reading: Enforced, bounds: InstantBounds, at: float, *, is_early: bool
-    ) -> Mapping[str, str]:
+    ) -> dict[str, str]:
         """Why the watcher must not write a limit, by the limit's name. An update must be able to follow it."""
         found = {}
         lowered = {CPU: bounds.least_cpu} if bounds.cpu and bounds.least_cpu else {}
-        for name, most in (lowered | bounds.most.only(ROOMS).numbers).items():
+        for name, most in (lowered | _amounts(bounds.most)).items():
             if (
                 key := (sample.container.id, sample.container.pid, name, reading.memory_high)
             ) in self._writable_at:
@@ -208,6 +222,33 @@ class Planner:
         return {key: _unwatched(earlier[key], permit, ended=key in over) for key in counted}
 
 
+def _member(
+    run: _Run, bounds: InstantBounds | None, obstructed: AbstractSet[str]
+) -> tuple[Member, InstantBounds | None]:
+    """A run as a member of the plan, and the part of its bounds that the watcher applies; None: no part."""
+    member = Member(
+        name=run.name,
+        place=run.place,
+        limits=_amounts(run.limits),
+        parents={parent.id: parent.limits.numbers for parent in run.parents},
+        counts_up_to={} if run.borrows_above is None else {CPU: run.borrows_above},
+        most={},
+        least={},
+        owed=_amounts(run.owed),
+        base=run.base,
+        restore_after_s=None,
+        priority=0,
+        factor=1.0,
+        ended=False,
+        started_at=run.started_at,
+    )
+    applied = bounds and _without(bounds, obstructed)
+    if applied is None or (applied.most.empty and not applied.cpu):
+        return member, None
+    _permit(member, applied)
+    return member, applied
+
+
 def _without(bounds: InstantBounds, names: AbstractSet[str]) -> InstantBounds:
     """Usually the same object, which is compared with the last status far faster than a copy."""
     if bounds.most.by_name.keys() <= ROOMS.keys() and not names:
@@ -216,14 +257,18 @@ def _without(bounds: InstantBounds, names: AbstractSet[str]) -> InstantBounds:
     return bounds.model_copy(update={"most": bounds.most.only(ROOMS.keys() - names), "cpu": cpu})
 
 
-def _owed(permit: Permit, name: str) -> Amounts:
-    return (permit.owed or {}).get(name, NO_LIMITS).only(ROOMS).numbers
+def _owed(permit: Permit, name: str) -> Limits:
+    return (permit.owed or {}).get(name, NO_LIMITS)
+
+
+def _amounts(limits: Limits) -> Amounts:
+    return {name: amount for name in ROOMS if (amount := limits.number(name)) is not None}
 
 
 def _unwatched(member: Member, permit: Permit, *, ended: bool) -> Member:
     least = member["least"] if ended else {}
     limits = {name: min(limit, least.get(name, limit)) for name, limit in member["limits"].items()}
-    owed = {} if ended else _owed(permit, member["name"])
+    owed = {} if ended else _amounts(_owed(permit, member["name"]))
     return member | {"limits": limits, "most": {}, "least": {}, "owed": owed, "ended": ended}
 
 
