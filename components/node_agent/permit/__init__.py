@@ -1,9 +1,10 @@
 """The agent's side of instant changes. The package `watcher` makes them.
 
 `permits` answers a permit, `validity` says how long it counts, and `planning` turns it into the watcher's plan.
-`supervisor` keeps the watcher running. `changes` makes messages of what it did, and `scopes` keeps systemd from
-undoing that. `claims` is the agent's access to the state that it shares with the watcher, which is in `directory`.
-`recording` says when Podman learns of a change, and `refusals` has what the watcher cannot give.
+`supervisor` keeps the watcher running, and `watcher_scope` gives it its CPU weight. `changes` makes messages of
+what it did, and `scopes` keeps systemd from undoing that. `claims` is the agent's access to the state that it
+shares with the watcher, which is in `directory`. `recording` says when Podman learns of a change, and `refusals`
+has what the watcher cannot give.
 
 `early_runs` has the runs that no snapshot shows yet. `standing` has the bounds of a run that no permit names yet,
 and `runs` the limit that it starts with. `saving` and `store` keep both on disk.

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 import components
+from components.node_agent.permit.watcher_scope import move_to_scope
 from components.node_agent.runtime import MemoryStep
 from components.node_agent.watcher.brake_files import remove_abandoned
 from components.node_agent.watcher.plan import Refusal
@@ -160,6 +161,7 @@ class Supervisor:
                 self._process = process
             try:
                 self.wake()
+                move_to_scope(process.pid)
                 silent_s = None if self._closed.is_set() else self._relay(process.stdout.fileno())
             finally:
                 with self._lock:

@@ -1,7 +1,8 @@
 """The watcher's CPU priority. On a busy node it should get a processor at once.
 
 Niceness counts only among the processes of one scheduling group. In a cpu cgroup, such as that of the agent's
-unit, that group is the cgroup. Otherwise it is the session's autogroup (see sched(7)), which has a niceness too.
+unit or the scope of `permit/watcher_scope.py`, that group is the cgroup. Otherwise it is the session's autogroup
+(see sched(7)), which has a niceness too.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Reads and changes a unit through systemd's D-Bus API, as `systemctl set-property --runtime` does.
+"""Reads, changes and starts units through systemd's D-Bus API, as `systemctl` and `systemd-run --scope` do.
 
 systemd owns a unit's cgroup, and would overwrite what others write there.
 """
@@ -22,6 +22,8 @@ _MANAGER: Final = DBusAddress("/org/freedesktop/systemd1", _SERVICE, f"{_SERVICE
 _NO_REPLY: Final = "org.freedesktop.DBus.Error.NoReply"
 _UNKNOWN_PROPERTY: Final = "org.freedesktop.DBus.Error.UnknownProperty"
 _UNTIL_REBOOT: Final = True
+_BUS_ERRORS: Final = (OSError, ValueError, RuntimeError, DBusErrorResponse)
+"""An unusable address raises one of these too."""
 
 
 class _Connection(DBusConnection):  # type: ignore[misc]
@@ -106,15 +108,46 @@ def set_properties(unit: Unit, properties: Properties, timeout_s: float) -> None
             raise RuntimeTimeoutError(f"systemd may or may not set {what}: {_cause(error)}") from error
 
 
+def start_scope(name: str, description: str, pid: int, weight: int, uid: int | None, timeout_s: float) -> None:
+    """Move a process into a new scope with this CPU weight. Raises RuntimeUnavailableError.
+
+    `uid` is the user whose systemd is asked; None: the system's.
+    """
+    properties = [
+        ("Description", ("s", description)),
+        ("PIDs", ("au", [pid])),
+        ("CPUWeight", ("t", weight)),
+        ("CollectMode", ("s", "inactive-or-failed")),
+    ]
+    try:
+        with _Connection(_address(uid), timeout_s) as bus:
+            bus.call(_MANAGER, "StartTransientUnit", "ssa(sv)a(sa(sv))", name, "fail", properties, [])
+    except _BUS_ERRORS as error:
+        raise RuntimeUnavailableError(f"systemd did not start {name}: {_cause(error)}") from error
+
+
+def is_reachable(uid: int | None, timeout_s: float) -> bool:
+    """Whether the systemd of this user answers; None: that of the system."""
+    try:
+        with _Connection(_address(uid), timeout_s) as bus:
+            bus.call(_MANAGER, "GetUnit", "s", "init.scope")
+    except _BUS_ERRORS:
+        return False
+    return True
+
+
+def _address(uid: int | None) -> str:
+    return "SYSTEM" if uid is None else f"unix:path=/run/user/{uid}/bus"
+
+
 @contextmanager
 def _connected(unit: Unit, timeout_s: float) -> Iterator[_Connection]:
     """A new connection to the systemd that runs the unit."""
-    address = "SYSTEM" if unit.uid is None else f"unix:path=/run/user/{unit.uid}/bus"
     try:
-        with _Connection(address, timeout_s) as bus:
+        with _Connection(_address(unit.uid), timeout_s) as bus:
             _identify(bus, unit)
             yield bus
-    except (OSError, ValueError, RuntimeError, DBusErrorResponse) as error:  # also of an unusable address
+    except _BUS_ERRORS as error:
         raise RuntimeUnavailableError(f"cannot reach {unit.name} through systemd: {_cause(error)}") from error
 
 

@@ -9,11 +9,11 @@ from typing import Final
 
 from components.node_agent.cgroup.kinds import CONTROLLERS
 from components.node_agent.cgroup.paths import Cgroups
+from components.node_agent.permit.watcher_scope import UNIT_WEIGHT, gets_scope
 from components.node_agent.runtime import QueryFailedError
 from components.node_agent.watcher.priority import NICENESS, lower_niceness
 from components.tools.cli.doctor.checks import Finding, note
 
-UNIT_WEIGHT: Final = 1000
 _UNIT_RUNS: Final = "run/systemd/units/invocation:piriscale-agent.service"
 _USUAL: Final = {"cpu.weight": 100, "cpu.shares": 1024}
 _LATE: Final = "so it can be late for a peak on a busy node"
@@ -26,8 +26,8 @@ def _may_lower_niceness() -> bool:
 
 
 def check_priority(root: Path = Path("/"), is_allowed: Callable[[], bool] = _may_lower_niceness) -> list[Finding]:
-    """A note for each part of that priority that is missing. Nothing is said where the agent's unit runs."""
-    if os.path.lexists(root / _UNIT_RUNS):
+    """A note for each part of that priority that is missing. The agent's unit, or a scope, gives all of it."""
+    if os.path.lexists(root / _UNIT_RUNS) or gets_scope(root):
         return []
     found = []
     if not is_allowed():
@@ -35,8 +35,8 @@ def check_priority(root: Path = Path("/"), is_allowed: Callable[[], bool] = _may
         found.append(note(text, f"run it as root, or allow this user `nice {NICENESS}` in limits.conf"))
     if (weights := _weights(root)) and max(weights) < UNIT_WEIGHT:
         text = f"under `piriscale up`, the watcher shares the CPU weight of this session's cgroup, {_LATE}"
-        scope = f"systemd-run {'--user ' if os.geteuid() else ''}--scope -p CPUWeight={UNIT_WEIGHT}"
-        found.append(note(text, f"use the agent's unit, or start it with `{scope} piriscale up`"))
+        in_login = "a login session that has D-Bus (dbus-user-session)"
+        found.append(note(text, f"start it in {in_login}, or in a service with CPUWeight={UNIT_WEIGHT}"))
     return found
 
 
