@@ -35,8 +35,10 @@ def test_a_job_borrows_only_while_the_kernel_prefers_the_others(own_podman, own_
             return bench.client.await_message(f"scaling/demand/{NODE}/packer", condition, timeout_s=40)
 
         job = own_box("packer", *BUSY, cpus=0.1, memory_mib=64, labels=LABEL, options=ONE_PROCESSOR)
-        plan(lambda body: body.get("borrowed") == 900)
-        eventually(lambda: job.quota_and_period == (100_000, 100_000), "the loan is in force")
+        # A first sample can lead to a limit such as 993m. The last 10m are within the rounding, and get no action.
+        plan(lambda body: 890 <= (body.get("borrowed") or 0) <= 900)
+        eventually(lambda: 99_000 <= job.quota_and_period[0] <= 100_000, "the loan is in force")
+        assert job.quota_and_period[1] == 100_000
         eventually(lambda: bench.capacity()["allocated"]["cpu"] == 100, "the loan takes no capacity")
 
         other = own_box("other", *BUSY, cpus=0.75, memory_mib=64, options=ONE_PROCESSOR)
