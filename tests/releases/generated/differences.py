@@ -375,12 +375,23 @@ ALLOWED = [
         where=lambda one: one.phase >= RESTARTED,
     ),
     *(
-        corrected(
+        Allowed(
             release,
             "A service that became late during an episode of its start was shown as late only 30 s afterwards.",
             {("page", "degraded, held back", "degraded, late")},
-            "an HTTPS probe whose first handshake stalls",
-            "a redirect to itself",
+            lambda one: (
+                one.had_a_peak or one.has("an HTTPS probe whose first handshake stalls", "a redirect to itself")
+            ),
+        )
+        for release in ("0.7.0", "0.8.0")
+    ),
+    *(
+        corrected(
+            release,
+            "`why` blamed noise for an episode, although the metric has none, and only follows a lack of CPU.",
+            missing("why.episode.noise"),
+            *NAMED_METRICS,
+            where=had_a_peak,
         )
         for release in ("0.7.0", "0.8.0")
     ),
