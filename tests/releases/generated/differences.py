@@ -383,7 +383,7 @@ ALLOWED = [
                 one.had_a_peak or one.has("an HTTPS probe whose first handshake stalls", "a redirect to itself")
             ),
         )
-        for release in ("0.7.0", "0.8.0")
+        for release in ("0.6.0", "0.7.0", "0.8.0")
     ),
     *(
         corrected(
