@@ -25,7 +25,7 @@ MILLICORES_PER_PERCENT: Final = 10
 US_PER_PERCENT: Final = 10_000
 SYSTEM_CONTROL: Final = "/run/systemd/system.control"
 _USER_MANAGER: Final = re.compile(r"/user@([0-9]+)\.service/")
-_CONTAINER_ID: Final = re.compile(r"[0-9a-f]{64}")
+CONTAINER_ID: Final = re.compile(r"[0-9a-f]{64}")
 
 Properties = dict[str, int]
 """Properties of a unit, by their names on D-Bus."""
@@ -66,7 +66,7 @@ def unit_of(placement: Placement) -> Unit | None:
         return None
     for count, (directory, inner, _) in enumerate(os.walk(cpu.above[0])):
         inner[:] = [name for name in inner if f"{directory}/{name}" != cpu.own[-1]]
-        if count > CGROUPS_MAX or any(map(_CONTAINER_ID.search, inner)):
+        if count > CGROUPS_MAX or any(map(CONTAINER_ID.search, inner)):
             return None
     return unit
 

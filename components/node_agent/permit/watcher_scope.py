@@ -7,10 +7,10 @@ keeps its watcher, because its owner has chosen its weight.
 
 import logging
 import os
-import re
 from pathlib import Path
 from typing import Final
 
+from components.node_agent.cgroup.units import CONTAINER_ID
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.runtime import ContainerRuntimeError
 
@@ -19,7 +19,6 @@ _log = logging.getLogger(__name__)
 UNIT_WEIGHT: Final = 1000
 """The CPUWeight= of the agent's unit."""
 TIMEOUT_S: Final = 2.0
-_CONTAINER_ID: Final = re.compile(r"[0-9a-f]{64}")
 
 
 def move_to_scope(pid: int) -> None:
@@ -48,7 +47,7 @@ def is_in_session(root: Path = Path("/")) -> bool:
     except OSError:
         return False
     in_scope = any(line.endswith(".scope") for line in cgroups.splitlines())
-    return init.strip() == "systemd" and in_scope and not _CONTAINER_ID.search(cgroups)
+    return init.strip() == "systemd" and in_scope and not CONTAINER_ID.search(cgroups)
 
 
 def _user() -> int | None:
