@@ -54,6 +54,16 @@ def test_an_idle_container_costs_one_file(watched):
     assert watched.files == ["cpu.stat"]
 
 
+def test_the_place_of_a_run_is_read_again_only_after_a_write(watched):
+    watched.sample()
+    watched.files.clear()
+    assert (watched.kernel.place(CONTAINER)["period_us"], watched.files) == (100_000, [])
+    with (watched.tree.root / "sys/fs/cgroup" / SYSTEMD / "cpu.max").open("r+") as limit:
+        limit.write("10000 020000")
+    watched.notices.get(timeout=30)
+    assert watched.kernel.place(CONTAINER)["period_us"] == 20_000
+
+
 def test_the_watcher_sleeps_while_nothing_is_written(watched, monkeypatch):
     woken = threading.Event()
     monkeypatch.setattr(INotify, "read", lambda *_, **__: woken.set() or [])
