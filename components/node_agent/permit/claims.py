@@ -6,9 +6,9 @@ It blocks.
 import logging
 import math
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from components.common.component import Refusal
 from components.node_agent.observing.observe import InstantPart
@@ -24,6 +24,7 @@ from schemas.instant import PERMITTED_MAX
 from schemas.limits import ROOMS, Limits
 
 _log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 CLAIM_S: Final = 120.0
 """The claim of an update ends after this long if nothing releases it."""
@@ -89,6 +90,29 @@ class SharedPool:
         with self._files(), self._pool.locked() as state:
             yield state
 
+    def _read_noted(
+        self, read: Callable[[State, str], T], only: Collection[str] | None = None
+    ) -> tuple[State, dict[str, T]]:
+        """Apply `read` to each container that has notes. Returns the state that the results agree with.
+
+        The watcher must not wait for many readings of the kernel's files, so they are made without the lock. It
+        notes each change before the write, so a result holds if the container's notes are the same afterwards.
+        """
+
+        def noted(state: State) -> Iterator[str]:
+            return (key for key in state["notes"] if only is None or key in only)
+
+        with self._files():
+            with self._pool.locked() as before:
+                pass
+            if not (found := {key: read(before, key) for key in noted(before)}):
+                return before, found
+            with self._pool.locked() as state:
+                return state, {
+                    key: found[key] if state["notes"][key] == before["notes"].get(key) else read(state, key)
+                    for key in noted(state)
+                }
+
     # The plan.
 
     def members(self) -> Mapping[str, Member]:
@@ -99,8 +123,9 @@ class SharedPool:
 
     def bases(self) -> dict[str, int]:
         """For each container whose memory limit was set automatically, the limit that it had before."""
-        with suppress(QueryFailedError), self._state() as state:
-            return {key: note["base"] for key in state["notes"] if (note := self._pool.note(state, key, MEMORY))}
+        with suppress(QueryFailedError):
+            _, notes = self._read_noted(lambda state, key: self._pool.note(state, key, MEMORY))
+            return {key: note["base"] for key, note in notes.items() if note}
         return {}
 
     def install(self, plan: Plan, *, stand_by: bool = False) -> None:
@@ -139,8 +164,8 @@ class SharedPool:
         """
         if not (read and self._in_use):
             return {}
-        with self._state() as state:
-            parts = {key: self._unrecorded(state, key, read[key]) for key in state["notes"].keys() & read.keys()}
+        with self._lock:
+            state, parts = self._read_noted(lambda state, key: self._unrecorded(state, key, read[key]), read)
             for key in (key for key, limits in parts.items() if MEMORY in limits):
                 earlier = (one for one in self._reported.pop(key, ()) if one != parts[key][MEMORY])
                 self._reported[key] = [*earlier, parts[key][MEMORY]][-VALUES_KEPT:]

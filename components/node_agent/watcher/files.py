@@ -10,6 +10,7 @@ import errno
 import fcntl
 import json
 import os
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -22,6 +23,8 @@ STATE_BYTES: Final = 4096
 """The state is padded to this size, so that overwriting it needs no new page in a full file system."""
 LOCK_WITHIN_S: Final = 2.0
 LOCK_RETRY_S: Final = 0.0002
+SWITCH_S: Final = 0.00005
+"""Python's switch interval while the lock is held. The usual one is 5 ms."""
 _MACHINE_BOOT: Final = "/proc/sys/kernel/random/boot_id"
 
 
@@ -60,6 +63,21 @@ def _follow(path: str, file: int) -> int:
     return opened
 
 
+@contextmanager
+def _short_turns() -> Iterator[None]:
+    """Keep the agent's other threads from prolonging the time for which the watcher waits for the lock.
+
+    After each system call, a thread waits for the interpreter until a busy thread has had a whole switch interval.
+    """
+    usual_s = sys.getswitchinterval()
+    sys.setswitchinterval(SWITCH_S)
+    try:
+        yield
+    finally:
+        if usual_s > 2 * SWITCH_S:  # otherwise another thread has shortened it, and restores it
+            sys.setswitchinterval(usual_s)
+
+
 class SharedFiles:
     """Implements `Store` for one thread at a time. The kernel releases the lock of a process that dies."""
 
@@ -68,6 +86,7 @@ class SharedFiles:
         self._file = self._plan_file = self._directory = -1
         self._size = 0
         self._origin = ""
+        self._prepared: tuple[Plan, bytes] | None = None
 
     @property
     def exists(self) -> bool:
@@ -85,15 +104,16 @@ class SharedFiles:
         if self._file < 0:
             self._origin = f"{VERSION} {machine_boot()}"
             self._file = _follow(self._state_path, -1)
-        self._lock()
-        try:
-            while (file := _follow(self._state_path, self._file)) != self._file:
-                self._file = file
-                self._lock()
-            self._plan_file = _follow(self._plan_path, self._plan_file)
-            yield self._load()
-        finally:
-            fcntl.flock(self._file, fcntl.LOCK_UN)
+        with _short_turns():
+            self._lock()
+            try:
+                while (file := _follow(self._state_path, self._file)) != self._file:
+                    self._file = file
+                    self._lock()
+                self._plan_file = _follow(self._plan_path, self._plan_file)
+                yield self._load()
+            finally:
+                fcntl.flock(self._file, fcntl.LOCK_UN)
 
     def _lock(self) -> None:
         give_up = time.monotonic() + LOCK_WITHIN_S
@@ -130,11 +150,17 @@ class SharedFiles:
             raise OSError(errno.EIO, "the plan is damaged", self._plan_path) from error
         return plan
 
+    def prepare_plan(self, plan: Plan) -> None:
+        """Encode the plan that is saved next. For 500 members that takes 10 ms."""
+        self._prepared = (plan, json.dumps(plan).encode())
+
     def save_plan(self, plan: Plan) -> None:
         """Overwrite the plan."""
+        prepared, self._prepared = self._prepared, None
+        text = prepared[1] if prepared and prepared[0] is plan else json.dumps(plan).encode()
         with open(self._plan_file, "wb", closefd=False) as file:
             file.seek(0)
-            file.write(json.dumps(plan).encode().ljust(os.fstat(self._plan_file).st_size))
+            file.write(text.ljust(os.fstat(self._plan_file).st_size))
 
     def close(self) -> None:
         """Close the files."""

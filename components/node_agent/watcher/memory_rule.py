@@ -3,7 +3,8 @@
 1. A container keeps its usage plus a margin, and at least its floor. The margin is 40 ms of its recent growth, and
    at least 12 MiB. With a usage of 100 MiB that grows by 500 MiB/s, it keeps 120 MiB.
 2. When it grows to within an eighth of its limit, or to within 40 ms of it, its limit is multiplied by `factor`,
-   as far as the node has free memory. Once it has grown into its margin, it needs one more margin.
+   as far as the node has free memory. A raise takes longer on a large node, so that time is at least 0.2 ms for
+   each container of the node. Once it has grown into its margin, it needs one more margin.
 3. If free memory does not cover that need, its neighbours give what they hold above what they keep, the largest
    surplus first. They give for the need alone, not for the multiplication. They also give when the limits and the
    floors exceed the node, as after the start of a new container.
@@ -22,6 +23,8 @@ from components.node_agent.watcher.plan import Growth, Memory, Need
 
 LOOKAHEAD_S: Final = 0.04
 """That is four readings, because the watcher may have to wait for a processor."""
+LOOKAHEAD_EACH_S: Final = 0.0002
+"""A raise reads every limit of the node, and may first wait while the agent stores a plan of all containers."""
 LEAST_MARGIN_MIB: Final = 12
 """A program that was at rest can fill about this much before its next reading."""
 ROOM_SHARE: Final = 1 / 8
@@ -72,11 +75,11 @@ class MemoryRule:
         """The lowest safe limit. Cache that is not on disk yet counts, because the kernel may kill for it."""
         return math.ceil(self.used + self._unwritten + self._margin)
 
-    def need(self, factor: float) -> Need | None:
-        """The raise that the container should get; None: it has not grown close to its limit."""
-        wanted, rate = self.limit, self._rate
+    def need(self, factor: float, containers: int = 1) -> Need | None:
+        """The raise that one of a node's `containers` should get; None: it has not grown close to its limit."""
+        wanted, rate, ahead_s = self.limit, self._rate, max(LOOKAHEAD_S, LOOKAHEAD_EACH_S * containers)
         if rate and self._has_grown(self._lowest):
-            while wanted - self.used < max(ROOM_SHARE * wanted, LOOKAHEAD_S * rate):
+            while wanted - self.used < max(ROOM_SHARE * wanted, ahead_s * rate):
                 wanted = max(wanted + 1, math.ceil(wanted * factor))
         if wanted == self.limit:
             return None

@@ -164,13 +164,16 @@ class Store(Protocol):
     """Holds the state and the plan. Its methods raise OSError."""
 
     def locked(self) -> AbstractContextManager[State]:
-        """Take the lock, and return the state. The other methods may be called only meanwhile."""
+        """Take the lock, and return the state. Loading and saving are allowed only meanwhile."""
 
     def save(self, state: State) -> None:
         """Store the state, so that it outlives both processes."""
 
     def load_plan(self) -> Plan:
         """The plan that was saved last."""
+
+    def prepare_plan(self, plan: Plan) -> None:
+        """Do the part of `save_plan` that needs no lock."""
 
     def save_plan(self, plan: Plan) -> None:
         """Replace the plan."""

@@ -285,8 +285,10 @@ class Pool:
 
     def install(self, plan: Plan, now: float) -> None:
         """Replace the plan. When this returns or raises, the watcher no longer acts on the earlier one."""
+        if is_new := plan != self.plan:
+            self.store.prepare_plan(plan)
         with self.store.locked() as state:
-            if plan == self.plan and state["plan"] == self._number:
+            if not is_new and state["plan"] == self._number:
                 return
             state["plan"], state["plans"] = 0, max(state["plans"], self._number) + 1
             self.store.save(state)

@@ -238,7 +238,8 @@ class Watcher:
         if one.memory.may_have_grown(total) or one.is_outdated:
             self._read_memory(one, now)
             one.is_outdated = False
-            need = one.memory.need(one.member["factor"]) if one.memory.limit < one.member["most"][MEMORY] else None
+            if one.memory.limit < one.member["most"][MEMORY]:
+                need = one.memory.need(one.member["factor"], len(self._pool.cgroups))
         one.memory.unchanged(now)
         one.due_at[MEMORY] = now + one.period_s
         return need or (one.brake.waiting if one.brake else None)

@@ -1,5 +1,6 @@
 """The watcher's files: the kernel's in both cgroup versions, and the two that it shares with the agent."""
 
+import contextlib
 import errno
 import json
 import os
@@ -15,6 +16,8 @@ from components.node_agent.watcher import files
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.plan import CPU, MEMORY, Place, empty_state
+from components.node_agent.watcher.pool import Pool
+from tests.node_agent.watcher.node import plan_of
 from tests.releases.release import ROOT
 
 
@@ -215,6 +218,31 @@ def test_only_one_process_has_the_lock(tmp_path, monkeypatch):
         assert state == empty_state()
     first.close()
     second.close()
+
+
+def test_other_threads_get_short_turns_only_while_the_lock_is_held(tmp_path):
+    usual_s, first, second = sys.getswitchinterval(), SharedFiles(f"{tmp_path}/a"), SharedFiles(f"{tmp_path}/b")
+    with contextlib.ExitStack() as later, first.locked():
+        assert sys.getswitchinterval() < usual_s / 10
+        later.enter_context(second.locked())  # as by another thread, which ends after this one
+    assert sys.getswitchinterval() == pytest.approx(usual_s, rel=0.01)
+    first.close()
+    second.close()
+
+
+def test_a_plan_is_encoded_before_the_lock_is_taken(tmp_path, monkeypatch):
+    shared, plan, steps = SharedFiles(str(tmp_path)), plan_of({MEMORY: 100}, {}), []
+    locked, dumps = shared.locked, json.dumps
+    monkeypatch.setattr(shared, "locked", lambda: steps.append("lock") or locked())
+    monkeypatch.setattr(json, "dumps", lambda one: steps.extend(["plan"] * (one is plan)) or dumps(one))
+    Pool(shared, None).install(plan, 0)
+    assert steps == ["plan", "lock"]
+    shared.prepare_plan(plan_of({MEMORY: 1}, {}))
+    with locked():
+        assert shared.load_plan() == plan
+        shared.save_plan(plan)
+        assert shared.load_plan() == plan
+    shared.close()
 
 
 def test_the_watcher_imports_only_the_standard_library():

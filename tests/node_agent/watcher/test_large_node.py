@@ -1,8 +1,11 @@
 """The watcher sees no peak while it reads, so no single look may read the usage of hundreds of containers."""
 
+from contextlib import contextmanager
+
 import pytest
 
 from components.node_agent.watcher.plan import MEMORY
+from schemas.limits import Limits
 from tests.node_agent.watcher.node import STEP_S, FakeCgroup, Node
 
 SERVICES = 100
@@ -50,3 +53,53 @@ def test_a_raise_on_a_full_machine_reads_only_the_neighbours_whose_memory_has_ch
     node.run(0.05)
     assert node.limits(MEMORY)["s0"] == 64 + 40
     assert read == {id(node.cgroups["s0"]), id(swapped_out)}
+
+
+@pytest.mark.parametrize(("containers", "ahead_s"), [(2, 0.04), (200, 0.04), (500, 0.1)])
+def test_a_peak_is_raised_earlier_where_a_raise_takes_longer(containers, ahead_s):
+    node = Node(cpu=200_000, memory=200_000)
+    app = node.add("app", memory=256)
+    node.install, install = lambda: None, node.install
+    for number in range(containers - 1):
+        node.add(f"s{number}")
+    install()
+    node.grow("app", 300, 1000)
+    assert app.limits[MEMORY] == 512
+    left_s = (256 - node.reports[0]["used_memory"]) / 1000
+    assert left_s <= ahead_s
+    assert left_s >= ahead_s - 0.03  # it is read at intervals
+
+
+def test_the_watcher_does_not_wait_while_the_agent_reads_the_raised_limits(node, monkeypatch):
+    names, reads_in_lock = [f"s{number}" for number in range(10)], []
+    for name in names:
+        node.grow(name, 70, 500)
+    locked = node.files.locked
+
+    @contextmanager
+    def counted():
+        before = sum(one.reads for one in node.cgroups.values())
+        with locked() as state:
+            yield state
+        reads_in_lock.append(sum(one.reads for one in node.cgroups.values()) - before)
+
+    monkeypatch.setattr(node.files, "locked", counted)
+    parts = node.agent.instant_parts(dict.fromkeys(names[1:], Limits()))
+    assert {name: part.limits.memory_limit for name, part in parts.items()} == dict.fromkeys(names[1:], 128)
+    assert node.agent.bases() == dict.fromkeys(names, 64)
+    assert set(reads_in_lock) == {0}
+
+
+def test_a_raise_during_that_reading_is_not_taken_for_the_owners_change(node):
+    app = node.cgroups["s0"]
+    node.grow("s0", 70, 500)
+
+    def limit(name):
+        del app.limit
+        node.grow("s0", 130, 500)
+        node.grow("s1", 70, 500)
+        return app.limit(name)
+
+    app.limit = limit
+    parts = node.agent.instant_parts(dict.fromkeys(("s0", "s1"), Limits()))
+    assert {name: part.limits.memory_limit for name, part in parts.items()} == {"s0": 256, "s1": 128}
