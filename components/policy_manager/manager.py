@@ -84,7 +84,7 @@ class PolicyManager(Durable):
         """The nodes that new samples caused to be reconciled within this second. The periodic pass skips them."""
         self._informed_at = math.inf
         """The monotonic time from which all retained messages are assumed to have arrived."""
-        self._chore_at = self._clock_at = -math.inf
+        self._chore_at = self._clock_at = self._expired_at = -math.inf
         self._pauses_unwritten = False
         self._peaks = MemoryPeaks()
         self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
@@ -155,6 +155,7 @@ class PolicyManager(Durable):
             self._chore_at = now.monotonic + CHORE_S
             self.state.changed |= self._active - self._sampled
             self._sampled.clear()
+            self._expire_plans(self.state.journal.clock(now))
             if now.monotonic >= self._informed_at + CHORE_S:  # by then a first plan has found the baselines
                 yield from self.state.sizing.tick(now)
             for node in self.state.nodes.values():
@@ -168,6 +169,16 @@ class PolicyManager(Durable):
                 del self._waiting_events[event.event_id]
         for name in sorted(self.state.changed):
             yield from self._reconcile(name, now)
+
+    def _expire_plans(self, at: float) -> None:
+        """Drop the standing plans that no input has renewed within the last second, so that they are made anew."""
+        for name, kept in list(self.state.standing.items()):
+            for workload in [one for one, it in kept.items() if it.plan.facts.now <= self._expired_at]:
+                del kept[workload]
+                self.state.changed |= self._active & {name}
+            if not kept:
+                del self.state.standing[name]
+        self._expired_at = at
 
     def prune(self, now: Instant) -> list[Output]:
         """Forget old events, and the workloads that have been gone for long."""

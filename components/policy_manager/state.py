@@ -17,6 +17,7 @@ from components.common.messaging.repeater import Repeater
 from components.common.pullpiri._thresholds import must_not_borrow
 from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
+from components.policy_manager.allocation.standing import Standing
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import Record
@@ -103,6 +104,8 @@ class State:
         self.nodes: dict[str, Node] = {}
         self.changed: set[str] = set()
         """The nodes that must be reconciled."""
+        self.standing: dict[str, dict[Workload, Standing]] = {}
+        """By node, the plans that its next pass need not make again."""
         self.pauses: tuple[Pause, ...] = ()
         self.mode: str | None = None
         self.unwritten: dict[str, PerfOutcome] = {}
@@ -151,7 +154,8 @@ class State:
         return found
 
     def mark_changed(self, workload: Workload) -> Node:
-        """Mark a workload's node for the reconciler, and return the node."""
+        """Mark a workload and its node for the reconciler, and return the node."""
+        self.standing.get(workload.node, {}).pop(workload, None)
         self.changed.add(workload.node)
         return self.nodes[workload.node]
 

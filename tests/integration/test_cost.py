@@ -7,6 +7,8 @@ from contextlib import closing, contextmanager
 from broker.bus import Delivery
 from components.node_agent.observing import reporter
 from components.node_agent.permit import planning, standing
+from components.policy_manager.allocation import claims
+from components.policy_manager.output import messages
 from components.policy_manager.rules import instant
 from components.policy_manager.state import State
 from components.resource_manager import capacity
@@ -33,11 +35,14 @@ COUNTED = {
     WorkloadRecord.published_fields.fget.__code__: "states compared or published",
     ledger.body_of.__code__: "records stored",
     State.facts.__code__: "facts collected",
+    claims.claim.__code__: "claims on capacity",
+    messages.demand_of.__code__: "plans put into messages",
     instant.bounds.__code__: "bounds requested",
     rendering._first.__code__: "values cut one by one",
 }
 BY_THE_CLOCK = (Recommendation, WorkloadHealth)
 """Each workload has these, whether anything changes or not."""
+PEAK = Amount(cpu=5, memory=60)
 
 
 @contextmanager
@@ -57,7 +62,7 @@ def counting():
         sys.setprofile(before)
 
 
-def work_for_one_peak(services):
+def work_of_three_seconds(services, *, peak, raised=False):
     with closing(Vehicle(Amount(cpu=100_000, memory=100_000))) as car:
         for number in range(services):
             car.add(f"service-{number}", 100, 64, needs=5, **{"class": "service"})
@@ -65,20 +70,28 @@ def work_for_one_peak(services):
         car.start().idle(4)
         car.changed()
         car.idle(2)
+        if raised:
+            for number in range(8, services):
+                car.runtime.set_usage(f"service-{number}", PEAK)
+            car.idle(8)
+            assert all(car.memory(f"service-{number}") > 64 for number in range(8, services))
+        car.wait(0.3)  # the peak must not coincide with the pass that comes each second
         car.said.clear()
         with counting() as work:
-            car.runtime.set_usage("service-7", Amount(cpu=5, memory=60))
-            car.idle(3)
+            if peak:
+                car.runtime.set_usage("service-7", PEAK)
+            car.wait(3)
             said, tap = [one for _, one in car.said if not isinstance(one, BY_THE_CLOCK)], DebugTap()
             for frame in map(encode, said):
                 work["copies under debug/"] += len(tap.handle(Delivery(frame.topic, frame.payload), car.now))
-        assert car.memory("service-7") > 64
-        assert [len(one.containers) for one in said if isinstance(one, NodeSnapshot)][-1] == services
+        if peak:
+            assert car.memory("service-7") > 64
+            assert [len(one.containers) for one in said if isinstance(one, NodeSnapshot)][-1] == services
         return work + Counter(type(one).__name__ for one in said)
 
 
 def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
-    few = work_for_one_peak(20)
+    few = work_of_three_seconds(20, peak=True)
     assert few.keys() >= {
         "reports made",
         "records stored",
@@ -87,4 +100,16 @@ def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
         "ResourceState",
         "copies under debug/",
     }
-    assert work_for_one_peak(200) == few
+    assert work_of_three_seconds(200, peak=True) == few
+
+
+def test_one_peak_adds_the_same_work_however_many_neighbours_are_raised():
+    """Each raised service is planned once a second anyway, so the same seconds without the peak are subtracted."""
+
+    def added(services):
+        with_peak, without = (work_of_three_seconds(services, peak=peak, raised=True) for peak in (True, False))
+        return with_peak - without
+
+    few = added(20)
+    assert few.keys() >= {"facts collected", "claims on capacity", "plans put into messages", "bounds requested"}
+    assert added(200) == few

@@ -50,3 +50,5 @@ class Plan:
     """Whether it lacks CPU that services hold as headroom, and that it could borrow as a background job."""
     waits_for_calm: bool = False
     """Whether it is a job whose CPU raise fits, but is put off while the services' limits move."""
+    is_published: bool = False
+    """Whether its retained message was made. A plan can outlast a pass; see `standing.py`."""

@@ -45,17 +45,24 @@ class Watch(Enum):
 
 def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Workload, Watch]:
     """The services that the watcher raises, unless one would need CPU that only the chain can take."""
-
-    def only_chain_lowers(other: Workload) -> bool:
-        account, bounds = other.record.accounts.get(CPU_LIMIT), node.confirmed(other)
-        has_extra = account is not None and account.given > account.baseline and not other.stopped
-        return has_extra and other.is_service and other.policy.reclaim and not (bounds and bounds.cpu)
-
     raised = {one for one in involved if node.moves_cpu(one)}
-    lowest = min((one.priority for one in set(involved) - raised if only_chain_lowers(one)), default=math.inf)
+    others = set(involved) - raised
+    lowest = min((one.priority for one in others if _only_chain_lowers(node, one)), default=math.inf)
     is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
     watch = Watch.MOVING if is_moving else Watch.CALM
     return {one: watch for one in raised if one.record.search is None or one.priority < lowest}
+
+
+def affects_watches(node: Node, workload: Workload, now: float) -> bool:
+    """Whether `watches` could give another result for the others if this workload were left out."""
+    record = workload.record
+    return record.search is not None or _has_just_moved(record, now) or _only_chain_lowers(node, workload)
+
+
+def _only_chain_lowers(node: Node, workload: Workload) -> bool:
+    account, bounds = workload.record.accounts.get(CPU_LIMIT), node.confirmed(workload)
+    has_extra = account is not None and account.given > account.baseline and not workload.stopped
+    return has_extra and workload.is_service and workload.policy.reclaim and not (bounds and bounds.cpu)
 
 
 def waits_for_calm(node: Node, job: Facts) -> bool:

@@ -1,13 +1,13 @@
 """One pass over a node: applies the rules, opens the actions, answers waiting events, and publishes the plans."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
 from components.common.component import Output
 from components.common.messaging.repeater import request_id
 from components.common.settings import MonitoringSettings
-from components.policy_manager.allocation import background
+from components.policy_manager.allocation import background, standing
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.preallocation import is_contended
@@ -69,24 +69,40 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     """
     dependencies.propagate(state, node, work)
     node.needs_early_return = memory_by_chain.needs_early_return(node, work.at)
-    involved = _update_involved(state, node, work)
-    if involved and informed:
+    weighted, kept = node.lowest_weighted(), state.standing.pop(node.name, {})
+    shared = (state.pauses, node.policy_at_risk, node.needs_early_return, weighted, weighted and weighted.priority)
+    kept = standing.unchanged(node, kept, shared) if informed else {}
+    involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], weighted, work)
+    if (involved or kept) and informed:
         node.calibrate(work.at)
     node.use_of_others = background.use_of_others(node, involved, work.at)
     plans = reconcile(node, involved, work.at, informed=informed) if involved else []
+    if kept and not standing.has_room(node, plans, work.at):
+        involved |= _update_involved(state, kept, weighted, work)
+        in_order = {one: involved[one] for one in node.workloads.values() if one in involved}
+        plans, kept = reconcile(node, in_order, work.at), {}
     node.contended_at |= {name: work.at for name in ROOMS if is_contended(node, name, plans, work.at)}
     awaits_agent = _ask_lenders(node, plans, work)
     for plan in sorted(plans, key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority)):
         if not plan.workload.actions and not (awaits_agent and plan.lacks and plan.facts.record.pending_event_id):
             _open_next_action(state, plan, work)
-    _record_reasons(node, plans, work)
-    return plans
+    all_plans = [*plans, *(it.plan for it in kept.values())]
+    _record_reasons(node, all_plans, work)
+    found = standing.settled(node, plans, shared, work.at) if informed else {}
+    if kept or (found and standing.has_room(node, plans, work.at)):
+        state.standing[node.name] = kept | found
+    return all_plans
 
 
-def _update_involved(state: State, node: Node, work: Work) -> dict[Workload, Facts]:
-    """Apply the rules to each workload that needs a plan, and return the facts of those workloads."""
-    involved, weighted = {}, node.lowest_weighted()
-    for workload in node.workloads.values():
+def _update_involved(
+    state: State, workloads: Collection[Workload], weighted: Workload | None, work: Work
+) -> dict[Workload, Facts]:
+    """Apply the rules to each of these workloads that needs a plan, and return the facts of those.
+
+    `weighted` is the node's `lowest_weighted`.
+    """
+    involved = {}
+    for workload in workloads:
         if workload.foreign:
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
         if workload.reported is None and workload.awaits_run(work.at):
@@ -276,15 +292,18 @@ def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]
 
     Call this after the actions have been stored.
     """
-    demands = {
-        plan.facts.name: found
-        for plan in plans
-        if (found := demand_of(plan, plan.workload.unknown_dependencies, node.demands.get(plan.facts.name)))
-    }
-    yield from (demand for name, demand in demands.items() if demand != node.demands.get(name))
+    demands, new_plans = {}, [plan for plan in plans if not plan.is_published]
+    for plan in plans:
+        before = node.demands.get(plan.facts.name)
+        found = before if plan.is_published else demand_of(plan, plan.workload.unknown_dependencies, before)
+        plan.is_published = True
+        if found:
+            demands[plan.facts.name] = found
+            if found is not before and found != before:
+                yield found
     for name in sorted(node.demands.keys() - demands.keys()):
         yield Cleared(WorkloadDemand, {"node": node.name, "workload_id": name})
-    lent = loans_of(plans, node.loans.loans if node.loans else (), now_ms)
+    lent = loans_of(new_plans, node.loans.loans if node.loans else (), now_ms)
     borrowers = tuple(sorted(plan.facts.name for plan in plans if plan.facts.yields and plan.facts.may_borrow))
     loans = NodeLoans(node=node.name, loans=lent, background=borrowers or None) if lent or borrowers else None
     if loans != node.loans:

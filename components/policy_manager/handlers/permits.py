@@ -19,6 +19,8 @@ from schemas.limits import ROOMS, Amount, Limits
 
 REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
+RENEW_S: Final = 2.0
+"""How often the bounds of a workload with a plan are computed again, even without a new input."""
 
 
 def on_status(state: State, status: PermitStatus, _work: Work) -> None:
@@ -134,13 +136,15 @@ def _bounds(
 ) -> InstantBounds | None:
     """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input.
 
-    Those of a workload that has a plan also depend on time, so each of the agent's reports renews them.
+    Those of a workload that has a plan also depend on time, so its own reports and `RENEW_S` renew them.
     """
     reported, report, labels = workload.reported, workload.report, workload.labels
     if reported is None or report is None or not report.running or (labels is not None and labels.untouchable):
         return None
     node, second, known = state.nodes[workload.node], comes_second(workload), workload.permitted
-    present = (reported, report.runtime_id, workload.record, node.reports if is_planned else None, room)
+    rereads = workload.usage.cache_need if workload.usage and MEMORY_LIMIT in workload.record.accounts else 0
+    renewal = (report, at // RENEW_S) if is_planned else None
+    present = (reported, report.runtime_id, workload.record, rereads, renewal, room)
     terms = (
         workload.policy,
         workload.priority,
@@ -152,10 +156,7 @@ def _bounds(
         shares_cpus,
         second,
     )
-    rereads = (
-        workload.usage is not None and workload.usage.working_set and MEMORY_LIMIT in workload.record.accounts
-    )
-    if known is not None and not rereads and (present, terms) == (known.state, known.terms):
+    if known is not None and (present, terms) == (known.state, known.terms):
         return known.bounds
     facts = state.facts(workload, at)
     if known is not None and reported.off_baseline - facts.record.accounts.keys() and known.terms == terms:

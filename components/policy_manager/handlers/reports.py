@@ -274,9 +274,8 @@ def _store_reports(
             _forget_container(workload)
         if (labels := labels_of(state.settings, report)) != workload.labels:
             state.resolve_policy(workload, labels)
-        state.mark_changed(workload)
     if found:
-        state.nodes[node].reports += 1
+        state.changed.add(node)
     present = {report.runtime_id: workload for workload, report in found if report.runtime_id}
     for workload in state.nodes[node].workloads.values() if present else ():
         if workload.report and present.get(workload.report.runtime_id, workload) is not workload:

@@ -71,8 +71,6 @@ class Node:
     """The agent's newest answer to a permit."""
     boot_id: int = 0
     """The boot of the agent that sent the newest snapshot."""
-    reports: int = 0
-    """How many reports of its containers have arrived."""
     instant: dict[str, InstantBounds] = field(default_factory=dict)
     """The workloads whose limits the agent raises by itself now."""
     needs_early_return: bool = False
