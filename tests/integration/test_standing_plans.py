@@ -52,3 +52,12 @@ def test_it_keeps_its_plan_and_its_message_while_another_limit_changes_and_fits(
 def test_a_pause_shows_in_its_plan_at_once(car):
     car.publish(ScalingControl(paused=True))
     car.until(lambda: standing_plan(car.components[2].state).facts.paused, 0.3)
+
+
+def test_its_plan_is_made_anew_within_two_seconds_even_if_no_samples_arrive(car):
+    manager = car.components[2]
+    before = standing_plan(manager.state)
+    for _ in range(21):
+        car.seconds += 0.1
+        manager.tick(car.now)
+    assert standing_plan(manager.state).facts.now > before.facts.now
