@@ -62,7 +62,7 @@ def counting():
         sys.setprofile(before)
 
 
-def work_of_three_seconds(services, *, peak, raised=False):
+def work_for_one_peak(services, *, raised=False, seconds=3):
     with closing(Vehicle(Amount(cpu=100_000, memory=100_000))) as car:
         for number in range(services):
             car.add(f"service-{number}", 100, 64, needs=5, **{"class": "service"})
@@ -78,20 +78,18 @@ def work_of_three_seconds(services, *, peak, raised=False):
         car.wait(0.3)  # the peak must not coincide with the pass that comes each second
         car.said.clear()
         with counting() as work:
-            if peak:
-                car.runtime.set_usage("service-7", PEAK)
-            car.wait(3)
+            car.runtime.set_usage("service-7", PEAK)
+            car.wait(seconds)
             said, tap = [one for _, one in car.said if not isinstance(one, BY_THE_CLOCK)], DebugTap()
             for frame in map(encode, said):
                 work["copies under debug/"] += len(tap.handle(Delivery(frame.topic, frame.payload), car.now))
-        if peak:
-            assert car.memory("service-7") > 64
-            assert [len(one.containers) for one in said if isinstance(one, NodeSnapshot)][-1] == services
+        assert car.memory("service-7") > 64
+        assert [len(one.containers) for one in said if isinstance(one, NodeSnapshot)][-1] == services
         return work + Counter(type(one).__name__ for one in said)
 
 
 def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
-    few = work_of_three_seconds(20, peak=True)
+    few = work_for_one_peak(20)
     assert few.keys() >= {
         "reports made",
         "records stored",
@@ -100,16 +98,11 @@ def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
         "ResourceState",
         "copies under debug/",
     }
-    assert work_of_three_seconds(200, peak=True) == few
+    assert work_for_one_peak(200) == few
 
 
-def test_one_peak_adds_the_same_work_however_many_neighbours_are_raised():
-    """Each raised service is planned once a second anyway, so the same seconds without the peak are subtracted."""
-
-    def added(services):
-        with_peak, without = (work_of_three_seconds(services, peak=peak, raised=True) for peak in (True, False))
-        return with_peak - without
-
-    few = added(20)
+def test_one_peak_causes_the_same_work_however_many_neighbours_are_raised():
+    """Each raised service is planned about once a second anyway, so only the moment of the peak is counted."""
+    few = work_for_one_peak(20, raised=True, seconds=0.25)
     assert few.keys() >= {"facts collected", "claims on capacity", "plans put into messages", "bounds requested"}
-    assert added(200) == few
+    assert work_for_one_peak(200, raised=True, seconds=0.25) == few
