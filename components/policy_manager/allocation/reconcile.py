@@ -181,7 +181,8 @@ def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
     # To answer an event, an increase is tried even if it looks hopeless: ResourceManager gives the exact reason.
     rises = state.actual is not None or state.oom_killed or plan.facts.record.pending_event_id is not None
     if refused is not None and now < refused.retry_at:
-        if (refused.action.target.number(name) or 0) < limit:
+        # A failed raise is no failed decrease, even if the agent has since raised the limit beyond its target.
+        if (refused.action.target.number(name) or 0) < min(limit, refused.action.replaced.number(name) or limit):
             return None
         rises = rises and bool(refused.action.cause.preallocation)  # a refused preallocation delays no need
     frees_capacity = workload.stopped and name in workload.reported.desired and name in ROOMS

@@ -1,8 +1,11 @@
 """What PolicyManager makes of the instant limits in a workload's state."""
 
+from components.common.settings import PolicySettings
+from schemas.enums import ActionOutcome, CauseType, Reason
 from schemas.limits import Limits
+from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.resources import Baseline
-from tests.policy_manager.driver import PolicyDriver, state
+from tests.policy_manager.driver import IDLE, LIMITS, PolicyDriver, degraded, final, recovered, state
 
 
 def test_a_raise_from_the_baseline_is_no_decrease_from_an_earlier_raise(tmp_path):
@@ -14,3 +17,23 @@ def test_a_raise_from_the_baseline_is_no_decrease_from_an_earlier_raise(tmp_path
         bench.wait(0.25)
     account = bench.component.state.known("hpc-1", "nav").record.accounts["cpu_limit"]
     assert (account.need, account.cause) == (1000, "PERF")
+
+
+def test_a_failed_raise_that_the_agent_has_passed_does_not_delay_the_way_back(tmp_path):
+    driver = PolicyDriver(tmp_path, PolicySettings(workload="nav", cooldown_s=86_400, restore_after_s=5))
+    baselines, raised = {"cpu_limit": Baseline(value=1000, revision=1)}, Limits(cpu_limit=3000)
+    driver.deliver(state(baselines=baselines))
+    failed = driver.action(degraded("e-1"))
+    assert failed.target.cpu_limit == 2000
+    driver.deliver(final(failed, ActionOutcome.FAILED, Reason.INSUFFICIENT_CPU))
+    driver.deliver(state(8, LIMITS.merged(raised), instant=raised, baselines=baselines))
+    driver.wait(1)
+    driver.deliver(state(9, LIMITS.merged(raised), baselines=baselines))
+    driver.deliver(recovered("e-2"))
+    driver.using, published = None, []
+    idle = ContainerUse(workload_id="nav", usage=IDLE, limits=LIMITS.merged(raised), cpu_throttled_percent=0)
+    for _ in range(30):
+        published += driver.deliver(ContainerMetrics(node="hpc-1", containers=(idle,))) + driver.wait(1)
+    (back, *_) = published
+    assert back.cause.type is CauseType.RESTORE
+    assert back.target.cpu_limit < 3000
