@@ -10,8 +10,6 @@ from tests.integration.marks import both_ways
 
 SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 24))]
 CALM = 0.02
-HEADROOM_GOES_TO_THE_JOB = (14, 22)
-"""In these seeds, the job gets headroom that the watcher has moved. Only an action can take it back from a job."""
 
 
 def log_uniform(rng, least, most):
@@ -74,11 +72,7 @@ def first_peak(vehicle, services, loads):
 
 @both_ways
 @pytest.mark.parametrize("seed", SEEDS)
-def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(queues, seed, instant, request):
-    if instant and seed in HEADROOM_GOES_TO_THE_JOB:
-        request.applymarker(
-            pytest.mark.xfail(reason="a job gets the headroom", raises=AssertionError, strict=True)
-        )
+def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(queues, seed, instant):
     rng = random.Random(seed)
     vehicle = queues(rng.choice((2, 2, 4, 8, 16)), **draw_settings(rng))
     services = populate(vehicle, rng)
