@@ -15,6 +15,7 @@ from tests.episodes.test_answers import WEB
 from tests.episodes.truth import Play
 
 OFFER = "--label piriscale.raise-on=throttling"
+PREALLOCATE = "--label piriscale.preallocate=true"
 THROTTLED = (Indicator(metric=HELD_BACK, value=90, threshold=25, from_kernel=True),)
 
 
@@ -41,6 +42,15 @@ def episode(drive, *, bottleneck="CPU_LIMIT", limits=OWN, indicators=LATE, raise
 def test_the_label_is_offered_if_a_sooner_raise_would_have_prevented_the_lateness(drive, how, offered):
     episode(drive, **how)
     assert (OFFER in drive.text("why", "web")) is offered
+
+
+@pytest.mark.parametrize(("policy", "switch"), [({}, OFFER), ({"raise_on": "throttling"}, PREALLOCATE)])
+def test_a_first_peak_has_one_switch_to_paste_and_always_names_preallocation(drive, policy, switch):
+    late = episode(drive)
+    settings = Settings.model_validate({"policy": [{"workload": "web", **policy}]})
+    found = answer(WEB, picture([*well(NODE), workload("web"), health(), demand()]), late, settings=settings)
+    assert [text for _, text in found.lines if text.startswith("--label")] == [switch]
+    assert PREALLOCATE in str(found.lines)
 
 
 @pytest.mark.parametrize(

@@ -133,9 +133,10 @@ def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
     if too_early := too_early_for_brake(episode, cause):
         yield "note", too_early
     yield from advise(remedy_for(episode, cause))
-    for offer in (brake_switch_for, raise_on_switch_for, switch_for):
-        if switch := offer(episode, cause):
-            yield from advise(switch, "or")
+    preallocation = switch_for(episode, cause)
+    sooner = raise_on_switch_for(episode, cause, preallocation) or preallocation
+    for switch in filter(None, (brake_switch_for(episode, cause), sooner)):
+        yield from advise(switch, "or")
 
 
 def _measurements(episode: Episode) -> Iterator[Line]:

@@ -13,8 +13,11 @@ RAISE_ON: Final = "raise-on"
 """The label, and its name in `Episode.needs_no_switch`."""
 
 
-def raise_on_switch_for(episode: Episode, cause: Cause) -> Remedy | None:
-    """The advice to raise on throttling, if a sooner raise would have prevented a late first peak."""
+def raise_on_switch_for(episode: Episode, cause: Cause, preallocation: Remedy | None) -> Remedy | None:
+    """The advice to raise on throttling, if a sooner raise would have prevented a late first peak.
+
+    Preallocation prevents the same lateness, but it holds capacity between the peaks. So it is only mentioned.
+    """
     began_with, baseline = episode.began_with.cpu_limit, episode.baseline.cpu_limit
     is_first_peak = began_with is not None and baseline is not None and began_with <= baseline
     waited_for_metric = episode.worst is not None and episode.worst.is_app_metric
@@ -24,5 +27,7 @@ def raise_on_switch_for(episode: Episode, cause: Cause) -> Remedy | None:
         is_first_peak and waited_for_metric and was_throttled and was_cured
     ):
         return None
-    text = "let piriscale raise its CPU limit as soon as it is throttled, before it is late: set a policy key, or"
-    return label_for(episode, RAISE_ON, RaiseOn.THROTTLING).after(text)
+    text = "let piriscale raise its CPU limit as soon as it is throttled, before it is late"
+    if preallocation:
+        text += f" (`{preallocation.paste}` would raise it before the peak instead)"
+    return label_for(episode, RAISE_ON, RaiseOn.THROTTLING).after(f"{text}: set a policy key, or")
