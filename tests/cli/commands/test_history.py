@@ -100,6 +100,20 @@ def ended(
     journal.database.close()
 
 
+@pytest.mark.parametrize(
+    ("before", "actual", "row"),
+    [(1000, 4000, "CPU 1 → 2 "), (1000, 1500, "CPU 1 → 1.5 of 2 asked "), (4000, 3000, "CPU 4 → 3 ")],
+    ids=["the agent went further", "a part of a raise", "a part of a decrease"],
+)
+def test_a_raise_is_not_credited_with_what_the_agent_added(tmp_path, before, actual, row):
+    settings, journal = decided(tmp_path)
+    journal.database.close()
+    ended(tmp_path, 1, cause=Cause(type=CauseType.CLI), actual=before)
+    ended(tmp_path, 2, cause=Cause(type=CauseType.CLI), actual=actual)
+
+    assert f"COMPLETED {row}CLI" in " ".join(settings.cli("history").stdout.split())
+
+
 def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
     perf = Cause(type=CauseType.PERF, event_id="e1")

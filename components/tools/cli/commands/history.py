@@ -57,7 +57,7 @@ from components.tools.overview.decisions import (
 from components.tools.overview.instant import is_instant, only_records, writes_of
 from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import joined, listed
-from schemas.enums import CauseType, EventOutcome, Reason
+from schemas.enums import ActionOutcome, CauseType, EventOutcome, Reason
 from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import OURS, Cause, ScalingStatus
@@ -387,7 +387,7 @@ def _scalings(
             key = (final.node, final.workload_id)
             latest[key] = latest.get(key, Limits()).merged(final.actual) if is_instant(final) else final.actual
             stays = f"stays {describe(final.actual.only(action.target.by_name))}"
-            limits = changed(before, final.actual, action.target) or stays
+            limits = changed(before, _after(ending, before), action.target) or stays
         more: dict[str, Any] = {} if before.empty else {"before": _plain(before)}
         warning = None
         if final.action_id in known:
@@ -418,6 +418,14 @@ def _before(ending: Ending, previous: Limits | None) -> Limits:
     if ending.final.cause.type is CauseType.RECONCILE:
         return Limits()
     return (ending.final.actual if ending.final.dry_run else None) or previous or Limits()
+
+
+def _after(ending: Ending, before: Limits) -> Limits | None:
+    """The limits that an action set. The agent may go beyond a raise before it ends, which is a row of its own."""
+    actual, target = ending.final.actual, ending.action.target
+    if actual is None or ending.final.outcome is not ActionOutcome.COMPLETED:
+        return actual
+    return actual.at_most(target.only(before.by_name).at_least(before).unlike(before))
 
 
 def _plain(message: BaseModel) -> dict[str, Any]:
