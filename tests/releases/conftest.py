@@ -2,7 +2,20 @@
 
 import pytest
 
-from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, SECOND, SEVENTH, SIXTH, THIRD, install
+from tests.releases.release import (
+    EIGHTH,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    NAMES,
+    NINTH,
+    SECOND,
+    SEVENTH,
+    SIXTH,
+    TENTH,
+    THIRD,
+    install,
+)
 
 
 @pytest.fixture(scope="session")
@@ -50,16 +63,17 @@ def ninth(tmp_path_factory):
     return install(NINTH, tmp_path_factory.mktemp(NINTH))
 
 
-@pytest.fixture(
-    scope="session", params=["second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"]
-)
+@pytest.fixture(scope="session")
+def tenth(tmp_path_factory):
+    return install(TENTH, tmp_path_factory.mktemp(TENTH))
+
+
+@pytest.fixture(scope="session", params=NAMES[1:])
 def mixable(request):
     """A release whose components work beside ours in any mix."""
     return request.getfixturevalue(request.param)
 
 
-@pytest.fixture(
-    scope="session", params=["first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"]
-)
+@pytest.fixture(scope="session", params=NAMES)
 def release(request):
     return request.getfixturevalue(request.param)

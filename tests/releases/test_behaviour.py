@@ -6,7 +6,7 @@ import pytest
 
 from tests.pullpiri.garage import NAVIGATION
 from tests.releases.disputed import COUNTED, KNOWN, OWN, SCRAPED, histogram
-from tests.releases.release import OURS, VERSIONS
+from tests.releases.release import NAMES, OURS, VERSIONS
 from tests.releases.test_configuration import LABELS, LABELS_OF_THIRD, differences
 
 pytestmark = pytest.mark.slow
@@ -29,7 +29,7 @@ OFFERED = [
 @pytest.fixture(scope="module")
 def releases(request):
     """Those that have sources."""
-    found = map(request.getfixturevalue, ("third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"))
+    found = map(request.getfixturevalue, NAMES[2:])
     return {VERSIONS[one.name]: one for one in found} | {"ours": OURS}
 
 
@@ -55,7 +55,7 @@ def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_
     }
     old, new, newest, ours = (
         {name: read["values"] for name, read in releases[version].probe("readings", given).items()}
-        for version in ("0.2.0", "0.3.0", "0.8.0", "ours")
+        for version in ("0.2.0", "0.3.0", "0.9.0", "ours")
     )
     assert sum(bool(old[name]) and not new[name] for name in given) > 20
     assert ours == {name: newest[name] or new[name] or old[name] for name in given}

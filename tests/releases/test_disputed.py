@@ -3,7 +3,7 @@
 import pytest
 
 from tests.releases.disputed import CASES
-from tests.releases.release import OURS, VERSIONS
+from tests.releases.release import NAMES, OURS, VERSIONS
 
 GIVEN = {name: case.given for name, case in CASES.items()}
 
@@ -19,7 +19,7 @@ def test_a_disputed_setup_gives_its_right_result(ours, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fixture", ["third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth"])
+@pytest.mark.parametrize("fixture", NAMES[2:])
 def test_a_release_fails_exactly_the_setups_that_name_it(request, fixture):
     release = request.getfixturevalue(fixture)
     version, read = VERSIONS[release.name], release.probe("readings", GIVEN)

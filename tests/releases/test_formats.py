@@ -59,11 +59,11 @@ def columns(lines, without=()):
 
 
 def test_each_format_has_the_exit_code_and_the_lines_of_each_release_since_0_5_0(
-    printed, sixth, seventh, eighth, ninth
+    printed, sixth, seventh, eighth, ninth, tenth
 ):
     plain, bare = printed(OURS), printed(OURS, "--bare")
     assert bare["compose", "web"] == (0, ["cpus: 0.35", "mem_limit: 96m"]) != plain["compose", "web"]
-    for release in (sixth, seventh, eighth, ninth):
+    for release in (sixth, seventh, eighth, ninth, tenth):
         version = VERSIONS[release.name]
         for (form, name), theirs in printed(release).items():
             code, lines = (bare if (version, form) in NEEDS_BARE else plain)[form, name]

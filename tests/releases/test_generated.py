@@ -53,13 +53,18 @@ BROKEN_BY_0_4_0 = [
 
 
 @pytest.fixture(scope="module")
-def releases(eighth, ninth):
-    return {"0.7.0": eighth, "0.8.0": ninth}
+def releases(ninth, tenth):
+    return {"0.8.0": ninth, "0.9.0": tenth}
 
 
 @pytest.fixture(scope="module")
 def released(releases):
     return {version: played(release, SETUPS + LIVES + RUNS, whole=True) for version, release in releases.items()}
+
+
+@pytest.fixture(scope="module")
+def under_0_7_0(eighth):
+    return played(eighth, SETUPS + LIVES + RUNS, whole=True)
 
 
 @pytest.fixture(scope="module")
@@ -106,8 +111,8 @@ def test_also_with_further_seeds(releases, seeds):
 
 
 @pytest.mark.extended
-def test_also_from_the_first_release_with_a_watcher(under_0_6_0):
-    assert_only_allowed_differences(SETUPS + LIVES, {"0.6.0": under_0_6_0})
+def test_also_from_the_first_releases_with_a_watcher(under_0_6_0, under_0_7_0):
+    assert_only_allowed_differences(SETUPS + LIVES + RUNS, {"0.6.0": under_0_6_0, "0.7.0": under_0_7_0})
 
 
 @pytest.mark.extended
@@ -121,13 +126,14 @@ def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, under_0_4_0)
     assert missed(BROKEN_BY_0_4_0, unexplained("0.3.0", SETUPS, under_0_3_0, under_0_4_0)) == []
 
 
-def test_the_comparison_finds_each_regression_of_0_8_0(released):
-    assert missed(BROKEN_BY_0_8_0, unexplained("0.7.0", RUNS, released["0.7.0"], released["0.8.0"])) == []
+@pytest.mark.extended
+def test_the_comparison_finds_each_regression_of_0_8_0(under_0_7_0, released):
+    assert missed(BROKEN_BY_0_8_0, unexplained("0.7.0", RUNS, under_0_7_0, released["0.8.0"])) == []
 
 
 @pytest.mark.extended
-def test_the_comparison_finds_each_regression_of_0_7_0(under_0_6_0, eighth):
-    found = unexplained("0.6.0", LIVES, under_0_6_0, played(eighth, LIVES, whole=True))
+def test_the_comparison_finds_each_regression_of_0_7_0(under_0_6_0, under_0_7_0):
+    found = unexplained("0.6.0", LIVES, under_0_6_0, under_0_7_0)
     assert missed(BROKEN_BY_0_7_0, found, has=Difference.anybody_has) == []
 
 

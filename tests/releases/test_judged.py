@@ -121,8 +121,8 @@ def differences(version, theirs, ours):
 
 
 @pytest.fixture(scope="module")
-def released(fifth, sixth, seventh, eighth, ninth):
-    return {VERSIONS[one.name]: judged(one) for one in (fifth, sixth, seventh, eighth, ninth)}
+def released(fifth, sixth, seventh, eighth, ninth, tenth):
+    return {VERSIONS[one.name]: judged(one) for one in (fifth, sixth, seventh, eighth, ninth, tenth)}
 
 
 def test_each_difference_has_a_reason_and_each_reason_a_difference(released):

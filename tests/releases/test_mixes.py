@@ -3,7 +3,7 @@
 import pytest
 
 from components import __version__
-from tests.releases.release import OURS, SECOND, VERSIONS
+from tests.releases.release import NAMES, OURS, SECOND, VERSIONS
 from tests.releases.vehicle import COMPONENTS, DATABASES, running_vehicle
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -12,8 +12,8 @@ AT_EVERY_CHANGE = {
     ("second", "first"),
     ("second", "last"),
     ("fourth", "last"),
-    ("ninth", "first"),
-    ("ninth", "last"),
+    ("tenth", "first"),
+    ("tenth", "last"),
 }
 """The oldest and the newest release in both orders, and one between them. The other mixes run before a release."""
 
@@ -22,7 +22,7 @@ AT_EVERY_CHANGE = {
     ("mixable", "ledger"),
     [
         pytest.param(release, ledger, marks=() if (release, ledger) in AT_EVERY_CHANGE else pytest.mark.extended)
-        for release in ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth")
+        for release in NAMES[1:]
         for ledger in ("first", "last")
     ],
     indirect=["mixable"],

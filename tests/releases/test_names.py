@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, OURS, SECOND, SEVENTH, SIXTH, THIRD
+from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, OURS, SECOND, SEVENTH, SIXTH, TENTH, THIRD
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ PROMISED = {
     ),
     SECOND: (MODULES, ["components.tools.cli.main:main"]),
     **dict.fromkeys(
-        (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH),
+        (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH),
         ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
     ),
 }

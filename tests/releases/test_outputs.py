@@ -124,7 +124,7 @@ def test_no_key_or_type_of_a_command_or_route_and_no_metric_or_label_is_lost(rel
 
 @pytest.mark.parametrize(
     "fixture",
-    [*(pytest.param(one, marks=pytest.mark.extended) for one in ("sixth", "seventh", "eighth")), "ninth"],
+    [*(pytest.param(one, marks=pytest.mark.extended) for one in ("sixth", "seventh", "eighth", "ninth")), "tenth"],
 )
 def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
     """Both ask the same system. It may change meanwhile, so ours asks before, and if need be also afterwards."""
@@ -136,9 +136,10 @@ def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
 
 
 @pytest.mark.extended
-def test_the_demo_loses_no_key_or_type(seventh, eighth, ninth):
+def test_the_demo_loses_no_key_or_type(seventh, eighth, ninth, tenth):
     *theirs, now = (
-        keys(json.loads(one.run("demo", "--simulated", "--json").stdout)) for one in (seventh, eighth, ninth, OURS)
+        keys(json.loads(one.run("demo", "--simulated", "--json").stdout))
+        for one in (seventh, eighth, ninth, tenth, OURS)
     )
     assert all(".sync_state: text" in one for one in theirs)
     assert set().union(*theirs) - now == set()
