@@ -199,6 +199,7 @@ def main():
         "labels": lambda: labels(argument),
         "rules": lambda: rules(*argument),
         "played": lambda: of_the_tests("generated.node").play(*argument),
+        "twins": lambda: of_the_tests("twins.stage").play(*argument),
         "readings": lambda: of_the_tests("reading").readings(argument),
     }
     json.dump(questions[sys.argv[1]](), sys.stdout)

@@ -156,11 +156,14 @@ class Node:
         self._begin(number, phase)
         while (passed := CLOCK.seconds - began) < phase["seconds"]:
             self._step(STEP_S if passed < SETTLED_S else LONG_STEP_S)
+        return self._seen(self._overview())
+
+    def _overview(self):
         overview = Overview()
         for retained, messages in ((True, self.retained), (False, self.latest)):
             for topic in sorted(messages):
                 overview.update(messages[topic], now().epoch_ms, retained=retained)
-        return self._seen(overview)
+        return overview
 
     def _begin(self, number, phase):
         if phase.get("restarts_piriscale"):

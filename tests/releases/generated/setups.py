@@ -32,22 +32,19 @@ def draw(seed):
         cpu, phases, workloads = _full_node(rng, seed // 3)
     else:
         cpu, phases, workloads = _node_with_room(rng, seed - seed // 3)
+    has_classes = any(trait.startswith("class=") for one in workloads for trait in one.traits)
+    return {"seed": seed, "has_classes": has_classes, "phases": phases, **setup_of(workloads, cpu, memory, file)}
+
+
+def setup_of(workloads, cpu, memory, file):
+    """A node of this size with these workloads. Their entries are added to the configuration `file`."""
 
     def entries(kind):
         return [{"workload": one.name, **entry} for one in workloads for entry in getattr(one, kind)]
 
-    file |= {"source": entries("sources"), "policy": entries("policies")}
-    file["monitoring"] = {"thresholds": entries("thresholds")}
-    has_classes = any(trait.startswith("class=") for one in workloads for trait in one.traits)
-    return {
-        "seed": seed,
-        "has_classes": has_classes,
-        "cpu": cpu,
-        "memory": memory,
-        "file": file,
-        "phases": phases,
-        "workloads": list(map(asdict, workloads)),
-    }
+    file = file | {"source": entries("sources"), "policy": entries("policies")}
+    file["monitoring"] = file.get("monitoring", {}) | {"thresholds": entries("thresholds")}
+    return {"cpu": cpu, "memory": memory, "file": file, "workloads": list(map(asdict, workloads))}
 
 
 def played(release, setups, *, whole=False):
