@@ -1,4 +1,4 @@
-"""A node with hand-set counters, the agent's pool and the watcher's."""
+"""A node with the model of the CPU, hand-set memory, the agent's pool and the watcher's."""
 
 from dataclasses import dataclass
 
@@ -9,34 +9,31 @@ from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.watcher import Watcher
 from schemas.instant import InstantChange
 from schemas.limits import Limits
+from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, Cpu, Group
 from tests.fixtures.instant import SharedMemory
 
-STEP_S = 0.005
+STEP_US = 5000
+STEP_S = STEP_US / 1e6
 
 
-@dataclass
-class FakeCgroup:
-    """One thread with a `load` in millicores, under a quota. Throttling is counted when the quota is refilled."""
+@dataclass(eq=False)
+class FakeCgroup(Group):
+    """The files of a `Group`. Its CPU limit is the one in `limits`."""
 
     limits: dict
     used: float = 10.0
     cache: float = 0.0
     unwritten: float = 0.0
-    load: int = 0
     gone: bool = False
     reads: int = 0
     group: str = "parent"
-    used_us: int = 0
-    throttled_us: int = 0
-    queue_us: int = 0
-    spent_us: int = 0
-    held_us: int = 0
     memory_us: int = 0
     seen: tuple = ()
     polls: int = 0
-    processor: float = 1.0
-    """The share of a processor that other programs leave to it."""
-    run_queue_us: int = 0
+
+    def arrive(self, now_us, step_us):
+        self.cpu_limit = self.limits.get(CPU)
+        return super().arrive(now_us, step_us)
 
     def limit(self, name):
         self._check()
@@ -46,10 +43,7 @@ class FakeCgroup:
         self._check()
         self.limits[name] = value
         if name == CPU:
-            self._refill()
-
-    def _refill(self):
-        self.throttled_us, self.held_us, self.spent_us = self.throttled_us + self.held_us, 0, 0
+            self.refill()
 
     def memory_total(self):
         self._check()
@@ -61,10 +55,10 @@ class FakeCgroup:
 
     def cpu(self):
         self._check()
-        return CpuCounters(self.used_us, self.throttled_us)
+        return CpuCounters(round(self.used_us), round(self.throttled_us))
 
     def waited_us(self, _now):
-        return self.run_queue_us
+        return round(self.pressure_us)
 
     def cpu_time_us(self):
         self.polls += 1
@@ -74,7 +68,7 @@ class FakeCgroup:
         """Each change of its memory takes a millisecond."""
         self.memory_us += 1000 * (self.seen != (self.used, self.cache))
         self.seen = (self.used, self.cache)
-        return self.used_us + self.memory_us
+        return round(self.used_us) + self.memory_us
 
     def close(self):
         pass
@@ -84,21 +78,9 @@ class FakeCgroup:
         if self.gone:
             raise FileNotFoundError
 
-    def run(self, *, period_ends):
-        self.queue_us += round(self.load * STEP_S * 1000)
-        work_us = min(
-            self.queue_us, round(STEP_S * 1e6 * self.processor), max(0, self.limits[CPU] * 100 - self.spent_us)
-        )
-        self.run_queue_us += round(work_us / self.processor) - work_us
-        self.queue_us -= work_us
-        self.used_us, self.spent_us = self.used_us + work_us, self.spent_us + work_us
-        self.held_us += round(STEP_S * 1e6) if self.queue_us and not work_us else 0
-        if period_ends:
-            self._refill()
-
 
 def member_of(name, limits, **fields):
-    place = Place(version=2, cpu=[], memory=[], cpu_time="", period_us=100_000)
+    place = Place(version=2, cpu=[], memory=[], cpu_time="", period_us=PERIOD_US)
     empty = {key: {} for key in ("parents", "counts_up_to", "most", "least", "owed")}
     policy = {"restore_after_s": 60.0, "priority": 50, "factor": 2.0}
     return (
@@ -132,9 +114,12 @@ class NoWatcher:
 
 
 class Node:
-    def __init__(self, cpu=2000, memory=1024):
+    """`cpu` is the ceiling for the limits. By default, there are so many processors that nobody waits for one."""
+
+    def __init__(self, cpu=2000, memory=1024, processors=64):
         self.files, self.cgroups, self.members, self.reports = SharedMemory(), {}, {}, []
         self.size, self.steps = {CPU: cpu, MEMORY: memory}, 2000
+        self.cpu = Cpu(processors)
         self.terms, self.machine_mib = {}, 1e9
         self.agent, self.watcher = self.new_agent(in_use=True), Watcher(self._pool())
 
@@ -151,14 +136,20 @@ class Node:
     def now(self):
         return self.steps * STEP_S
 
-    def add(self, name, cpu=200, memory=64, *, permitted=True, **member):
+    def add(self, name, cpu=200, memory=64, *, permitted=True, runs=None, **member):
+        """`runs` has fields of `Group`. They can also be set on the result, at any time."""
         limits = {CPU: cpu, MEMORY: memory}
-        cgroup = self.cgroups[name] = FakeCgroup(dict(limits))
+        cgroup = self.cgroups[name] = FakeCgroup(dict(limits), **runs or {})
         cgroup.group_cpu_time_us = lambda: sum(one.ran_us() for one in self.cgroups.values())
         bounds = {"most": {CPU: self.size[CPU], MEMORY: 4 * memory}, "least": limits} if permitted else {}
         self.members[name] = member_of(name, limits, **bounds | member)
         self.install()
         return cgroup
+
+    def add_job(self, name="job", cpu=500, *, threads=8, idle=False, **member):
+        """A background job at the lowest weight, whose threads are always busy."""
+        runs = {"threads": threads, "load": 1000 * threads, "is_job": True, "shares": LOWEST_SHARES, "idle": idle}
+        return self.add(name, cpu, runs=runs, **{"cpu_role": "job", "priority": 0} | member)
 
     def install(self, *, wake=True):
         members = {name: dict(member) for name, member in self.members.items()}
@@ -168,10 +159,9 @@ class Node:
 
     def run(self, seconds, each_step=lambda: None):
         for _ in range(round(seconds / STEP_S)):
-            self.steps += 1
+            self.cpu.now_us, self.steps = self.steps * STEP_US, self.steps + 1
             each_step()
-            for cgroup in self.cgroups.values():
-                cgroup.run(period_ends=self.steps % 20 == 0)
+            self.cpu.run(self.cgroups.values(), STEP_US)
             for report in self.watcher.look(self.now):
                 InstantChange(node="node", **report)  # the agent must be able to publish each report
                 self.reports.append(report)

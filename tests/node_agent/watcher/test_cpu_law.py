@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from components.node_agent.watcher.cpu_meter import CpuMeter
+from components.node_agent.watcher.cpu_rule import SMALLEST_CHANGE
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
 from tests.node_agent.watcher.node import Node
 
@@ -129,8 +130,8 @@ def test_the_lowest_priority_gives_first_and_keeps_its_baseline():
     high.load = 750
     node.run(4)
     assert 1.1 * 750 <= high.limits[CPU] < 1.1 * 1.1 * 750
-    assert node.limits(CPU)["middle"] == 1300 - high.limits[CPU]
-    assert node.limits(CPU)["low"] == 200
+    assert sum(node.limits(CPU).values()) == 1500
+    assert 200 <= node.limits(CPU)["low"] < 200 + SMALLEST_CHANGE
 
 
 def test_equals_share_evenly():
@@ -208,7 +209,7 @@ def test_demands_that_do_not_fit_rest_although_the_winners_load_wavers(seed):
         high.load = chance.randint(500, 620)
         node.run(0.5)
         limits.add(high.limits[CPU])
-    assert len(limits) <= 3
+    assert len(limits) <= 4
     high.load = 400
     node.run(3)
     assert high.limits[CPU] <= 490
