@@ -1,7 +1,5 @@
 """A program that imports a release's names, or calls its commands, still runs."""
 
-import re
-
 import pytest
 
 from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, OURS, SECOND, SEVENTH, SIXTH, TENTH, THIRD
@@ -16,6 +14,8 @@ MODULES = [
     *(f"!broker.{module}" for module in INSIDE_THE_CLIENT),
     *(f"components.{name}" for name in PACKAGES),
 ]
+OF_THE_AGENT = [f"components.node_agent:{name}" for name in ("build", "NodeAgent", "ContainerRuntime")]
+"""Its package loads what it exports on first use, so its source does not show these names."""
 PROMISED = {
     FIRST: (
         [
@@ -30,12 +30,22 @@ PROMISED = {
     SECOND: (MODULES, ["components.tools.cli.main:main"]),
     **dict.fromkeys(
         (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH),
-        ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main"]),
+        ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main", *OF_THE_AGENT]),
     ),
 }
 """Of each release: whole modules, and single names."""
-NOT_PROMISED = re.compile(rf"components.({'|'.join(PACKAGES)}|metrics_adapter):\w+[.]\w+")
-"""What a package exports is promised, not its inside."""
+KNOWN_FAULTS = {
+    SECOND: {
+        *(f"components.policy_manager:Journal.{one} is gone" for one in ("histories", "loans")),
+        *(f"components.policy_manager:Journal.write_{one} is gone" for one in ("mode", "pauses")),
+        "components.node_agent:ContainerRuntime.oom_deaths is gone",
+    },
+    TENTH: {
+        f"components.resource_manager:Ledger.{one}: argument 4 is no longer rank_of" for one in ("shares", "taken")
+    },
+}
+"""0.2.0 removed the first five with the data that they served, as the upgrade page says. The argument of the other
+two has two released names, and `tests/resource_manager/test_ledger_calls.py` calls it in every way."""
 POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 
 
@@ -75,10 +85,9 @@ def test_its_python_names_exist_and_take_its_arguments(release):
     names = release.probe("defined", modules) + single
     before, now = release.probe("described", names), OURS.probe("described", names)
     assert before.keys() >= set(names)
-    before = {name: parameters for name, parameters in before.items() if not NOT_PROMISED.fullmatch(name)}
     faults = [f"{name} is gone" for name in before if name not in now]
     faults += [f"{name}: {how}" for name in before if name in now for how in broken_calls(before[name], now[name])]
-    assert not faults, "\n".join(faults)
+    assert set(faults) == KNOWN_FAULTS.get(release.name, set()), "\n".join(faults)
 
 
 def test_its_commands_exist_and_take_its_flags(release):

@@ -236,18 +236,35 @@ class Ledger:
         return next((row for row in self.active_rows(key) if row.open), None) if key in self.active else None
 
     def taken(
-        self, node: str, trial: Mapping[str, Share] = _NO_TRIAL, rank_of: Callable[[str], Rank] = lambda _: Rank()
+        self,
+        node: str,
+        trial: Mapping[str, Share] = _NO_TRIAL,
+        priority_of: Callable[[str], int | Rank] = lambda _: 0,
+        *,
+        rank_of: Callable[[str], Rank] | None = None,
     ) -> tuple[Amount, tuple[str, ...]]:
         """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
-        shares = self.shares(node, trial, rank_of)
+        shares = self.shares(node, trial, rank_of or priority_of)
         return together(shares.values()), tuple(sorted(name for name, one in shares.items() if one.unlimited))
 
-    def shares(self, node: str, trial: Mapping[str, Share], rank_of: Callable[[str], Rank]) -> Mapping[str, Share]:
-        """What each workload of a node takes."""
+    def shares(
+        self,
+        node: str,
+        trial: Mapping[str, Share],
+        priority_of: Callable[[str], int | Rank] = lambda _: 0,
+        *,
+        rank_of: Callable[[str], Rank] | None = None,
+    ) -> Mapping[str, Share]:
+        """What each workload of a node takes. Both names of the last argument are released, so both work."""
+
+        def rank(name: str) -> Rank:
+            found = (rank_of or priority_of)(name)
+            return found if isinstance(found, Rank) else Rank(found)
+
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
-        return without_outranked_use({**self.by_node.get(node, {}), **trial}, rank_of)
+        return without_outranked_use({**self.by_node.get(node, {}), **trial}, rank)
 
     def reconcile_id(self, record: WorkloadRecord) -> str:
         """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""
