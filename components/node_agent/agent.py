@@ -51,7 +51,7 @@ from components.node_agent.work import Done
 from schemas.codec import BadRequest
 from schemas.enums import SnapshotTrigger
 from schemas.instant import InstantChange, Permit
-from schemas.metrics import NodeMetrics
+from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.node import StatusRequest, UpdateRequest
 from schemas.operations import ComponentStatus
 from schemas.resources import credible
@@ -128,7 +128,7 @@ class NodeAgent(Component):
             self._commands.turns.was_busy,
             settings.broker.wire,
             self._bursts.most,
-            self._kills.add,
+            self._killed,
         )
         self._reporter.is_watched = self._is_watched
         here = {"node": mine.node, "boot_id": boot_id, "machine": machine}
@@ -341,6 +341,12 @@ class NodeAgent(Component):
     def _held(self, news: WatcherHeld, _now: Instant) -> list[Output]:
         self._metrics.count_holds(news.seconds)
         return []
+
+    def _killed(self, report: ContainerUse) -> ContainerUse:
+        """A snapshot or a sample, whichever comes first, has found an OOM kill."""
+        if self._permits is not None:
+            self._permits.killed(report)
+        return self._kills.add(report)
 
     def _settled(self, now: Instant) -> list[Output]:
         """A call that lost its caller has ended. A fresh snapshot also shows whether the runtime answers."""

@@ -175,6 +175,18 @@ def test_a_verdict_that_knows_nothing_of_the_kill_is_not_repeated(drive, verdict
     assert drive.json("why", "web")["remedy"]["paste"].startswith("piriscale recommend")
 
 
+@pytest.mark.parametrize(("left", "promised"), [(128, ["128 MiB"]), (96, ["96 MiB"]), (64, [])])
+def test_the_next_run_is_promised_only_what_is_left_of_the_raise(drive, left, promised):
+    drive.degrade()
+    kill(drive)
+    action, *_, final = scaling("act-1", "web", 200, 200, Cause(type="PERF", event_id="e1"))
+    drive.say(action.model_copy(update={"current": OWN, "target": Limits(memory_limit=128)}), final)
+    drive.recover()
+    state = workload("web").model_copy(update=dict.fromkeys(("desired", "actual"), Limits(memory_limit=left)))
+    done = dict(answer((NODE, "web"), picture([*well(NODE), state]), drive.episodes[0]).lines)["done"]
+    assert done.split("the next run has ")[1:] == promised
+
+
 def test_the_slow_restart_after_a_kill_is_not_blamed_on_the_application(drive):
     kill(drive)
     drive.advance(5)

@@ -5,7 +5,9 @@ from dataclasses import replace
 import pytest
 
 from components.node_agent.heaps import program_of
-from schemas.limits import Limits
+from components.node_agent.runtime import OomKills
+from schemas.limits import Amount, Limits
+from schemas.metrics import OomCause
 from schemas.node import Parent
 from tests.integration import test_next_start
 from tests.integration.test_page_cache import reader
@@ -111,3 +113,27 @@ def test_after_a_kill_a_member_of_a_pod_gets_what_the_others_do_not_use(boot, ne
         node.wait(5)
         assert node.fill("second", needs) == survives
         assert node.memory("second") + 230 < 400
+
+
+def loses_a_child(node):
+    """The container lives on, so a sample finds the kill, and no snapshot."""
+    assert not node.fill("second", 150)
+    runtime = node.runtime
+    runtime._oom_kills.append(OomKills(runtime.find("second"), 1, runtime.limits_of("second"), OomCause.CONTAINER))
+    runtime.set_usage("second", Amount(memory=1))
+    node.wait(5)
+
+
+def test_the_raise_after_the_kill_of_a_child_process_waits_for_the_next_try(boot):
+    node = in_an_overcommitted_pod(boot())
+    loses_a_child(node)
+    assert 150 < node.memory("second") < 400 - 230
+    assert node.fill("second", 150)
+
+
+def test_that_raise_goes_back_when_the_other_member_needs_the_memory(boot):
+    node = in_an_overcommitted_pod(boot())
+    loses_a_child(node)
+    node.runtime.set_usage("first", Amount(memory=255))
+    node.wait(2)
+    assert node.memory("second") + 255 < 400

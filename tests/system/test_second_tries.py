@@ -52,15 +52,30 @@ def exit_codes(podman, name):
     return [int(code) for code in re.findall(rf"(?m)^{name} (\d+)", died)]
 
 
-def test_the_second_try_of_a_pods_member_gets_what_the_first_member_does_not_use(own_podman, system, pod):
-    def member(name, limit, mib, then):
-        how = {"memory_mib": limit, "labels": SERVICE, "options": ["--pod=pod", f"--memory-swap={limit}m"]}
-        return programs.program(own_podman, name, "python3", "-c", f"{HOLDS.format(mib=mib)}; {then}", **how)
+@pytest.fixture
+def join_pod(own_podman, system, pod):
+    """Starts a member of a pod of 400 MiB, whose first member has 300 MiB and uses 230."""
 
-    first = member("first", 300, 225, "time.sleep(999)")
+    def member(name, limit, *command):
+        how = {"memory_mib": limit, "labels": SERVICE, "options": ["--pod=pod", f"--memory-swap={limit}m"]}
+        return programs.program(own_podman, name, *command, **how)
+
+    first = member("first", 300, "python3", "-c", f"{HOLDS.format(mib=225)}; time.sleep(999)")
     first.write_memory(400 << 20, above=1)
     eventually(lambda: first.memory_in_use > 228 << 20, "the first holds its memory")
-    member("second", 128, 145, "time.sleep(1)")
+    return member
+
+
+def test_the_second_try_of_a_child_process_gets_what_the_first_member_does_not_use(own_podman, join_pod):
+    join_pod(
+        "second", 128, "sh", "-c", f'for _ in 1 2; do python3 -c "{HOLDS.format(mib=145)}"; echo $?; sleep 3; done'
+    )
+    own_podman.command("wait", "second")
+    assert (own_podman.command("logs", "second").split(), exit_codes(own_podman, "first")) == (["137", "0"], [])
+
+
+def test_the_second_try_of_a_pods_member_gets_what_the_first_member_does_not_use(own_podman, system, join_pod):
+    join_pod("second", 128, "python3", "-c", f"{HOLDS.format(mib=145)}; time.sleep(1)")
     own_podman.command("wait", "second")
     system.client.await_message("perf/degraded", lambda one: one["workload_id"] == "second")
     own_podman.command("start", "second")

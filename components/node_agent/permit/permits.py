@@ -25,6 +25,7 @@ from components.node_agent.runtime import Container, ContainerRuntime, RunBegins
 from components.node_agent.watcher.plan import CPU
 from components.node_agent.work import Poller, explain
 from schemas.instant import REFUSALS_MAX, InstantChange, Permit, PermitStatus
+from schemas.metrics import ContainerUse
 from schemas.operations import ComponentStatus
 from schemas.resources import credible
 
@@ -145,6 +146,11 @@ class Permits:
     def measured(self, highest: Mapping[str, int]) -> None:
         """Learn the watcher's highest readings."""
         self._runs.measured(highest)
+
+    def killed(self, report: ContainerUse) -> None:
+        """Learn of an OOM kill. The next tick tells the watcher, which must not take back the raise for it."""
+        self._runs.killed(report)
+        self._outdated = True
 
     def close(self) -> None:
         """Store what the runs have needed. Blocks."""

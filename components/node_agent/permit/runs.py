@@ -20,7 +20,7 @@ from components.node_agent.permit.store import LastRun, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
 from schemas.instant import PERMITTED_MAX, InstantBounds
 from schemas.limits import Limits
-from schemas.metrics import OomCause
+from schemas.metrics import ContainerUse, OomCause
 from schemas.performance import START_MAX_S
 
 STARTS_S: Final = 2.0
@@ -93,11 +93,13 @@ class Runs:
             run.needed, run.raised_to = max(run.needed, used), max(run.raised_to, limit)
             run.last_raise = limit
 
+    def killed(self, report: ContainerUse) -> None:
+        """Learn of an OOM kill. Its run may go on, if the victim was a child process."""
+        if (run := self._runs.get(report.workload_id)) and report.oom_cause in (None, OomCause.CONTAINER):
+            run.ran_out(report.limits.memory_limit or 0)
+
     def note_endings(self, seen: Observation) -> None:
-        """Learn which runs were killed at their own limit, or have failed with a full heap."""
-        for kill in seen.kills:
-            if (run := self._runs.get(kill.container.name)) and kill.cause in (None, OomCause.CONTAINER):
-                run.ran_out(kill.limits.memory_limit or 0)
+        """Learn which runs may have failed with a full heap."""
         for ended in seen.ended:
             if run := self._runs.get(ended.name):
                 is_newest = (ended.id, ended.pid) == (run.container_id, run.pid)

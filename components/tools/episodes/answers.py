@@ -28,15 +28,17 @@ from schemas.wording import for_people
 def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     """The answer for a cause. Without `overview`, nothing is known about the present."""
     rising = demand.rising if overview and (demand := overview.demands.get(key)) else None
+    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
+    memory_limit = desired.memory_limit if desired else None
     match cause.subject:
         case Subject.CRASH if facts.crash and overview:
             return _of_crash(key, facts.crash, cause.episode, overview, now_ms)
         case Subject.PEAK if facts.peak:
             found = _of_peak(key, facts.peak, cause, rises=bool(rising and not rising.killed))
         case Subject.KILL if facts.kill:
-            found = _of_kill(key, facts.kill, cause, overview)
+            found = _of_kill(key, facts.kill, cause, memory_limit)
         case Subject.EPISODE if cause.episode:
-            found = _of_episode(key, cause.episode, cause)
+            found = _of_episode(key, cause.episode, cause, memory_limit)
         case _ if overview:
             return present_answer(overview, key, now_ms)
         case _:
@@ -90,16 +92,15 @@ def _of_peak(key: Key, peak: MemoryPeak, cause: Cause, *, rises: bool) -> Answer
     return Answer(key, title, [*lines, *advise(remedy)], cause.bottleneck, remedy, episode, peak)
 
 
-def _of_kill(key: Key, kill: Episode, cause: Cause, overview: Overview | None) -> Answer:
-    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
-    done = [("done", raised)] if desired and (raised := next_run(kill, desired.memory_limit)) else []
+def _of_kill(key: Key, kill: Episode, cause: Cause, memory_limit: int | None) -> Answer:
+    done = [("done", raised)] if (raised := next_run(kill, memory_limit)) else []
     lines = [("killed", kill.reported_as or kill.kills_in_words), *cause_lines(kill, cause, brief=True), *done]
     remedy = remedy_for(kill, cause)
     return Answer(key, headline(kill), [*lines, *advice_on(kill, cause)], cause.bottleneck, remedy, cause.episode)
 
 
-def _of_episode(key: Key, episode: Episode, cause: Cause) -> Answer:
-    lines = list(lines_of(episode, cause))
+def _of_episode(key: Key, episode: Episode, cause: Cause, memory_limit: int | None) -> Answer:
+    lines = list(lines_of(episode, cause, memory_limit))
     if kill := cause.earlier_kill:
         lines.insert(0, ("killed", f"before that, by {utc(kill.since)} UTC, {kill.kills_in_words}"))
     return Answer(key, headline(episode), lines, cause.bottleneck, remedy_for(episode, cause), episode)

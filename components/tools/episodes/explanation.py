@@ -112,13 +112,13 @@ def sparkline(episode: Episode) -> str:
     return bars
 
 
-def lines_of(episode: Episode, cause: Cause) -> Iterator[Line]:
-    """The answer of `why`, below its headline."""
+def lines_of(episode: Episode, cause: Cause, memory_limit: int | None = None) -> Iterator[Line]:
+    """The answer of `why`, below its headline. `memory_limit` is the present one, if that is known."""
     if episode.killed:
         yield "killed", episode.kills_in_words
     yield from _measurements(episode)
     yield from cause_lines(episode, cause)
-    yield from _actions(episode)
+    yield from _actions(episode, memory_limit)
     yield "result", verdict_of(episode)
     yield from advice_on(episode, cause)
 
@@ -189,14 +189,15 @@ def _evidence(episode: Episode, cause: Cause) -> Iterator[Line]:
         yield "memory", str(cause.collector)
 
 
-def _actions(episode: Episode) -> Iterator[Line]:
+def _actions(episode: Episode, memory_limit: int | None) -> Iterator[Line]:
     kept = "" if episode.limits.empty else f"its limits: {describe_actual(episode.limits)}"
     baseline = episode.baseline.memory_limit
     has_raise = baseline and (episode.killed_under_mib or 0) > baseline
     none = "no further raise" if has_raise and not episode.killed_by_other_limit else "no raise"
     if episode.killed_before_raise:
         none = "it was raised before, but killed before that was in force"
-    raised = listed(f"raised {raises_of(episode)}", next_run(episode, episode.memory_raised_to))
+    left = episode.memory_raised_to and min(episode.memory_raised_to, memory_limit or episode.memory_raised_to)
+    raised = listed(f"raised {raises_of(episode)}", next_run(episode, left))
     yield "done", raised if episode.raised else listed(none, kept)
     if (episode.raised or episode.lowered) and not episode.partial:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
