@@ -1,16 +1,18 @@
 """What MonitoringServer shows to Prometheus, in base units: cores, bytes, seconds.
 
-Absent nodes, stopped containers and silent workloads are not shown.
+Absent nodes, stopped containers and the last values of metrics that have fallen silent are not shown.
 """
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterable, Iterator
 from itertools import islice
 from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from components.common.metrics import counter, from_zero, gauges, totals
+from components.common.metrics import Values, counter, from_zero, gauges, totals
+from components.monitoring_server.episodes import Key
 from components.monitoring_server.fleet import Fleet
+from components.monitoring_server.health import Health
 from components.monitoring_server.workload import Workload
 from schemas.enums import EventOutcome, PerfStatus
 from schemas.limits import ROOMS
@@ -39,9 +41,7 @@ class EventCounters:
         self.deferred = counter("piriscale_perf_events_deferred", text)
 
 
-def families(
-    fleet: Fleet, events: EventCounters, outstanding: int, kill_totals: dict[tuple[str, str], int]
-) -> Iterator[Metric]:
+def families(fleet: Fleet, events: EventCounters, outstanding: int, health: Health) -> Iterator[Metric]:
     """All metric families."""
     yield from from_zero(events.raised, zip(PerfStatus))
     yield from from_zero(events.outcomes, zip(EventOutcome))
@@ -56,8 +56,8 @@ def families(
         yield GaugeMetricFamily(f"piriscale_{name}", text, number)
     yield from _nodes(fleet)
     shown = {(workload.node, workload.name): workload for workload in islice(fleet, WORKLOADS_SHOWN_MAX)}
-    yield from _workloads(shown)
-    yield from _containers(shown, kill_totals)
+    yield from _workloads(shown, health)
+    yield from _containers(shown, health.kill_totals)
 
 
 def _nodes(fleet: Fleet) -> Iterator[Metric]:
@@ -68,20 +68,30 @@ def _nodes(fleet: Fleet) -> Iterator[Metric]:
     yield gauges("piriscale_node_memory_used_bytes", "Memory in use on the node, bytes", ["node"], memory)
 
 
-def _workloads(shown: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
+def _workloads(shown: dict[Key, Workload], health: Health) -> Iterator[Metric]:
+    silent = {key: found for key, one in shown.items() if (found := health.silent(one))}
+    current = {
+        key: {name: value for name, (value, _) in one.app.items() if name not in silent.get(key, ())}
+        for key, one in shown.items()
+    }
     for measure, name, divisor, text in _OF_APP:
-        values = ((key, one.app[measure][0] / divisor) for key, one in shown.items() if measure in one.app)
+        values = ((key, app[measure] / divisor) for key, app in current.items() if measure in app)
         yield gauges(f"piriscale_app_{name}", text, _LABELS, values)
-    text = "1 while the workload is in an episode of degradation, 0 while it is well; absent: it has no thresholds"
+    text = "1 during an episode of degradation, 0 while the workload is well; absent: no thresholds, or no samples"
     judged = {key: one for key, one in shown.items() if one.windows and one.measured}
     degraded = ((key, int(one.episode is not None)) for key, one in judged.items())
-    yield gauges("piriscale_workload_degraded", text, _LABELS, degraded)
+    yield gauges("piriscale_workload_degraded", text, _LABELS, _known(degraded, silent))
     text = (
-        "1 while a service is late, by its own metric or else by the kernel's counters; absent: it is no service"
+        "1 while a service is late, by its own metric or the kernel's counters; absent: no service, or no samples"
     )
     late = ((key, int(_is_late(one))) for key, one in judged.items() if one.app_windows or one.rules.kernel_judges)
-    yield gauges("piriscale_workload_late", text, _LABELS, late)
-    yield from _thresholds(judged)
+    yield gauges("piriscale_workload_late", text, _LABELS, _known(late, silent))
+    yield from _thresholds(judged, current)
+
+
+def _known(verdicts: Iterable[tuple[Key, int]], silent: Container[Key]) -> Values:
+    """A workload whose metric gets no samples is not known to be well, so it has no 0."""
+    return ((key, is_bad) for key, is_bad in verdicts if is_bad or key not in silent)
 
 
 def _is_late(workload: Workload) -> bool:
@@ -90,7 +100,7 @@ def _is_late(workload: Workload) -> bool:
     return any(one.is_app_metric or one.from_kernel for one in about)
 
 
-def _thresholds(judged: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
+def _thresholds(judged: dict[Key, Workload], current: dict[Key, dict[str, float]]) -> Iterator[Metric]:
     """Each threshold has the labels and the unit of its value, so that a query can compare them."""
     every = {
         (*key, window.threshold.metric, "below" if window.threshold.lower_is_worse else "above"): window.threshold
@@ -103,16 +113,14 @@ def _thresholds(judged: dict[tuple[str, str], Workload]) -> Iterator[Metric]:
         text = f"The workload is late while piriscale_app_{name} is {usual[1]} this"
         yield gauges(f"piriscale_app_threshold_{name}", text, _LABELS, found)
     others, labels = dict(islice(every.items(), WORKLOADS_SHOWN_MAX)), (*_LABELS, "metric", "late")
-    values = ((key, last[0]) for key in others if (last := judged[key[0], key[1]].app.get(key[2])))
+    values = ((key, app[key[2]]) for key in others if key[2] in (app := current[key[0], key[1]]))
     text = "Any other metric of the application that has a threshold, in its own unit"
     yield gauges("piriscale_app_value", text, labels, values)
     text = "The workload is late while piriscale_app_value is above or below this, as the label late says"
     yield gauges("piriscale_app_threshold_value", text, labels, ((key, one.value) for key, one in others.items()))
 
 
-def _containers(
-    shown: dict[tuple[str, str], Workload], kill_totals: dict[tuple[str, str], int]
-) -> Iterator[Metric]:
+def _containers(shown: dict[Key, Workload], kill_totals: dict[Key, int]) -> Iterator[Metric]:
     uses = {key: use for key, one in shown.items() if (use := one.shown_use) is not None}
     for kind in ROOMS.values():
         if (gauge := kind.gauge) is not None:

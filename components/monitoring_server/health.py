@@ -158,6 +158,10 @@ class Health:
         """The broker may have lost what was retained."""
         self._published = {key: _Published(None, (), NEVER) for key in self._published}
 
+    def silent(self, workload: Workload) -> tuple[str, ...]:
+        """The metrics of a workload that are reported to get no samples."""
+        return _silent(workload, self._step_at)
+
     def tick(self, now: float) -> list[Output]:
         """Look at the next workloads of the round."""
         if now - self._step_at < STEP_S:

@@ -147,7 +147,7 @@ class MonitoringServer(Component):
 
     def samples(self) -> Iterable[Metric]:
         """Counts of events and outcomes, and the newest measures of nodes and workloads."""
-        own = families(self.fleet, self._counters, self.outstanding, self._health.kill_totals)
+        own = families(self.fleet, self._counters, self.outstanding, self._health)
         return [*self._unmatched.total.collect(), *own]
 
     @property

@@ -214,6 +214,30 @@ groups:
 
   - name: piriscale-system
     rules:
+      # Everything that `piriscale status` asks attention for, unless a more specific alert reports it already.
+      # After a restart the dashboard may suspect a pause, but PolicyManager knows whether there is one.
+      - alert: PiriscaleNeedsAttention
+        expr: >-
+          sum by (vehicle, node, workload) (
+            piriscale_attention
+            unless (
+              piriscale_attention{kind=~"kills|demand|degraded|failed|drift|agent|watcher"}
+              and on (vehicle, node, workload) ALERTS{alertstate="firing",alertname=~"Piriscale(OomKills|Workload.*|LeakNearsMaximum|LatenessLasting|DriftLasting|NodeLost|WatcherFailed)"}
+            )
+            unless (piriscale_attention{kind="paused"} and on (vehicle) piriscale_policy_pauses == 0)
+          )
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ with $labels.workload }}{{ . }}{{ if $labels.node }} on {{ end }}{{ end }}{{ $labels.node }}
+            {{- if not (or $labels.workload $labels.node) }}piriscale{{ end }} needs attention
+          description: >-
+            For more than 2 minutes `piriscale status` has reported:
+            {{- range printf `piriscale_attention{node=%q,workload=%q}` $labels.node $labels.workload | query | sortByLabel "kind" }} {{ .Labels.kind }}{{ end }}.
+          runbook: components/docs/observing.md#alerts
+
       - alert: PiriscaleComponentDown
         expr: piriscale_component_up == 0
         for: 1m

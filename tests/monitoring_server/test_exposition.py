@@ -210,3 +210,24 @@ def test_an_application_that_is_no_container_of_the_node_is_in_no_snapshot_and_s
     monitor.latency(100)
     monitor.hear(snapshot())
     assert LATENCY in shown(monitor)
+
+
+def test_a_service_whose_samples_have_stopped_looks_neither_fast_nor_well() -> None:
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=300, above={"queue": 100}))
+    sample = AppMetrics(node="hpc-1", workload_id="nav", latency_ms=20, values={"queue": 7})
+    signs = {LATENCY[0], "piriscale_app_value", "piriscale_workload_late", DEGRADED}
+
+    def after(seconds: int, *heard: AppMetrics) -> set[str]:
+        until = monitor.now.monotonic + seconds
+        while monitor.now.monotonic < until:
+            monitor.use(100)
+            for one in heard:
+                monitor.hear(one)
+            monitor.wait(0.5)
+        return {key[0] for key in shown(monitor)}
+
+    assert signs <= after(5, sample)
+    assert signs <= after(20), "`status` does not report a short pause either"
+    assert not signs & (left := after(15))
+    assert "piriscale_app_threshold_latency_seconds" in left
+    assert signs <= after(2, sample)

@@ -20,6 +20,7 @@ from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
 from components.tools.episodes.recorder import RECORDED, Recorder, in_memory
+from components.tools.overview.exposition import attention_gauge
 from components.tools.overview.instant import OF_INSTANT
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from components.tools.overview.steps import CHAIN
@@ -170,7 +171,8 @@ class Dashboard(Component):
         self._recorder.close()
 
     def samples(self) -> Iterable[Metric]:
-        """How many browsers watch, and what they asked for."""
+        """What needs attention, how many browsers watch, and what they asked for."""
+        yield attention_gauge(self._overview, self._received_ms)
         yield GaugeMetricFamily(
             "piriscale_dashboard_watching", "Browsers that watch the web page now", len(self._viewers)
         )

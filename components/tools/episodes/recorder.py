@@ -61,6 +61,7 @@ class Recorder(Component):
     observes_only = True
     batch_s = 0.2
     raw = True  # it leaves dead letters to the other components
+    heard = RECORDED
 
     def __init__(self, store: Store, keep_s: float, *, signs: bool = False) -> None:
         """`signs`: the broker proves who sent an action."""
@@ -101,7 +102,7 @@ class Recorder(Component):
 
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the history is made of."""
-        topics = map(topic_of, RECORDED)
+        topics = map(topic_of, self.heard)
         return [Subscription(one.filter(), one.qos, optional=one.message in OF_INSTANT) for one in topics]
 
     def start(self, now: Instant) -> list[Output]:
@@ -324,10 +325,14 @@ def _body_of(entry: Episode | MemoryPeak) -> str:
     return entry.model_dump_json(exclude_none=True)
 
 
+def store_of(settings: Settings) -> Store:
+    """The history's file as it is configured. Raises StorageError."""
+    return Store(settings.history_file, settings.history.max_size * BYTES_PER_MIB)
+
+
 def build(settings: Settings, post: Callable[[object], None]) -> Recorder:
     """The recorder as it is configured. Raises StorageError."""
-    store = Store(settings.history_file, settings.history.max_size * BYTES_PER_MIB)
-    return Recorder(store, settings.history.keep, signs=settings.broker.names_identities)
+    return Recorder(store_of(settings), settings.history.keep, signs=settings.broker.names_identities)
 
 
 def in_memory(*, signs: bool = False) -> Recorder:

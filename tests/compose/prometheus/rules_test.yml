@@ -209,6 +209,58 @@ tests:
               description: It probably leaks memory, or a limit is refused again and again. It has 192MiB extra memory.
               runbook: components/docs/observing.md#alerts
 
+  - name: a dead service, a restart loop whose kinds alternate, and needs of a node and of the system
+    interval: 1m
+    input_series:
+      - series: 'piriscale_attention{node="hpc-1",workload="nav",kind="source"}'
+        values: 1x5
+      - series: 'piriscale_attention{node="hpc-1",workload="nav",kind="kills"}'
+        values: 1x5
+      - series: 'piriscale_attention{node="hpc-1",workload="cam",kind="kills"}'
+        values: 1x5
+      - series: 'piriscale_leak_remaining_seconds{node="hpc-1",workload="nav"}'
+        values: 60x5
+      - series: 'piriscale_leak_remaining_seconds{node="hpc-1",workload="cam"}'
+        values: 60x5
+      - series: 'piriscale_attention{node="hpc-1",workload="loop",kind="crash"}'
+        values: 1 stale 1 stale 1
+      - series: 'piriscale_attention{node="hpc-1",workload="loop",kind="stopped"}'
+        values: stale 1 stale 1 stale
+      - series: 'piriscale_attention{node="hpc-1",kind="overcommitted"}'
+        values: 1x5
+      - series: 'piriscale_attention{kind="configurations"}'
+        values: 1x5
+      - series: 'piriscale_attention{workload="map",kind="paused"}'
+        values: 1x5
+      - series: piriscale_policy_pauses
+        values: 0x5
+    alert_rule_test:
+      - alertname: PiriscaleNeedsAttention
+        eval_time: 1m
+      - alertname: PiriscaleNeedsAttention
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav}
+            exp_annotations:
+              summary: nav on hpc-1 needs attention
+              description: "For more than 2 minutes `piriscale status` has reported: kills source."
+              runbook: components/docs/observing.md#alerts
+          - exp_labels: {severity: warning, node: hpc-1, workload: loop}
+            exp_annotations:
+              summary: loop on hpc-1 needs attention
+              description: "For more than 2 minutes `piriscale status` has reported: stopped."
+              runbook: components/docs/observing.md#alerts
+          - exp_labels: {severity: warning, node: hpc-1}
+            exp_annotations:
+              summary: hpc-1 needs attention
+              description: "For more than 2 minutes `piriscale status` has reported: overcommitted."
+              runbook: components/docs/observing.md#alerts
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: piriscale needs attention
+              description: "For more than 2 minutes `piriscale status` has reported: configurations."
+              runbook: components/docs/observing.md#alerts
+
   - name: a leak nears its maximum
     interval: 1m
     input_series:
