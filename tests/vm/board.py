@@ -57,10 +57,14 @@ class Board(CountingMachine):
         self.check("sh", "-c", "(sleep 0.5; echo b >/proc/sysrq-trigger) >/dev/null 2>&1 &")
         self._receive(BOOT_TIMEOUT_S)  # its greeting
 
-    def play(self, scene, **options):
-        """Run a function of `tests.vm.guest.board`. Prints its figures, and returns them with a `log`."""
+    def record(self, scene, **options):
+        """Run a function of `tests.vm.guest.board`. Returns what it has found, with a `log`."""
         command = ("python3", "-m", "tests.vm.guest.board", scene, json.dumps(options))
-        found = json.loads(self.check(*command, environment={"PYTHONPATH": CHECKOUT}, timeout_s=SCENE_TIMEOUT_S))
+        return json.loads(self.check(*command, environment={"PYTHONPATH": CHECKOUT}, timeout_s=SCENE_TIMEOUT_S))
+
+    def play(self, scene, **options):
+        """The same, and print the figures."""
+        found = self.record(scene, **options)
         print(f"\n{scene} {options}:", {key: value for key, value in found.items() if key != "log"})
         return found
 

@@ -1,0 +1,38 @@
+"""The emulated board with eight processors.
+
+They all share the board's clock, which counts instructions. A thread that computes through `burn.c` executes none:
+its processor halts, and the clock jumps to the next timer. So eight busy processors cost less than one of the host's,
+and the host's load changes no figure.
+"""
+
+import subprocess
+from pathlib import Path
+
+from tests.vm.board import Board
+from tests.vm.columns import CHECKOUT, DEBIAN_13
+from tests.vm.machine import build_image
+from tests.vm.wide.figures import Run
+from tests.vm.wide.scenes import CPUS, Play
+
+KERNEL_ARGUMENTS = "skew_tick=1 nowatchdog"
+"""The processors take turns in one thread of the emulator. With skewed ticks, they do not all want it at once."""
+
+
+def build_programs():
+    """The module and the loads; takes some minutes the first time."""
+    command = [Path(__file__).with_name("build.sh"), build_image(DEBIAN_13.suite)]
+    built = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=1800)
+    return list(Path(built.stdout.strip()).iterdir())
+
+
+class WideBoard(Board):
+    def __init__(self, scratch):
+        super().__init__(scratch, cpus=CPUS, kernel_arguments=KERNEL_ARGUMENTS, files=build_programs())
+
+    def set_up(self):
+        self.check("insmod", f"{CHECKOUT}/burn.ko")
+        super().set_up()
+
+    def run_of(self, play: Play, why_at_s=None):
+        """Play a scene. From the second `why_at_s` on, `piriscale why` runs beside it."""
+        return Run(play, self.record("wide.play", **play.for_guest(), why_at_s=why_at_s))

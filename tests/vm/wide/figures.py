@@ -1,0 +1,116 @@
+"""The figures and the timeline of one run, from what the guest has recorded."""
+
+import math
+import re
+from itertools import pairwise
+from statistics import fmean
+from typing import NamedTuple
+
+from tests.fixtures.pipeline import SLOT_S
+from tests.vm.wide.scenes import THRESHOLD_MS
+
+CALM_WINDOW_S = 2
+"""The job's CPU while the services have been calm is its mean in this time before the first peak."""
+UNFINISHED_S = 1
+"""The run's last second is not judged, since its items may still be in progress."""
+
+
+class Step(NamedTuple):
+    """One container between two looks. The limit, the weight and the mark are those at the end."""
+
+    second: float
+    limit_cpus: float
+    used_cpus: float
+    waiting: float
+    """The share of the time in which a thread waited, as `some` of `cpu.pressure`. Throttling counts too."""
+    throttled_ms: float
+    """A sum over the processors."""
+    weight: int
+    idle: bool
+
+
+def _counter(text, name):
+    return int(re.search(rf"{name}[ =](\d+)", text)[1])
+
+
+def _limit_cpus(level):
+    quota, period = level["cpu.max"].split()
+    return math.inf if quota == "max" else int(quota) / int(period)
+
+
+def _step(role, earlier, later):
+    (second, before), (end_s, after) = ((at, looks[role]) for at, looks in (earlier, later))
+
+    def growth(file, name, level=0):
+        return _counter(after[level][file], name) - _counter(before[level][file], name)
+
+    unit, microseconds = after[1], 1e6 * (end_s - second)
+    return Step(
+        second,
+        min(map(_limit_cpus, after)),
+        growth("cpu.stat", "usage_usec") / microseconds,
+        growth("cpu.pressure", "total") / microseconds,
+        max(growth("cpu.stat", "throttled_usec", level) for level in (0, 1)) / 1000,
+        int(unit["cpu.weight"]),
+        int(unit["cpu.idle"]) == 1,
+    )
+
+
+class Run:
+    def __init__(self, play, recorded):
+        self.play, self.log, self.why = play, recorded["log"], recorded["why"]
+        self._items, looks = recorded["items"], recorded["looks"]
+        self.steps = {role: [_step(role, *pair) for pair in pairwise(looks)] for role in self._items}
+        self.own_cpus = recorded["own_cpu_s"] / (looks[-1][0] - looks[0][0])
+        self._judged_s = looks[-1][0] - UNFINISHED_S
+
+    def worst_ms(self, role):
+        """The worst latency, by the slot in which an item was due. What was never finished took for ever."""
+        by_latency = sorted(self._items[role], key=lambda item: item[1])
+        worst = {int(due_s / SLOT_S): 1000 * took_s for due_s, took_s in by_latency}
+        return {slot: worst.get(slot, math.inf) for slot in range(int(self._judged_s / SLOT_S))}
+
+    def late_s(self, role):
+        return SLOT_S * sum(worst > THRESHOLD_MS for worst in self.worst_ms(role).values())
+
+    def caught_up(self, role):
+        return self.worst_ms(role).popitem()[1] <= THRESHOLD_MS
+
+    def used_cpus(self, roles, first_s, last_s):
+        """The mean usage of these containers together."""
+        during = ([one for one in self.steps[role] if first_s <= round(one.second, 1) < last_s] for role in roles)
+        return sum(fmean(one.used_cpus for one in steps) for steps in during)
+
+    def until_it_fits_s(self, service):
+        """From the beginning of its peak until its limit covers that."""
+        first_s, steps = service.peak_s[0], self.steps[service.name]
+        ends = (later.second for one, later in pairwise(steps) if one.limit_cpus >= service.peak_cpus)
+        return max(0, next((end_s for end_s in ends if end_s >= first_s), math.inf) - first_s)
+
+    def figures(self):
+        services, (first_s, last_s) = self.play.services, self.play.peaks_s
+        found = {f"{one.name} late s": self.late_s(one.name) for one in services}
+        found[f"{services[0].name} fits after s"] = self.until_it_fits_s(services[0])
+        if jobs := [one.name for one in self.play.scene.jobs]:
+            found["job CPUs"] = self.used_cpus(jobs, 0, last_s + 1)
+            found["job CPUs when calm"] = self.used_cpus(jobs, first_s - CALM_WINDOW_S, first_s)
+        found["own CPUs"] = self.own_cpus
+        return {name: round(value, 2) for name, value in found.items()}
+
+    def timeline(self):
+        """A table with a row for each step, and then `why` and the messages."""
+        worst = {one.name: self.worst_ms(one.name) for one in self.play.services}
+
+        def cell(role, step):
+            latency_ms = worst.get(role, {}).get(math.floor(step.second / SLOT_S))
+            late = "" if latency_ms is None else f"{latency_ms:.0f}{'!' if latency_ms > THRESHOLD_MS else ' '}"
+            text = f"{step.limit_cpus:5.2f} {step.used_cpus:5.2f} {step.waiting:4.0%} {step.throttled_ms:3.0f}"
+            return f"{text} {'idle' if step.idle else step.weight:>6} {late:>6}"
+
+        columns = [
+            [f"{role:34}", "limit usage wait thr weight    ms ", *(cell(role, step) for step in steps)]
+            for role, steps in self.steps.items()
+        ]
+        seconds = ["", "second", *(f"{step.second:.2f}" for step in next(iter(self.steps.values())))]
+        rows = (" | ".join((f"{second:>6}", *cells)) for second, *cells in zip(seconds, *columns, strict=True))
+        return "\n".join((*rows, "", self.why, self.log))
