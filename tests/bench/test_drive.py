@@ -111,6 +111,22 @@ def test_in_heavy_a_single_run_beyond_the_median_of_the_release_misses_the_goal(
     assert [(one.value, one.met) for one in report_of(heavy).figures if one.met is not None] == [(0, False)]
 
 
+def test_in_urgent_only_the_highest_priority_is_judged_and_no_job_is_missed():
+    def run(contender, late_at):
+        slots = {
+            "first": run_of(late_at=late_at).slots["first"],
+            "second": run_of(late_at=range(20)).slots["first"],
+        }
+        update = {"setup": Setup("urgent", 8, 20), "slots": slots, "peaks": {name: [(1, 16)] for name in slots}}
+        return run_of(contender).model_copy(update=update)
+
+    report = report_of([run("piriscale", range(6, 11)), run("weights", ())])
+    assert [(one.cell.row, one.value, one.met) for one in report.figures if one.goal] == [
+        ("first late", 1.25, False)
+    ]
+    assert not report.wrong
+
+
 def test_an_instant_change_counts_as_one_scaling_even_if_its_reconcile_is_superseded():
     messages, instant = Messages(), {"cause": {"instant_from": {"cpu_limit": 100}}}
     for action_id, status in (

@@ -63,7 +63,7 @@ def run(
         raise typer.BadParameter(str(error)) from None
     contest = Contest(
         chosen,
-        contender or (OF_PIPELINES if pipelines else Contest.contenders),
+        contender or SCENARIOS[chosen[0]].contenders or (OF_PIPELINES if pipelines else Contest.contenders),
         seed or Contest.seeds,
         request_ms or Contest.requests_ms,
         traces,

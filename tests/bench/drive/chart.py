@@ -31,7 +31,7 @@ def chart(run: Run, service: str) -> str:
             Line("longest wait", LATENCY, [slot.wait_ms for slot in slots]),
             Line("threshold", THRESHOLD, [THRESHOLD_MS] * len(slots)),
         ],
-        "The job's CPU": _cpu(run.slots["xz"][: len(slots)]),
+        **({"The job's CPU": _cpu(run.slots["xz"][: len(slots)])} if "xz" in run.slots else {}),
     }
     bottom = TOP + len(panels) * (HEIGHT + GAP) - GAP
     width, height = LEFT + WIDTH + RIGHT, bottom + 28

@@ -60,6 +60,8 @@ class Contender(StrEnum):
     """That release, with xz as background."""
     V080 = "0.8.0"
     """That release, with xz as background."""
+    V090 = "0.9.0"
+    """That release, with xz as background."""
     OBSERVE = "observe"
     """This tree with `observe`, so it changes nothing. The containers have the limits of `sized`."""
     SIZED = "sized"
@@ -85,7 +87,7 @@ class Contender(StrEnum):
     def has_background(self) -> bool:
         """Whether piriscale runs, and xz has the class background."""
         others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT)
-        releases = (Contender.V040, Contender.V050, Contender.V060, Contender.V070, Contender.V080)
+        releases = (Contender.V040, Contender.V050, Contender.V060, Contender.V070, Contender.V080, Contender.V090)
         return self.preallocates or self.has_threshold or self in (*others, *releases)
 
     @property

@@ -35,7 +35,10 @@ class Goal(NamedTuple):
     """The worst run is judged instead of the median."""
 
 
-def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
+def goal_of(setup: Setup, contender: Contender, what: str, service: str = "") -> Goal | None:
+    if setup.scenario == "urgent":
+        is_judged = contender in (Contender.PIRISCALE, Contender.THROTTLING) and (what, service) == (LATE, "first")
+        return Goal(Contender.WEIGHTS, plus=1) if is_judged else None
     if setup.scenario.startswith("ecu"):
         goals = {
             Contender.THRESHOLD: Goal(Contender.FLOOR, plus=2 if SCENARIOS[setup.scenario].unlimited_job else 1.5),
@@ -76,7 +79,7 @@ def goal_of(setup: Setup, contender: Contender, what: str) -> Goal | None:
 
 
 def measures(run: Run) -> dict[Measure, float]:
-    found, scenario = {}, SCENARIOS[run.setup.scenario]
+    found = {}
     for service, peaks in run.peaks.items():
         if not peaks and any(run.peaks.values()):
             continue
@@ -90,7 +93,13 @@ def measures(run: Run) -> dict[Measure, float]:
     found[Measure(SUMMED, "s")] = run.all_late_s()
     if run.setup.scenario == "crowd" and run.contender.preallocates:
         found[Measure("CPU limit before its first peak", "CPU", "eighth")] = run.slots["eighth"][0].limit_cpus
-    found[Measure(XZ, "CPU")] = run.used_cpus("xz")
+    return found | _costs(run)
+
+
+def _costs(run: Run) -> dict[Measure, float]:
+    """What the job, piriscale and the neighbours used."""
+    scenario = SCENARIOS[run.setup.scenario]
+    found = {Measure(XZ, "CPU"): run.used_cpus("xz")} if scenario.has_job else {}
     if run.contender.runs_up:
         found |= {Measure(SCALINGS, ""): run.scalings, Measure(UP, "%"): 100 * run.up_cpus}
     if run.contender.runs_up and scenario.cast:
@@ -115,13 +124,13 @@ def report_of(runs: Iterable[Run]) -> Report:
             what = f"{measure.service} {measure.what}".strip()
             figure = Figure(f"{name}: {what}", median(own), measure.unit, worst=(min if what == XZ else max)(own))
             figure = replace(figure, cell=Cell(str(setup), what, contender, len(own)))
-            goal = goal_of(setup, contender, measure.what)
+            goal = goal_of(setup, contender, measure.what, measure.service)
             if goal and (rivals := values.get((setup, goal.rival), {}).get(measure)):
                 figure = _judged(figure, goal, rivals, more_is_better=what == XZ)
             report.figures.append(figure)
         foreign = max(run.foreign_cpus for run in seeds.values())
         report.remarks.append(f"{name}: seeds {sorted(seeds)}; other processes took at most {foreign:.2f} CPU")
-        if not all(run.used_cpus("xz") for run in seeds.values()):
+        if SCENARIOS[setup.scenario].has_job and not all(run.used_cpus("xz") for run in seeds.values()):
             report.wrong.append(f"{name}: xz did not run")
     return report
 

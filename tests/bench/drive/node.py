@@ -15,7 +15,7 @@ from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up, up_on
 from tests.bench.drive.contenders import Contender
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import EIGHTH, FIFTH, FOURTH, NINTH, OURS, SEVENTH, SIXTH, Release, install
+from tests.releases.release import EIGHTH, FIFTH, FOURTH, NINTH, OURS, SEVENTH, SIXTH, TENTH, Release, install
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient, read
 
@@ -26,6 +26,7 @@ RELEASES = {
     Contender.V060: SEVENTH,
     Contender.V070: EIGHTH,
     Contender.V080: NINTH,
+    Contender.V090: TENTH,
 }
 PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0

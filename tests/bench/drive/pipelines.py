@@ -29,6 +29,7 @@ def start_pipeline(
     (folder := _folder(podman, name)).mkdir()
     words = f"--folder /pipeline --fps {role.fps} --calm-cpus {scenario.calm_cpus} --peak-cpus {role.peak_cpus}"
     words += f" --peak {role.peaks[0][0]} {role.peaks[0][1]} --seed {seed} --samples {scenario.samples_a_second}"
+    words += f" --threads {role.threads}"
     if broker:
         words += f" --broker 127.0.0.1:{broker} --topic {SAMPLES.replace('+', name)}"
     how["options"] = [f"--volume={folder}:/pipeline", *how.get("options", ())]

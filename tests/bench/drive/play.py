@@ -95,7 +95,7 @@ def start_containers(
 
     def fixed_cpus(role: Role) -> float:
         if contender.knows_peaks:
-            return role.peak_cpus + slack
+            return role.sized_cpus or role.peak_cpus + slack
         return even if contender is Contender.FIT else min(PEAK_HEADROOM * role.peak_cpus, even)
 
     def start(name: str, role: Role) -> list[Box]:
@@ -120,6 +120,8 @@ def start_containers(
 
     with ThreadPoolExecutor() as pool:
         boxes = [box for started in pool.map(start, roles, roles.values()) for box in started]
+    if not scenario.has_job:
+        return boxes
     rest = contender.job(64 * CPUS, shared - sum(map(fixed_cpus, roles.values())), probed=probed)
     return [*boxes, programs.xz(podman, "xz", threads=CPUS, **({} if scenario.unlimited_job else rest))]
 

@@ -95,9 +95,10 @@ class Run(BaseModel):
     def __str__(self) -> str:
         late = ", ".join(f"{name} {' + '.join(f'{s:g}' for s in self.late_s(name))}" for name in self.peaks)
         request = f"; a request took {self.measured_request_ms:.1f} ms" if self.measured_request_ms else ""
+        job = f"xz {self.used_cpus('xz'):.2f}, " if "xz" in self.slots else ""
         return (
             f"{self.setup}, {self.contender}, seed {self.seed}: {self.all_late_s():g} s late; by peak: {late}; "
-            f"{self.scalings} scalings, {self.swings()} swings; CPU: xz {self.used_cpus('xz'):.2f}, "
+            f"{self.scalings} scalings, {self.swings()} swings; CPU: {job}"
             f"up {self.up_cpus:.3f} and {self.up_worst_cpus:.2f} at worst, "
             f"foreign {self.foreign_cpus:.2f}{request}"
         )

@@ -8,7 +8,7 @@ from random import Random
 from statistics import fmean
 from typing import NamedTuple
 
-from tests.bench.drive.contenders import CAPACITY_CPUS, CREATED_CPUS
+from tests.bench.drive.contenders import CAPACITY_CPUS, CREATED_CPUS, Contender
 
 CALM_CPUS = 0.06
 LEAST_CPUS = 0.02
@@ -76,6 +76,10 @@ class Role(NamedTuple):
     """None: it has one label, or with a probe the priority of its place."""
     fps: int | None = None
     """Only a pipeline has it."""
+    threads: int = 1
+    """Of a pipeline."""
+    sized_cpus: float | None = None
+    """The best fixed limit, where the peaks do not fit the node together."""
 
 
 def duet(*priorities: int, programs: Sequence[str] = ("nginx", "nginx")) -> Callable[[Random], list[Role]]:
@@ -97,6 +101,13 @@ def ecu(chance: Random) -> list[Role]:
         Role("pipeline", [(start + chance.uniform(-0.5, 0.5), end)], cpus, fps=fps)
         for start, end, cpus, fps in ((3, 15, 0.7, 30), (7, 18, 0.55, 50))
     ]
+
+
+def urgent(chance: Random) -> list[Role]:
+    """One of priority 100 needs 0.8 CPU from about second 6 to 16. Two of priority 10 need 0.9 from second 1."""
+    first = Role("pipeline", [(6 + chance.uniform(-0.5, 0.5), 16)], 0.8, 100, fps=30, threads=2, sized_cpus=1)
+    rest = {"priority": 10, "threads": 2, "sized_cpus": (CAPACITY_CPUS - first.sized_cpus) / 2}
+    return [first, *(Role("pipeline", [(chance.uniform(0.5, 1.5), 20)], 0.9, fps=fps, **rest) for fps in (30, 50))]
 
 
 def ensemble(chance: Random) -> list[Role]:
@@ -140,6 +151,9 @@ class Scenario:
     """Of a pipeline."""
     unlimited_job: bool = False
     """xz has no label, no limits, and the default weight."""
+    has_job: bool = True
+    contenders: tuple[Contender, ...] = ()
+    """Those that run unless others are chosen; empty: the usual ones."""
     neighbour_ends_by: tuple[str, ...] = ()
     """The Podman command that ends a raised neighbour just before the run; empty: there is no such neighbour."""
 
@@ -185,6 +199,10 @@ SCENARIOS = {
     "ecu-unlimited": _pipelines(ecu, unlimited_job=True),
     "ecu-stopped": replace(_pipelines(ecu), neighbour_ends_by=("stop",)),
     "ecu-removed": replace(_pipelines(ecu), neighbour_ends_by=("rm", "--force")),
+    "urgent": replace(
+        _pipelines(urgent, created_cpus=0.1, has_job=False),
+        contenders=(Contender.PIRISCALE, Contender.THROTTLING, Contender.SIZED, Contender.WEIGHTS),
+    ),
     "duet": _drawn(duet(100, 50)),
     "duet-reversed": _drawn(duet(50, 100)),
     "duet-equal": _drawn(duet(50, 50)),
