@@ -1,15 +1,16 @@
 """The emulated board with eight processors.
 
-They all share the board's clock, which counts instructions. A thread that computes through `burn.c` executes none:
-its processor halts, and the clock jumps to the next timer. So eight busy processors cost less than one of the host's,
-and the host's load changes no figure.
+They all share the board's clock, which counts instructions. A thread that computes through `burn.c` executes
+none: its processor halts, and the clock jumps to the next timer. So eight busy processors need only one of the
+host's, and a slow host does not make a service late.
 """
 
 import subprocess
 from pathlib import Path
 
-from tests.vm.board import Board
+from tests.vm.board import SCENE_TIMEOUT_S, Board
 from tests.vm.columns import CHECKOUT, DEBIAN_13
+from tests.vm.guest.board.system import OURS
 from tests.vm.machine import build_image
 from tests.vm.wide.figures import Run
 from tests.vm.wide.scenes import CPUS, Play
@@ -32,6 +33,7 @@ class WideBoard(Board):
     def set_up(self):
         self.check("insmod", f"{CHECKOUT}/burn.ko")
         super().set_up()
+        self.check("systemctl", "start", *OURS, timeout_s=SCENE_TIMEOUT_S)  # the target does not wait for them
 
     def run_of(self, play: Play, why_at_s=None):
         """Play a scene. From the second `why_at_s` on, `piriscale why` runs beside it."""

@@ -3,12 +3,14 @@
 import math
 import re
 from itertools import pairwise
-from statistics import fmean
+from statistics import fmean, median
 from typing import NamedTuple
 
+from tests.bench.report import Cell, Figure, Report
 from tests.fixtures.pipeline import SLOT_S
 from tests.vm.wide.scenes import THRESHOLD_MS
 
+JOBS = "jobs used"
 CALM_WINDOW_S = 2
 """The job's CPU while the services have been calm is its mean in this time before the first peak."""
 UNFINISHED_S = 1
@@ -76,26 +78,35 @@ class Run:
     def caught_up(self, role):
         return self.worst_ms(role).popitem()[1] <= THRESHOLD_MS
 
+    def during(self, role, first_s, last_s):
+        return [one for one in self.steps[role] if first_s <= round(one.second, 1) < last_s]
+
     def used_cpus(self, roles, first_s, last_s):
         """The mean usage of these containers together."""
-        during = ([one for one in self.steps[role] if first_s <= round(one.second, 1) < last_s] for role in roles)
-        return sum(fmean(one.used_cpus for one in steps) for steps in during)
+        return sum(fmean(one.used_cpus for one in self.during(role, first_s, last_s)) for role in roles)
+
+    def highest_limit_cpus(self, role, first_s, last_s):
+        return max(one.limit_cpus for one in self.during(role, first_s, last_s))
 
     def until_it_fits_s(self, service):
-        """From the beginning of its peak until its limit covers that."""
-        first_s, steps = service.peak_s[0], self.steps[service.name]
-        ends = (later.second for one, later in pairwise(steps) if one.limit_cpus >= service.peak_cpus)
-        return max(0, next((end_s for end_s in ends if end_s >= first_s), math.inf) - first_s)
+        """From the beginning of its peak until its limit covers that. The whole peak, if it never does."""
+        first_s, last_s = service.peak_s
+        steps = self.during(service.name, first_s, last_s)
+        return max(0, next((one.second for one in steps if one.limit_cpus >= service.peak_cpus), last_s) - first_s)
 
     def figures(self):
+        """Each value, by its name and its unit."""
         services, (first_s, last_s) = self.play.services, self.play.peaks_s
-        found = {f"{one.name} late s": self.late_s(one.name) for one in services}
-        found[f"{services[0].name} fits after s"] = self.until_it_fits_s(services[0])
+        found = {(f"{one.name} late", "s"): self.late_s(one.name) for one in services}
+        found[f"{services[0].name} has its limit after", "s"] = self.until_it_fits_s(services[0])
         if jobs := [one.name for one in self.play.scene.jobs]:
-            found["job CPUs"] = self.used_cpus(jobs, 0, last_s + 1)
-            found["job CPUs when calm"] = self.used_cpus(jobs, first_s - CALM_WINDOW_S, first_s)
-        found["own CPUs"] = self.own_cpus
-        return {name: round(value, 2) for name, value in found.items()}
+            found[JOBS, "CPU"] = self.used_cpus(jobs, 0, last_s + 1)
+            found[f"{JOBS} while calm", "CPU"] = self.used_cpus(jobs, first_s - CALM_WINDOW_S, first_s)
+        found["piriscale and its helpers used", "CPU"] = self.own_cpus
+        return found
+
+    def __str__(self):
+        return ", ".join(f"{name} {round(value, 2):g} {unit}" for (name, unit), value in self.figures().items())
 
     def timeline(self):
         """A table with a row for each step, and then `why` and the messages."""
@@ -114,3 +125,17 @@ class Run:
         seconds = ["", "second", *(f"{step.second:.2f}" for step in next(iter(self.steps.values())))]
         rows = (" | ".join((f"{second:>6}", *cells)) for second, *cells in zip(seconds, *columns, strict=True))
         return "\n".join((*rows, "", self.why, self.log))
+
+
+def report_of(runs):
+    """The median and the worst over the seeds. `runs` has a list for each pair of a scene and a contender."""
+    report = Report("wide board")
+    for (scene, contender), seeds in runs.items():
+        for name, unit in seeds[0].figures():
+            values = [run.figures()[name, unit] for run in seeds]
+            worst, cell = (
+                (min if name.startswith(JOBS) else max)(values),
+                Cell(scene, name, contender, len(values)),
+            )
+            report.figures.append(Figure(name, median(values), unit, worst=worst, cell=cell))
+    return report
