@@ -68,7 +68,8 @@ class Confirmation:
         has_paused = not self._signs.near_limit(2 * use.usage.cpu, self._limit)
         for window, due_at in list(self._unconfirmed.items()):
             # A low mean is no proof of calm. It may include time before the peak, or lie between two quotas.
-            is_refuted = (has_paused and now - span_s >= due_at - AFTER_S) or now - due_at >= BEFORE_S
+            # But that holds only briefly, because the next burst would confirm any bad sample.
+            is_refuted = (has_paused and now - span_s >= due_at - AFTER_S) or now - due_at >= AFTER_S
             if now >= due_at and (near_limit or is_refuted):
                 del self._unconfirmed[window]
                 if near_limit:

@@ -112,15 +112,20 @@ class TrendMeter:
     def begin_episode(self, now: float, interval_s: float = 0.0) -> None:
         """Record the metric's noise and level before the episode, and forget the earlier worst value.
 
-        A metric that got steadily worse at a limit does not prove that this limit was enough.
+        A metric that moved steadily towards its threshold at a limit does not prove that this limit was enough.
         """
         values = self._newest_first()
         self._worst_miss, self._worst_at = max([0.0, *map(self._miss, values[:1])]), now
         before, at_limit = [*dropwhile(lambda one: not self._in_time(one), values)], values[: self._saturated]
         self._noise_before = _recent_noise(before)
         was_in_time = len(at_limit) >= SAMPLES_AT_LIMIT and self._in_time(median_low(at_limit))
-        got_worse = (_slope(values, interval_s) or 0) * (-1 if self._threshold.lower_is_worse else 1) > 0
-        self._before_at_limit = median_low(at_limit) if was_in_time and not got_worse else None
+        was_enough = was_in_time and not self._was_approaching(at_limit, _slope(values, interval_s) or 0)
+        self._before_at_limit = median_low(at_limit) if was_enough else None
+
+    def _was_approaching(self, newest_first: Sequence[float], slope: float) -> bool:
+        """Whether a metric that is getting worse had lost half of its margin while it was still in time."""
+        margins = [-self._miss(one) for one in newest_first if self._in_time(one)]
+        return slope * (-1 if self._threshold.lower_is_worse else 1) > 0 and margins[0] <= margins[-1] / 2
 
     def trend(self, now: float, interval_s: float, *, in_time: bool = False) -> Trend:
         """The trend in the open episode. `interval_s` is the time between two samples.

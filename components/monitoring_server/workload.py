@@ -11,7 +11,7 @@ from components.monitoring_server.held_back import HeldBack
 from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, starves, takes_all
 from components.monitoring_server.memory import Growth, fills
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
-from components.monitoring_server.recurrence import Recurrence, Throttling
+from components.monitoring_server.recurrence import Recurrence
 from components.monitoring_server.rivals import Rivals, kept_waiting_percent
 from components.monitoring_server.rules import CPU, MEMORY, THROTTLED, Rules
 from components.monitoring_server.trend import TrendMeter
@@ -159,6 +159,10 @@ class Workload:
         self._add_cpu(use, span, now)
         if self.memory_window is not None and limits.memory_limit:
             self._add_memory(self.memory_window, before, use, span, now)
+        if self._recurrence is not None and any(window.fresh(now) for window in self.app_windows):
+            burst = self._recurrence.add_use(use, now, is_short=self.rules.signs.cpu_in(use).throttled)
+            if self._show_burst(burst, now):
+                return True
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
             self.recent = None
             return False
@@ -180,10 +184,6 @@ class Workload:
             self._throttled.add(use.cpu_throttled_percent, now)
         if self._confirmation is not None:
             self._confirmation.add_use(use, now, span_s)
-        if self._recurrence is not None and self.app_windows:
-            is_throttled = not repeats and (use.cpu_throttled_percent or 0) >= self.rules.signs.throttled_percent
-            if self._recurrence.add_use(Throttling(use, now, span_s) if is_throttled else None, now):
-                self.recent = None  # this sample is the evidence, and the calm ones before it would dilute it
         if self._held_back is not None and self._kernel_decides(now):
             self._held_back.add(use, now, span_s, repeats=repeats)
         elif self._held_back is not None:
@@ -252,13 +252,15 @@ class Workload:
                     reported_value = self.episode.reported_values.get(name) if self.episode else None
                     suspect = window.bad and window.worsened(reported_value, measures[name])
                     self._confirmation.add_app(window, now, suspect=suspect, in_episode=self.episode is not None)
-                if self._recurrence is not None and window.turned_bad:
-                    self._add_bad(self._recurrence, window, measures[name], now)
+                if self._recurrence is not None and window.bad:
+                    self._show_burst(self._recurrence.add_bad(window, measures[name], now), now)
 
-    def _add_bad(self, recurrence: Recurrence, window: Window, value: float, now: float) -> None:
-        if throttling := recurrence.add_bad(window, value, now):
+    def _show_burst(self, burst: ContainerUse | None, now: float) -> bool:
+        """Make a recurring burst the only evidence, because calm samples would dilute it. False: there is none."""
+        if burst is not None:
             self.recent = Recent()
-            self.recent.add(*throttling)
+            self.recent.add(burst, now)
+        return burst is not None
 
     def note_new_limits(self, now: float) -> None:
         """Drop the kernel's samples, because they were measured under other limits. The application's stay."""

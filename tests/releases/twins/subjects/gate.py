@@ -1,0 +1,92 @@
+"""Whether a service that is throttled needs more CPU, although its metric is good most of the time."""
+
+from tests.releases.generated.sources import IDLE, Workload
+from tests.releases.twins.scene import Pair, Scene
+
+ONE_THREAD = 1000
+PERIOD_S = 0.1
+FAST_MS = 20
+
+
+class Bursty:
+    """A service of 200m, whose work comes in bursts. Its one thread runs until a burst is done."""
+
+    LIMIT = 200
+
+    def __init__(self, start, threshold_ms):
+        labels = {"latency-ms": str(threshold_ms)}
+        self.stage = start(Workload("app", self.LIMIT, {"port": 1}, [IDLE], labels=labels))
+        self._left_ms = self._waited_ms = 0.0
+
+    def run(self, seconds, burst_ms, latency_ms, periods_a_sample):
+        """`burst_ms` gets the number of the period, and `latency_ms` that of the sample and its longest burst."""
+        longest_ms = 0.0
+        for period, _ in enumerate(self.stage.steps(seconds, PERIOD_S)):
+            if period % periods_a_sample == 0:
+                self.stage.report("app", latency_ms=latency_ms(period // periods_a_sample, longest_ms))
+                longest_ms = 0.0
+            longest_ms = max(longest_ms, self._work(burst_ms(period)))
+
+    def _work(self, more_ms):
+        """Returns how long a burst took, if one ends in this period."""
+        quota_ms, left_ms = self.stage.limits("app").cpu_limit * PERIOD_S, self._left_ms + more_ms
+        is_throttled = left_ms > quota_ms
+        self.stage.apps["app"].need(ONE_THREAD if is_throttled else max(IDLE, round(left_ms / PERIOD_S)))
+        took_ms = 0.0 if is_throttled else self._waited_ms + left_ms
+        self._left_ms = max(0.0, left_ms - quota_ms)
+        self._waited_ms = self._waited_ms + 1000 * PERIOD_S if is_throttled else 0.0
+        return took_ms
+
+    def outcome(self):
+        is_raised = self.stage.limits("app").cpu_limit > self.LIMIT
+        return {"late": bool(self.stage.heard("PerfDegraded", "app")), "raised": is_raised}
+
+
+RAISED, LEFT_ALONE = {"late": True, "raised": True}, {"late": False, "raised": False}
+
+
+def bursts_that_throttling_delays(start, draw):
+    service, work_ms = Bursty(start, draw.choice(50, 100)), draw.uniform(50, 45, 70)
+    apart, first = draw.choice(40, 30, 63, 87), round(draw.uniform(20, 20, 29))
+    service.run(
+        22,
+        lambda period: work_ms * (period % apart == first),
+        lambda _, longest_ms: max(FAST_MS, longest_ms),
+        draw.choice(10, 5, 2),
+    )
+    return service.outcome()
+
+
+def outliers_among_bursts(start, draw):
+    """The bursts use 40 % of the limit. One sample in seven is slow, whatever the limit."""
+    service, slow_ms = Bursty(start, 300), draw.uniform(400, 320, 900)
+    first = draw.choice(4, 3, 5)
+    service.run(
+        30,
+        lambda period: draw.uniform(80, 65, 80) * (period % 10 == first),
+        lambda sample, _: slow_ms if sample % 7 == 6 else FAST_MS,
+        10,
+    )
+    return service.outcome()
+
+
+def outliers_far_longer_than_their_throttling(start, draw):
+    """Each slow request also computes a little, but it mostly waits for something else."""
+    service, slow_ms, apart = Bursty(start, 300), draw.uniform(2000, 900, 4000), draw.choice(4, 7)
+    service.run(
+        22,
+        lambda period: 30 * (period % (10 * apart) == 15),
+        lambda sample, _: slow_ms if sample % apart == 2 else FAST_MS,
+        10,
+    )
+    return service.outcome()
+
+
+PAIRS = [
+    Pair(
+        "bursts",
+        Scene(bursts_that_throttling_delays, RAISED, wrong_in=("0.7.0", "0.8.0")),
+        Scene(outliers_among_bursts, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(outliers_far_longer_than_their_throttling, LEFT_ALONE, wrong_in=("0.9.0",)),
+    ),
+]
