@@ -4,7 +4,7 @@ from statistics import median
 
 import pytest
 
-from tests.fixtures.cpu import LOWEST_SHARES, Cpu, Group
+from tests.fixtures.cpu import LOWEST_SHARES, Cpu, Group, held_per_period_us
 
 SECONDS = 5
 LEVERS = {
@@ -78,6 +78,13 @@ def test_throttled_time_is_a_sum_over_processors_and_counts_as_pressure(step_us)
     assert group.periods == group.throttled == 10 * SECONDS
     times = [percent(one) for one in (group.throttled_us, group.run_queue_us, group.pressure_us)]
     assert times == pytest.approx([300, 300, 75])
+
+
+@pytest.mark.parametrize(("threads", "load", "limit"), [(1, 400, 200), (2, 1980, 1920), (2, 1500, 1600)])
+def test_the_formula_for_coarse_models_gives_the_same_throttled_time(threads, load, limit):
+    service = Group(threads=threads, load=load, cpu_limit=limit, queue_us=100_000 * (load > limit))
+    run(8, service)
+    assert service.throttled_us == pytest.approx(service.periods * held_per_period_us(load, limit))
 
 
 def test_those_who_wait_for_a_processor_share_by_weight_and_are_not_throttled():

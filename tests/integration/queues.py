@@ -1,28 +1,30 @@
-"""A model of services that work off a queue under a CFS quota, below the real components.
+"""Services that work off a queue of requests, below the real components.
 
-The processors are shared by weight, in slices of 10 ms. A scaling takes about as long as a real one.
+The model of the CPU advances in slices of 10 ms. A scaling takes about as long as a real one.
 """
 
 import itertools
 import math
 import random
-from collections import deque
+from collections import defaultdict, deque
 from dataclasses import dataclass, field, replace
 
 from components.node_agent.runtime import NotRunningError
 from schemas.limits import Amount, Limits, parse_cpuset
 from schemas.metrics import AppMetrics
 from schemas.scaling import ScalingAction
+from tests.fixtures.cpu import PERIOD_US, USUAL_SHARES, Cgroup, Cpu
 from tests.fixtures.simulated import FaultyRuntime
 from tests.integration.vehicle import NODE, Vehicle
 
-SLICE_S = 0.01
-SLICES_A_PERIOD = 10
+SLICE_US = 10_000
+SLICE_S = SLICE_US / 1e6
+SLICES_A_PERIOD = PERIOD_US // SLICE_US
 TIMEOUT_S = 5.0
 
 
-@dataclass
-class Service:
+@dataclass(eq=False)
+class Service(Cgroup):
     """Requests come whether or not the earlier ones were answered. One that waits too long is given up."""
 
     load: float = 0.0
@@ -35,12 +37,6 @@ class Service:
     sample_s: float = 0.25
     threshold_ms: float | None = 150
     seed: int = 0
-    cpu_s: float = 0.0
-    periods: int = 0
-    throttled: int = 0
-    throttled_s: float = 0.0
-    waited_s: float = 0.0
-    """The time in which it was throttled, or waited for a processor."""
     queued_at: float = 0.0
     """When its queue was last not empty for a whole period."""
     late: set = field(default_factory=set)
@@ -49,47 +45,44 @@ class Service:
     def __post_init__(self):
         self._rng, self._queue = random.Random(self.seed), deque()
         self._slices = itertools.count(self._rng.randrange(SLICES_A_PERIOD))
-        self._at = self.sampled_at = None
-        self._due = self._empty_at = self._spent = 0.0
-        self._held, self._waits = False, []
+        self._at = self.sampled_at = self._member = None
+        self._due, self._empty_at, self._waits = 0.0, 0.0, []
 
-    def begin_slice(self, now, limit):
-        """Returns the CPU seconds that it would use in this slice, with the processors to itself."""
-        self._at = now
-        if next(self._slices) % SLICES_A_PERIOD == 0:
-            self.periods, self.throttled = self.periods + bool(self._spent), self.throttled + self._held
-            self._spent, self._held = 0.0, False
-        self._arrive()
-        self._quota_s = max(0.0, (limit or math.inf) / 1000 * SLICE_S * SLICES_A_PERIOD - self._spent)
-        waiting_s = self._queue[0][1] + (len(self._queue) - 1) * self.cost_s + 1e-9 if self._queue else 0
-        return min(min(self.threads, len(self._queue)) * SLICE_S, waiting_s, self._quota_s)
+    @property
+    def cpu_s(self):
+        return self.used_us / 1e6
 
-    def _arrive(self):
+    def runs_in(self, member, now):
+        self._member, self._at, self.cpu_limit = member, now, member.limits.cpu_limit
+
+    def arrive(self, now_us, step_us):
+        self._at, self.phase_us = self._at + SLICE_S, next(self._slices) * step_us - now_us
+        self._member.periods, self._member.throttled = self.periods, self.throttled
         self._due -= SLICE_S * self.load / self.cost_s / self.together
         while self._due < 0:
             self._due += self._rng.expovariate(1) if self.poisson else self._rng.uniform(0.8, 1.2)
             self._queue.extend([self._at, self.cost_s] for _ in range(self.together))
         while self._queue and self._at - self._queue[0][0] > TIMEOUT_S:
             self._queue.popleft()
+        if not self._queue:
+            self._empty_at = self._at
+            return 0, 0
+        waiting_s = self._queue[0][1] + (len(self._queue) - 1) * self.cost_s + 1e-9
+        return min(self.threads, len(self._queue)), waiting_s
 
-    def work(self, granted):
-        wanted = min(self.threads, len(self._queue)) * SLICE_S
-        left = granted
+    def work(self, _now_us, _step_us, granted_s):
+        left = granted_s
         while self._queue and left > 0:
             done = min(left, self._queue[0][1])
             left, self._queue[0][1] = left - done, self._queue[0][1] - done
             if self._queue[0][1] <= 0:
                 self._waits.append(self._at - self._queue.popleft()[0] + self.cost_s)
-        self._spent, self.cpu_s = self._spent + granted - left, self.cpu_s + granted - left
-        if self._queue and granted < wanted - 1e-9:
-            self.waited_s += SLICE_S * (1 - granted / wanted)
-            if granted >= self._quota_s - 1e-9:
-                self._held, self.throttled_s = True, self.throttled_s + wanted - granted
         self._empty_at = self._empty_at if self._queue else self._at
         if self._at - self._empty_at > SLICE_S * SLICES_A_PERIOD:
             self.queued_at = self._at
         if self._queue and 1000 * (self._at - self._queue[0][0]) > (self.threshold_ms or math.inf):
             self.late.add(math.floor(self._at * 4) / 4)
+        return left, bool(self._queue)
 
     def take_latency_ms(self):
         """The longest wait since the last sample; None: nobody was answered."""
@@ -100,55 +93,49 @@ class Service:
         return sum(at >= since for at in self.late) / 4
 
 
-def by_weight(seconds, wanted, weights):
-    """The CPU seconds that each gets. What one does not want goes to the others."""
-    granted, weight = {}, sum(weights.values())
-    for name in sorted(wanted, key=lambda name: wanted[name] / weights[name]):
-        granted[name] = min(wanted[name], seconds * weights[name] / weight)
-        seconds, weight = seconds - granted[name], weight - weights[name]
-    return granted
+class Even(Cgroup):
+    """A container that is no `Service` wants its `usage` evenly, as far as its limit allows."""
+
+    def runs_in(self, member, _now):
+        self._member, self._load = member, min(member.usage.cpu, member.limits.cpu_limit or math.inf)
+        self.used_us = member.cpu_time_us
+
+    def arrive(self, _now_us, _step_us):
+        return math.ceil(self._load / 1000), self._load / 1000 * SLICE_S
+
+    def work(self, _now_us, _step_us, _granted_s):
+        self._member.periods += 1 / SLICES_A_PERIOD
+        self._member.throttled += (self._member.usage.cpu > self._load) / SLICES_A_PERIOD
+        return 0, False
 
 
 class QueueRuntime(FaultyRuntime):
-    """A container that is no `Service` wants its `usage` evenly."""
-
     def __init__(self, *arguments, **keywords):
         super().__init__(*arguments, **keywords)
         self.services = {}
         self.host_load = 0.0
         """The CPUs that processes outside containers take before any container."""
-        self._at, self._busy_s, self._told_at = self._clock(), 0.0, self._clock()
+        self._cpu, self._even = Cpu(self.total.cpu / 1000), defaultdict(Even)
+        self._at = self._told_at = self._clock()
 
     def advance(self):
         self._at = max(self._at, self._clock() - TIMEOUT_S)  # a longer step of the clock is a power cut
+        if self._at + SLICE_S > self._clock():
+            return
+        running = {self._cgroup(one): one for one in self._members.values() if one.container.alive}
+        self._cpu.processors, self._cpu.host_load = self.total.cpu / 1000, self.host_load
         while self._at + SLICE_S <= self._clock():
             self._at += SLICE_S
-            running = {one.container.name: one for one in self._members.values() if one.container.alive}
-            wanted = {name: self._wanted_s(name, one) for name, one in running.items()}
-            weights = {name: one.limits.cpu_shares or 1024 for name, one in running.items()}
-            for cpuset in {one.limits.cpuset_cpus for one in running.values()} - {None}:
-                there = [name for name, one in running.items() if one.limits.cpuset_cpus == cpuset]
-                parts = ({name: values[name] for name in there} for values in (wanted, weights))
-                wanted |= by_weight(len(parse_cpuset(cpuset)) * SLICE_S, *parts)
-            for name, granted in by_weight(
-                (self.total.cpu / 1000 - self.host_load) * SLICE_S, wanted, weights
-            ).items():
-                self._work(running[name], granted)
+            self._cpu.run(running, SLICE_US)
+        for cgroup, one in running.items():
+            one.cpu_time_us = cgroup.used_us
 
-    def _wanted_s(self, name, one):
-        if name in self.services:
-            return self.services[name].begin_slice(self._at, one.limits.cpu_limit)
-        return min(one.usage.cpu, one.limits.cpu_limit or math.inf) / 1000 * SLICE_S
-
-    def _work(self, one, granted):
-        self._busy_s += granted
-        if service := self.services.get(one.container.name):
-            service.work(granted)
-            one.cpu_time_us, one.periods, one.throttled = service.cpu_s * 1e6, service.periods, service.throttled
-        elif one.usage.cpu:
-            one.cpu_time_us += granted * 1e6
-            one.periods += 1 / SLICES_A_PERIOD
-            one.throttled += (one.usage.cpu > (one.limits.cpu_limit or math.inf)) / SLICES_A_PERIOD
+    def _cgroup(self, one):
+        cgroup, limits = self.services.get(one.container.name) or self._even[one.container.id], one.limits
+        cgroup.runs_in(one, self._at)
+        cgroup.shares = limits.cpu_shares or USUAL_SHARES
+        cgroup.cpuset = frozenset(parse_cpuset(limits.cpuset_cpus)) if limits.cpuset_cpus else None
+        return cgroup
 
     def _counted(self, container):
         if (one := self._members.get(container.id)) is None or not one.container.alive:
@@ -160,16 +147,14 @@ class QueueRuntime(FaultyRuntime):
         seen, service = super().read(container), self.services.get(container.name)
         if service is None:
             return seen
-        times = {
-            "cpu_throttled_us": round(service.throttled_s * 1e6),
-            "cpu_pressure_us": round(service.waited_s * 1e6),
-        }
+        throttled_us = service.throttled_us + service.held_us  # without waiting for the period's end
+        times = {"cpu_throttled_us": round(throttled_us), "cpu_pressure_us": round(service.pressure_us)}
         return replace(seen, counters=replace(seen.counters, **times))
 
     def node_use(self, node):
         self.advance()
-        cpus = self._busy_s / max(self._at - self._told_at, SLICE_S)
-        self._busy_s, self._told_at = 0.0, self._at
+        cpus = self._cpu.busy_us / 1e6 / max(self._at - self._told_at, SLICE_S)
+        self._cpu.busy_us, self._told_at = 0.0, self._at
         return super().node_use(node).model_copy(update={"cpu_usage": min(100.0, 1e5 * cpus / self.total.cpu)})
 
 

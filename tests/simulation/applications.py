@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from schemas.limits import Amount
 from schemas.metrics import AppMetrics
+from tests.fixtures.cpu import PERIOD_US, held_per_period_us
 
 THRESHOLD = 100
 """For `latency_ms`, and for the length of the queue."""
@@ -51,7 +52,8 @@ class Application:
         """When its limit last held it back."""
         self.bad_at = deque([-math.inf] * 2, maxlen=2)
         """When it took its last two bad samples."""
-        self._is_held = False
+        self._held_us = 0
+        """In each period of the present step."""
         self._demand, self._peak, self._hangs = CALM_CPU, 0, False
         self._queue = self._longest_queue = 0.0
         """The work that waits, in millicore seconds, and the most since the last sample."""
@@ -115,26 +117,26 @@ class Application:
             self._queue = self._longest_queue = self._rng.uniform(*START_S) * first_limit
         elif truth:
             self._work(truth, seconds)
-        self._is_held = truth is not None and self._use(truth)
-        self.held_at = now if self._is_held else self.held_at
+        self._held_us = self._use(truth) if truth else 0
+        self.held_at = now if self._held_us else self.held_at
         self._steps += 1
-        self._world.after(HELD_STEP_S if self._is_held or self._queue else CALM_STEP_S, self._step, self._steps)
+        self._world.after(HELD_STEP_S if self._held_us or self._queue else CALM_STEP_S, self._step, self._steps)
 
     def _work(self, truth, seconds):
         self._queue = 0.0 if self._hangs else max(0.0, self._queue + (self._demand - truth.usage.cpu) * seconds)
         self._longest_queue = max(self._longest_queue, self._queue)
         self._starts &= self._queue > 0
-        truth.periods.count(self._world.now, seconds, round(seconds * 500_000) * self._is_held)
-        if self._is_held:
+        truth.periods.count(self._world.now, seconds, round(seconds * 1e6 / PERIOD_US * self._held_us))
+        if self._held_us:
             self._system.peaks.watchers[self.kernel.node].look()
 
     def _use(self, truth):
-        """Returns whether its limit holds it back."""
+        """Returns for how long its limit holds it back in each period."""
         wanted = math.inf if self._hangs else self._demand + math.ceil(self._queue / HELD_STEP_S)
         limit = truth.limits.cpu_limit or math.inf
         self.kernel.meter(truth)
         truth.usage = Amount(cpu=min(wanted, limit, WHOLE_NODE), memory=truth.usage.memory)
-        return limit < min(wanted, WHOLE_NODE)
+        return held_per_period_us(min(wanted, WHOLE_NODE), truth.limits.cpu_limit)
 
     def _sample(self):
         if self.has_ended:

@@ -29,6 +29,7 @@ from components.node_agent.watcher.throttling import Throttling
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.node import UpdateRequest
 from schemas.units import BYTES_PER_MIB
+from tests.fixtures.cpu import PERIOD_US, USUAL_SHARES, Cpu
 from tests.simulation.cgroups import INNER, Cgroups, Layout
 from tests.simulation.pods import Pod
 from tests.simulation.processes import Process
@@ -51,6 +52,7 @@ class Kernel(ContainerRuntime):
         self.world = world
         self.node = node
         self.total = total
+        self.cpu = Cpu(total.cpu // 1000)
         self.mood = Mood.WELL
         platform = Random(f"platform {node} {world.seed}")
         self.layout = platform.choice((Layout.PLAIN, Layout.CRUN, Layout.CRUN, Layout.RUNC))
@@ -162,6 +164,23 @@ class Kernel(ContainerRuntime):
         truth.used_before, truth.growth_mib_s = truth.usage.memory, 0.0
         truth.usage, truth.used_since = usage, self.world.now
 
+    def run_programs(self, step_us: int) -> None:
+        """Share the processors for the next step, and let that time pass."""
+        before = {}
+        for truth in self.containers_by_name.values():
+            if truth.running and (one := truth.program):
+                one.cpu_limit, one.shares = truth.limits.cpu_limit, truth.limits.cpu_shares or USUAL_SHARES
+                before[truth] = one, one.used_us, one.periods, one.throttled_us, round(one.pressure_us)
+        self.cpu.run([one for one, *_ in before.values()], step_us)
+        for truth, (one, used_us, *_) in before.items():
+            self.meter(truth)
+            truth.usage = Amount(cpu=round(1000 * (one.used_us - used_us) / step_us), memory=truth.usage.memory)
+        self.world.run(self.world.now + step_us / 1e6)
+        for truth, (one, _, periods, throttled_us, pressure_us) in before.items():
+            truth.pressure_us += round(one.pressure_us) - pressure_us
+            if seconds := (one.periods - periods) * PERIOD_US / 1e6:
+                truth.periods.count(self.world.now, seconds, round(one.throttled_us - throttled_us))
+
     def change_by_hand(self, name: str, changes: Limits) -> None:
         """Somebody else writes."""
         truth = self.containers_by_name.get(name)
@@ -269,7 +288,8 @@ class Kernel(ContainerRuntime):
         used = truth.usage.memory * BYTES_PER_MIB
         seen = Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
         if self.throttling is not None:
-            seen = replace(seen, counters=Counters(**self.throttling[truth.id].add(truth.periods.read())))
+            throttling = self.throttling[truth.id].add(truth.periods.read())
+            seen = replace(seen, counters=Counters(**throttling, cpu_pressure_us=truth.pressure_us or None))
         return replace(seen, parents=truth.pod.parent.limits, groups=(truth.pod.parent,)) if truth.pod else seen
 
     def meter(self, truth: Truth) -> None:

@@ -2,7 +2,7 @@
 
 from components.node_agent.watcher.plan import CPU, MEMORY
 from schemas.limits import Amount
-from tests.fixtures.instant import THROTTLED_US
+from tests.fixtures.cpu import held_per_period_us
 from tests.simulation import brakes, pods
 
 STEP_S = 0.35
@@ -47,7 +47,7 @@ class Load:
     def _throttle(self, name):
         if (truth := self._running(name)) and (most := truth.limits.cpu_limit):
             truth.cpu_time_us += most * STEP_S * 1000
-            truth.periods.count(self._world.now, STEP_S, THROTTLED_US)
+            truth.periods.count(self._world.now, STEP_S, held_per_period_us(2 * most, most))
         self._watcher.look()
 
     def _grow(self, truth, mib, mib_s, lasts_s):

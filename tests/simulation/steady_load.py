@@ -1,10 +1,11 @@
 """Invariants 33 and 34, after the last fault: services have steady CPU loads that fit their node together."""
 
+import math
 from random import Random
 
 from schemas.enums import SyncState
 from schemas.limits import Amount
-from tests.fixtures.instant import THROTTLED_US
+from tests.fixtures.cpu import PERIOD_US, Group
 from tests.simulation.world import Violation
 
 NOT_LOWERED = "33 (no service is lowered below what it uses)"
@@ -12,7 +13,6 @@ RESTS = "34 (the limits come to rest)"
 SHARE = 0.4
 """In this share of the seeds that can have it, because it takes many steps."""
 FILL = (0.6, 0.85)
-STEP_S = 0.1
 READ_S, SAMPLED_S = 1.0, 9.0
 """The watcher has seen a load after the first of these times. Unless it acts, the chain needs a whole sample."""
 BEGIN_WITHIN_S = 3.0
@@ -32,13 +32,13 @@ def check_steady_load(system):
     running, rests_from = _running(kernel), began + RESTS_AFTER_S
     moved = set()  # the containers whose limit the watcher has changed since their load began
     runs = [(truth, truth.cgroups) for truth in truths.values()]
+    programs = {name: Group(load=cpu, threads=math.ceil(cpu / 1000), is_job=True) for name, cpu in loads.items()}
     world.note("steady loads on {}: {}", kernel.node, loads)
     while world.now < began + ENDS_S:
         used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
-        for name, cpu in used.items():
-            _use(kernel, truths[name], cpu)
-            truths[name].periods.count(world.now, STEP_S, THROTTLED_US * (cpu < loads[name]))
-        world.run(world.now + STEP_S)
+        for name in used:
+            truths[name].program = programs[name]
+        kernel.run_programs(PERIOD_US)
         if any(truth.cgroups is not cgroups for truth, cgroups in runs):
             break  # the start that follows an earlier stop has come only now
         if _running(kernel) - running and not _still_fit(system, kernel, loads):
@@ -57,7 +57,8 @@ def check_steady_load(system):
         if world.now > rests_from and (limits != before or any(limits[it] < loads[it] for it in loads)):
             raise Violation(RESTS, text)
     for truth in truths.values():
-        _use(kernel, truth, 10)
+        kernel.meter(truth)
+        truth.program, truth.usage = None, Amount(cpu=10, memory=truth.usage.memory)
     return True
 
 
@@ -71,11 +72,6 @@ def _still_fit(system, kernel, loads):
     floors = {one.workload_id: one.least_cpu or 0 for one in permit.workloads}
     others = sum(one.limits.cpu_limit or 0 for one in kernel.truths if one.running and one.name not in loads)
     return others + sum(max(loads[name] / FILL[1], floors.get(name, 0)) for name in loads) <= permit.ceiling.cpu
-
-
-def _use(kernel, truth, cpu):
-    kernel.meter(truth)
-    truth.usage = Amount(cpu=cpu, memory=truth.usage.memory)
 
 
 def _loads(system, kernel, rng):

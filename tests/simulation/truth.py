@@ -7,6 +7,7 @@ from typing import Any
 from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace, Deployment
+from tests.fixtures.cpu import Group
 from tests.simulation.cgroups import Cgroups
 from tests.simulation.periods import Periods
 from tests.simulation.pods import Pod
@@ -51,6 +52,9 @@ class Truth:
     place: CpuPlace = field(default_factory=CpuPlace)
     cpu_time_us: float = 0.0
     metered_at: float = 0.0
+    program: Group | None = None
+    """None: its CPU usage is set by hand, and it never waits for a processor."""
+    pressure_us: int = 0
     ours: dict[str, int] = field(default_factory=dict)
     """Generation of our write that each limit in force comes from; absent: not from us."""
     instant: dict[str, tuple[int, float]] = field(default_factory=dict)

@@ -49,7 +49,7 @@ class Cgroup:
         return CpuCounters(int(truth.cpu_time_us), self._throttling.add(truth.periods.read())["cpu_throttled_us"])
 
     def waited_us(self, _now):
-        return None
+        return self._truth().pressure_us
 
     def cpu_time_us(self):
         """It never counts as asleep."""
