@@ -3,23 +3,31 @@
 Usually that is the previous one. But each worker of a server such as gunicorn may keep its own counters, and any
 worker may answer. The difference between two workers counts old requests again.
 
-A restart lowers the counters too, but the old ones never come back. So the counters belong to several processes if
-they fall, and then resume a course that they had left. That shows in one of three ways:
+One process decreases its counters too, when it restarts or resets them. But it then begins at zero, and never
+returns to where it was. So these are the signs of several processes:
 
-1. The start time of the earlier process is back.
+1. The start time of an earlier process is back.
 2. The sum of the durations is exactly what it was.
-3. They fall once more soon afterwards.
+3. The counters decrease, but only to where an earlier scrape left them, or to more than a new process could count.
+
+The last two also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
 """
 
 import math
+from collections import deque
 from typing import Final, NamedTuple
 
+from components.metrics_adapter.scrape import Series
 from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped
 
 PROCESSES_MAX: Final = 32
-SOON_SCRAPES: Final = 10
 REMEMBERED_SCRAPES: Final = 120
-"""After this many scrapes without a sign of several processes, the endpoint counts as one process again."""
+TRUSTED_SCRAPES: Final = (0, 3, 9, 27, 81, REMEMBERED_SCRAPES)
+"""By the number of signs, for how many scrapes after the last one the endpoint counts as several processes."""
+SIGNS_MAX: Final = len(TRUSTED_SCRAPES) - 1
+RATES_KEPT: Final = 10
+FASTER: Final = 1.5
+"""A new process may count this much faster than the last one did."""
 
 
 class Seen(NamedTuple):
@@ -35,39 +43,65 @@ class Processes:
     def __init__(self) -> None:
         self._seen: list[Seen] = []
         """The newest is the last."""
-        self._scrapes = 0
-        self._resumed_at = self._several_at = -math.inf
+        self._rates: deque[float] = deque(maxlen=RATES_KEPT)
+        """How fast the count has increased from scrape to scrape."""
+        self._signs = self._scrapes_since_sign = 0
+
+    @property
+    def may_be_several(self) -> bool:
+        """Whether the next scrape may come from another process."""
+        return self._scrapes_since_sign < TRUSTED_SCRAPES[self._signs]
 
     @property
     def are_several(self) -> bool:
-        """Whether the endpoint has per-process counters."""
-        return self._scrapes - self._several_at < REMEMBERED_SCRAPES
+        """Whether more than one sign says so."""
+        return self.may_be_several and self._signs > 1
 
     def earlier(self, new: Seen) -> Seen | None:
         """Remember a scrape, and return the one to compare it with."""
-        self._scrapes += 1
         now, last = new.scraped, self._seen[-1] if self._seen else None
-        own = [one for one in self._seen if one.scraped.started == now.started and _continues(now, one.scraped)]
+        # Without a start time, several scrapes may fit. The highest counts no old slow request again.
+        fits = (
+            one for one in self._seen[::-1] if one.scraped.started == now.started and _continues(now, one.scraped)
+        )
+        own = max(fits, key=lambda one: sum(one.scraped.values.values()), default=None)
         if last:
-            self._look_for_several(now, last, own)
-        if self.are_several:
-            # Without a start time, several scrapes may fit. The highest counts no old slow request again.
-            last = max(own, key=lambda one: sum(one.scraped.values.values()), default=None)
-        replaced = last if any(one is last for one in own) else None
-        self._seen = [*(one for one in self._seen if one is not replaced), new][-PROCESSES_MAX:]
-        return last
+            self._weigh(new, last, own.scraped if own and own is not last else None)
+        self._seen = [*(one for one in self._seen if one is not own), new][-PROCESSES_MAX:]
+        return own if self.may_be_several else last
 
-    def _look_for_several(self, now: Scraped, last: Seen, own: list[Seen]) -> None:
-        is_other_start = now.started != last.scraped.started
-        fell = not any(one is last for one in own) and not _continues(now, last.scraped)
-        resumed = [one.scraped for one in own if one is not last]
-        resumed = [one for one in resumed if fell or not _continues(last.scraped, one)]
-        is_same_sum = now.kind != "counter" and any(one.values == now.values for one in resumed)
-        fell_again = fell and self._scrapes - self._resumed_at <= SOON_SCRAPES
-        if (resumed and is_other_start) or is_same_sum or fell_again:
-            self._several_at = self._scrapes
-        if resumed:
-            self._resumed_at = self._scrapes
+    def _weigh(self, new: Seen, last: Seen, resumed: Scraped | None) -> None:
+        """Count the signs. `resumed` is the scrape before the last one that the new one continues best."""
+        now, before, span_s = new.scraped, last.scraped, new.at - last.at
+        has_decreased, signs = not _continues(now, before), 0
+        if now.started != before.started:  # some exporters compute it anew for each scrape, so it wavers
+            signs = SIGNS_MAX if resumed and (has_decreased or not _continues(before, resumed)) else 0
+        elif now.kind != "counter" and resumed and (resumed.values, resumed.counts) == (now.values, now.counts):
+            signs = 1
+        elif not has_decreased and span_s > 0:
+            self._rates.append((sum(_counted(now).values()) - sum(_counted(before).values())) / span_s)
+        elif has_decreased and not (signs := self._is_no_beginning(now, before, resumed, span_s)):
+            if not self._signs:  # the next runs would pass the ends of the earlier ones, and seem to continue them
+                self._seen = [last]
+            self._signs //= 2
+        self._scrapes_since_sign = 0 if signs else self._scrapes_since_sign + 1
+        self._signs = min(self._signs + signs, SIGNS_MAX) if self._scrapes_since_sign < REMEMBERED_SCRAPES else 0
+
+    def _is_no_beginning(self, now: Scraped, before: Scraped, resumed: Scraped | None, span_s: float) -> bool:
+        """Whether a decrease shows the third sign. Only the decreased series count, as each may be reset alone."""
+        counts = _counted(now)
+        left = sum(
+            count
+            for key, count in counts.items()
+            if count < _counted(before).get(key, 0) or now.values.get(key, 0) < before.values.get(key, 0)
+        )
+        is_too_high = left > FASTER * (max(self._rates, default=0) or math.inf) * span_s
+        # Clips of one length repeat their counts exactly, as idle workers do. But only those stand still between.
+        return is_too_high or bool(resumed and left and (_counted(resumed) != counts or 0 in self._rates))
+
+
+def _counted(scraped: Scraped) -> Series:
+    return scraped.counts or scraped.values
 
 
 def _continues(after: Scraped, before: Scraped) -> bool:

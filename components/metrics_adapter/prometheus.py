@@ -105,7 +105,7 @@ class Prometheus(Polled):
             return None
         total, count = sum(values.values()), sum(counts.values())
         if after.kind == "counter":
-            if self._processes.are_several:  # the rate of one process is not the application's
+            if self._processes.may_be_several:  # the rate of one process is not the application's
                 return None
             # A pipeline without frames has stalled. A service without requests is only idle.
             return total / span_s if values and (total or self.metric != THROUGHPUT) else None

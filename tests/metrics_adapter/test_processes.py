@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import sys
 import urllib.request
+from itertools import pairwise
 from random import Random
 
 import pytest
@@ -103,6 +104,51 @@ def test_a_process_that_restarts_again_and_again_loses_only_the_sample_of_each_r
             assert (latencies(latency, text), rate.poll(text)) == expected
             if number:
                 assert latency.status.note == rate.status.note == (None if scrape else "its counters restarted")
+
+
+def frames(adapter, counts, started=None):
+    """The frame rate after each of these counts, or None. No note may name several processes meanwhile."""
+    for count in counts:
+        samples = adapter.poll(
+            f"frames_total {count}\n" + f"process_start_time_seconds {started}\n" * bool(started)
+        )
+        assert NOTE not in (adapter.status.note or "")
+        yield samples[0]["fps"] if samples else None
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_a_program_that_restarts_several_times_within_seconds_keeps_its_samples(seed):
+    chance, adapter = Random(seed), AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    list(frames(adapter, range(500, 600, 25)))
+    for _ in range(2):
+        first = chance.randrange(-25, 25)  # the endpoint may answer before the first frame
+        list(frames(adapter, [max(0, first + 25 * second) for second in range(chance.randint(2, 4))]))
+    assert list(frames(adapter, range(chance.randrange(10), 100, 10)))[3:] == [10] * 7
+
+
+@with_and_without_start_time
+@pytest.mark.parametrize("clip_s", [2, 2.8, 3, 4.96, 7.3])
+def test_a_counter_that_is_reset_with_each_clip_loses_only_the_sample_of_each_reset(tells_start, clip_s):
+    adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    clips = [divmod(at + 0.5, clip_s) for at in range(40)]
+    counts = [int((25 if clip * clip_s < 20 else 10) * seconds) for clip, seconds in clips]
+    expected = [None, *(after - before if after >= before else None for before, after in pairwise(counts))]
+    assert list(frames(adapter, counts, tells_start)) == expected
+
+
+def test_one_camera_of_several_may_reset_its_counter():
+    adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    text = 'frames_total{{camera="front"}} {}\nframes_total{{camera="rear"}} {}\n'
+    polls = [adapter.poll(text.format(9000 + 25 * at, 5 + at % 4 * 25)) for at in range(20)]
+    assert polls == [[], *[[{"fps": 50}]] * 3] * 5
+
+
+@pytest.mark.parametrize("requests", [0, 4])
+@pytest.mark.parametrize("served", [(1000, 1030, 1090), (40, 300, 5000)])
+def test_workers_are_recognised_by_their_counts_alone(served, requests):
+    chance, adapter = Random(1), AdapterDriver(prometheus=URL, metric="requests_total", as_="throughput")
+    polls = [adapter.poll(f"requests_total {chance.choice(served) + requests * at}\n") for at in range(60)]
+    assert not any(polls[20:]) and NOTE in adapter.status.note
 
 
 def test_a_start_time_that_wavers_is_no_sign_of_several_processes():
