@@ -50,6 +50,12 @@ def runs_in_foreground(settings: Settings, container: Container) -> bool:
     return not container.infra and is_foreground(settings, container.name, labelled_policy(container))
 
 
+def runs_in_background(settings: Settings, container: Container) -> bool:
+    """Whether the container is a background job that piriscale may change by itself."""
+    policy = policy_for(settings, container.name, labels := labelled_policy(container))
+    return policy.background and not (policy.observe or container.infra or (labels and labels.untouchable))
+
+
 def group_of(container: Container) -> str | None:
     """A text that is equal for the members of one Pullpiri model or one pod; None: it is a member of neither."""
     if container.infra:

@@ -10,7 +10,7 @@ from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
 from components.node_agent import permit
 from components.node_agent.agent import NodeAgent
-from components.node_agent.identity import runs_in_foreground, scales_unit
+from components.node_agent.identity import runs_in_background, runs_in_foreground, scales_unit
 from components.node_agent.observing.telemetry import MachineUse
 from components.node_agent.oom.store import KillStore
 from components.node_agent.permit.store import PermitStore
@@ -80,6 +80,7 @@ def _runtime(
         capacity=mine.capacity,
         scales_unit=partial(scales_unit, settings),
         is_foreground=partial(runs_in_foreground, settings),
+        is_background=partial(runs_in_background, settings),
         state_dir=state_dir,
         counted_kills=counted,
         model_files=model_files(settings),

@@ -38,6 +38,7 @@ from components.node_agent.podman.api.rest import (
     version_in,
 )
 from components.node_agent.podman.beginnings import Beginnings
+from components.node_agent.podman.idle import IdleMarks
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet.scopes import ScopeLimits
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
@@ -91,6 +92,7 @@ class PodmanRuntime(ContainerRuntime):
         capacity: Limits = NO_LIMITS,
         scales_unit: Callable[[Container], bool] = lambda _container: False,
         is_foreground: Callable[[Container], bool] = lambda _container: False,
+        is_background: Callable[[Container], bool] = lambda _container: False,
         state_dir: Path | None = None,
         model_files: Mapping[str, str] | None = None,
         counted_kills: CountedKills | None = None,
@@ -110,6 +112,7 @@ class PodmanRuntime(ContainerRuntime):
         self._preserver = Preserver(self._rest, self._catalog, root, timeout_s)
         listed = partial(self._catalog.listed, fresh=False)
         self._pods = PodWeights(self._kernel, listed, is_foreground, state_dir, timeout_s)
+        self._idle = IdleMarks(self._kernel, self._units, self._pods, is_background, timeout_s)
         self._proc = root / "proc"
         self._watcher: EventWatcher | None = None
 
@@ -146,10 +149,10 @@ class PodmanRuntime(ContainerRuntime):
         """Refuse limits below those of a cgroup inside the container, and changes without effect or with harm."""
         if refusal := self._preserver.refuse(container, changes):
             return refusal
-        if changes.cpu_shares and (
-            refusal := self._kernel.refuse_weight(container) or self._pods.refuse(container)
-        ):
-            return refusal
+        if changes.cpu_shares:
+            refusal = None if self._idle.is_in_unit(container) else self._kernel.refuse_weight(container)
+            if refusal := refusal or self._pods.refuse(container):
+                return refusal
         return self._kernel.refuse_changes(container, changes) or self._units.refuse(container, changes)
 
     def place(self, container: Container) -> Place:
@@ -177,6 +180,7 @@ class PodmanRuntime(ContainerRuntime):
         with (
             self._kernel.updating(container),
             self._scopes.replaced(container),
+            self._idle.following(container),
             self._pods.following(container, changes),
             self._units.applying(container, changes) as own,
         ):
@@ -340,7 +344,8 @@ class PodmanRuntime(ContainerRuntime):
         return reading
 
     def review_unit(self, container: Container) -> UnitReport | None:
-        """Ask systemd only if the unit's files or limits have changed."""
+        """Ask systemd only if the unit's files or limits have changed, or if a job lacks its idle mark."""
+        self._idle.review(container)
         return self._units.review(container)
 
     def sample(self, container: Container) -> Enforced:

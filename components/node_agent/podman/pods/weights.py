@@ -10,6 +10,7 @@ from pathlib import Path
 from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.pods import PodCgroup
+from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.pods.overrides import Override, Overrides
 from components.node_agent.podman.pods.rule import Member, pod_shares
 from components.node_agent.runtime import (
@@ -84,6 +85,13 @@ class PodWeights:
                     self._adjust(pod, containers)
                 except (OSError, ValueError, ContainerRuntimeError) as error:
                     _log.warning("cannot adjust the CPU weight of the pod %s: %s", pod[:12], error)
+
+    def mark_idle(self, container: Container, set_idle: Callable[[Unit], bool]) -> None:
+        """Call `set_idle` for the slice of the container's pod, if the agent has given that its weight."""
+        with self._lock:
+            override = self._overrides.pods.get(container.pod)
+            if override and override.given and (unit := self._kernel.pod_cgroup_at(override.cgroup).slice):
+                set_idle(unit)
 
     def read_back(self, container: Container, reading: Enforced) -> Enforced:
         """Replace the container's weight by the pod's present one, if the pod was given the container's weight.

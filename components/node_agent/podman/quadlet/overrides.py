@@ -14,11 +14,12 @@ from typing import Final, NamedTuple
 
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.units import Properties, Unit
+from components.node_agent.cgroup.weights import WEIGHT_MIN
 from components.node_agent.identity import labelled_policy
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.drop_ins import DropIn, Mark, read
 from components.node_agent.podman.quadlet.systemd import Loaded
-from components.node_agent.podman.quadlet.unit_files import SETTINGS, UNSET, as_line, by_limit, parse
+from components.node_agent.podman.quadlet.unit_files import CPU_WEIGHT, SETTINGS, UNSET, as_line, by_limit, parse
 from components.node_agent.runtime import Container, ContainerRuntimeError
 from schemas.limits import Limits
 from schemas.node import UnitReport
@@ -72,6 +73,13 @@ class Overrides:
         ours = {name for name in SETTINGS if DropIn(unit.drop_ins, name).mark is not None}
         if properties := self._kernel.plan_instant(container, limits, ours):
             self.write(container, unit, properties)
+
+    def mark_idle(self, unit: Unit, set_idle: Callable[[Unit], bool]) -> None:
+        """Call `set_idle` only if the weight is our override, which will end. Raises its errors, and OSError."""
+        with self._lock:
+            mark = DropIn(unit.drop_ins, CPU_WEIGHT).mark
+            if mark and mark.stated != as_line(CPU_WEIGHT, WEIGHT_MIN) and set_idle(unit):
+                DropIn(unit.drop_ins, CPU_WEIGHT).set_mark(mark)
 
     def _next_mark(self, container: Container, unit: Unit, name: str) -> Mark:
         drop_in, review = DropIn(unit.drop_ins, name), self._reviews.get(container.id)

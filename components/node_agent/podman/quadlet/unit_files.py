@@ -14,6 +14,7 @@ from schemas.units import BYTES_PER_MIB
 
 UNSET: Final = 2**64 - 1
 """A property's value on D-Bus where the unit has no such limit."""
+CPU_WEIGHT: Final = "CPUWeight"
 IDLE: Final = 0
 
 _BLANKS: Final = " \t"
@@ -80,8 +81,8 @@ SETTINGS: Final[Mapping[str, Setting]] = {
     "MemoryHigh": Setting("MemoryHigh", "memory_limit", _size, _in_mib),
     "MemoryMax": Setting("MemoryMax", "memory_limit", _size, _in_mib),
     "MemoryLimit": Setting("MemoryLimit", "memory_limit", _size, _in_mib),
-    "CPUWeight": Setting(
-        "CPUWeight",
+    CPU_WEIGHT: Setting(
+        CPU_WEIGHT,
         WEIGHT,
         lambda text: IDLE if text == "idle" else _count(text, WEIGHT_MAX),
         lambda weight: "idle" if weight == IDLE else str(weight),

@@ -74,6 +74,11 @@ class UnitUpdates:
         if self._scales_unit(container) and (unit := self._kernel.unit(container)):
             self._overrides().follow(container, unit, limits)
 
+    def mark_idle(self, container: Container, set_idle: Callable[[Unit], bool]) -> None:
+        """See `Overrides.mark_idle`."""
+        if unit := self._kernel.unit(container):
+            self._overrides().mark_idle(unit, set_idle)
+
     @contextmanager
     def applying(self, container: Container, changes: Limits) -> Iterator[Limits]:
         """Change the unit around the block, which gets the changes of the container itself."""
