@@ -4090,6 +4090,9 @@ components:
           description: its peak use in the last minute, CPU per 0.1 s; only for containers that may lend
           allOf:
           - $ref: '#/components/schemas/Amount'
+        needs_its_cpu:
+          type: boolean
+          description: 'true: it has no CPU limit, and was seen to leave CPU idle at about this usage'
         fence:
           description: the highest generation and attempt that the agent received for this container name
           allOf:
@@ -4228,6 +4231,11 @@ components:
           minimum: 0
           type: integer
           description: CPU use in the busiest 0.2 s since the last sample, millicores
+        busy_threads:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'the fewest threads that ran or waited for a CPU at its last readings; absent: not counted'
         memory_peak:
           maximum: 9007199254740992
           minimum: 0
@@ -4591,8 +4599,8 @@ components:
         detail:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
-          description: 'a special case of the bottleneck: starved_job, borrowing_stopped, in_headroom, peaks_do_not_fit,
-            shared_cpus, unit, pod_or_slice'
+          description: 'a special case of the bottleneck: starved_job, borrowing_stopped, despite_weight, borrowing_job,
+            in_headroom, peaks_do_not_fit, shared_cpus, unit, pod_or_slice'
         overcommit:
           exclusiveMinimum: 0
           type: number

@@ -97,6 +97,10 @@ class ContainerUse(Strain):
     cpu_peak: Count | None = Field(
         None, description="CPU use in the busiest 0.2 s since the last sample, millicores"
     )
+    busy_threads: Count | None = Field(
+        None,
+        description="the fewest threads that ran or waited for a CPU at its last readings; absent: not counted",
+    )
     memory_peak: Count | None = Field(None, description="recent peak of usage.memory if it was higher, MiB")
     memory_working_set: Count | None = Field(
         None, description="usage.memory plus the page cache that it reads again, if that is more, MiB"

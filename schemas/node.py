@@ -180,6 +180,9 @@ class ContainerReport(Frozen):
     peak: Amount | None = Field(
         None, description="its peak use in the last minute, CPU per 0.1 s; only for containers that may lend"
     )
+    needs_its_cpu: bool | None = Field(
+        None, description="true: it has no CPU limit, and was seen to leave CPU idle at about this usage"
+    )
     fence: Fence | None = None
     busy: bool = False
     created_with: RepeatedLimits | None = Field(None, description="its initial limits; absent: not known")

@@ -72,14 +72,14 @@ class Node:
         finally:
             self._is_sampling, self._usage = False, None
 
-    def waiting_percent(self, use: ContainerUse) -> float:
-        """The percentage of time in which other processes kept this container waiting."""
+    def waiting(self, use: ContainerUse) -> rivals.Waiting:
+        """For how long other processes kept this container waiting."""
         usage = self._usage or rivals.CpuUsage()
         for one in [self.workloads.get(use.workload_id)] if self._usage else self.workloads.values():
             if one and one.shown_use:
                 usage.add(one.shown_use, is_service=one.rules.kernel_judges or bool(one.app_windows))
         self._usage = usage if self._is_sampling else None
-        return rivals.waiting_percent(use, usage, self.metrics)
+        return rivals.waiting(use, usage, self.metrics)
 
     def learn_id(self, workload: Workload) -> bool:
         """Make a workload's container id an alias.
@@ -134,9 +134,7 @@ class Fleet:
                 _log.warning(text, node.name, len(node.workloads))
             return None
         self.workloads += 1
-        found = node.workloads[name] = Workload(
-            node.name, name, self._rules(node, name), now, node.waiting_percent
-        )
+        found = node.workloads[name] = Workload(node.name, name, self._rules(node, name), now, node.waiting)
         return found
 
     def _rules(self, node: Node, name: str) -> Rules:

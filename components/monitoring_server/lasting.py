@@ -6,6 +6,7 @@ which suggests an endless loop or a mislabelled background job.
 
 from typing import Final
 
+from components.common.measurement._threads import never_sleeps
 from components.common.measurement.signs import spends_quota
 from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
@@ -16,9 +17,6 @@ STARVING_S: Final = 10.0
 GREEDY_S: Final = 120.0
 BREAK_S: Final = 5.0
 """A condition ends when no sample has shown it for this long."""
-ONE_CPU: Final = 1000
-FULL_THREAD: Final = 1020
-"""The highest usage that is measured for a single busy thread, in millicores, including measuring error."""
 
 
 class Stretch:
@@ -51,14 +49,5 @@ def starves(use: ContainerUse) -> bool:
 
 
 def takes_all(use: ContainerUse) -> bool:
-    """Whether a container uses all the CPU that it can get.
-
-    Either it uses its whole quota, or its threads never sleep. The sign of the latter is a usage close to a whole
-    number of CPUs, such as 995m or 1990m.
-    """
-    used, threads = use.usage.cpu, max(1, round(use.usage.cpu / ONE_CPU))
-    # Time spent waiting for a CPU counts as demand, but only up to a quarter of the usage. Beyond that, the
-    # container's threads may be waiting for each other.
-    wanted = used + min(10 * (use.cpu_pressure_percent or 0), used / 4)
-    never_sleeps = spends_quota(wanted, threads * ONE_CPU) and used <= threads * FULL_THREAD
-    return never_sleeps or (starves(use) and spends_quota(used, use.limits.cpu_limit))
+    """Whether a container uses all the CPU that it can get: its whole quota, or a processor for each thread."""
+    return never_sleeps(use) or (starves(use) and spends_quota(use.usage.cpu, use.limits.cpu_limit))

@@ -8,18 +8,30 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
+from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import least_waiting_percent
 from schemas.limits import parse_cpuset
 from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.units import MILLICORES_PER_CPU
 
 OUTWEIGHED: Final = 10
-"""A container whose weight is lower by this factor gives up its CPU almost at once, so it is no rival."""
+"""A container whose weight is lower by this factor gives up a processor as soon as a thread is put there."""
 FULL_SHARE: Final = 0.95
 """Processors count as full from this usage on. An outweighed job still gets a little of them."""
+SIBLINGS_PERCENT: Final = 8.0
+"""Where no count shows whether its threads ever sleep, they may wait for each other for this much of the time."""
 
-Rivals = Callable[[ContainerUse], float]
-"""Returns the percentage of time in which other processes kept a container waiting."""
+
+class Waiting(NamedTuple):
+    """The percentages of time in which other processes kept a container waiting."""
+
+    by_weight: float
+    """As far as more weight would shorten that."""
+    at_any_weight: float
+    """As far as jobs explain that by occupying processors. With 2 CPUs of 8, they explain at most 25 %."""
+
+
+Rivals = Callable[[ContainerUse], Waiting]
 
 
 class Rank(NamedTuple):
@@ -27,6 +39,7 @@ class Rank(NamedTuple):
 
     weight: int
     is_limited_service: bool
+    cpuset: str | None
 
 
 class CpuUsage:
@@ -38,7 +51,7 @@ class CpuUsage:
 
     def add(self, use: ContainerUse, *, is_service: bool) -> None:
         """Count a container's sample in place of its earlier one."""
-        rank = Rank(weight_of(use), is_service and bool(use.limits.cpu_limit))
+        rank = Rank(weight_of(use), is_service and bool(use.limits.cpu_limit), use.limits.cpuset_cpus)
         earlier_rank, earlier_cpu = self._containers.get(use.workload_id, (rank, 0))
         self._containers[use.workload_id] = (rank, use.usage.cpu)
         self._sums[earlier_rank] -= earlier_cpu
@@ -50,8 +63,8 @@ class CpuUsage:
         return ((rank, cpu - own_cpu if rank == own_rank else cpu) for rank, cpu in self._sums.items())
 
 
-def waiting_percent(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None) -> float:
-    """The percentage of time in which a service waited for its rivals.
+def waiting(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None) -> Waiting:
+    """For how long a service waited for its rivals.
 
     The kernel's pressure includes the time that its threads wait for each other. But processes that use 300m can
     keep it waiting for at most 30 % of the time. While the processors are not full, the time that its peers can
@@ -59,23 +72,36 @@ def waiting_percent(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None
     """
     pressure = use.cpu_pressure_percent or 0.0
     if node is None:
-        return pressure
-    of_host, of_containers, of_peers = 10 * node.cpu_usage * node.cpu_count - use.usage.cpu, 0, 0
+        return Waiting(pressure, 0.0)
+    own_cpus = set(parse_cpuset(use.limits.cpuset_cpus)) if use.limits.cpuset_cpus else set()
+    of_host, of_containers, of_peers, of_jobs = 10 * node.cpu_usage * node.cpu_count - use.usage.cpu, 0, 0, 0
     for rank, cpu in usage.beside(use.workload_id):
         of_host -= cpu
+        if own_cpus and rank.cpuset and own_cpus.isdisjoint(parse_cpuset(rank.cpuset)):
+            continue
+        of_jobs += 0 if rank.is_limited_service else cpu
         if rank.weight * OUTWEIGHED > weight_of(use):
             of_containers += cpu
             of_peers += cpu if rank.is_limited_service and rank.weight <= weight_of(use) else 0
-    of_rivals = of_containers + max(0, of_host)
-    cpus = len(parse_cpuset(use.limits.cpuset_cpus)) if use.limits.cpuset_cpus else node.cpu_count
-    is_full = use.usage.cpu + of_rivals >= FULL_SHARE * MILLICORES_PER_CPU * min(cpus, node.cpu_count)
-    return max(0.0, min(pressure, of_rivals / 10) - (0 if is_full else of_peers / 10))
+    of_rivals, cpus = of_containers + max(0, of_host), min(len(own_cpus) or node.cpu_count, node.cpu_count)
+    is_full = use.usage.cpu + of_rivals >= FULL_SHARE * MILLICORES_PER_CPU * cpus
+    by_weight = max(0.0, min(pressure, of_rivals / 10) - (0 if is_full else of_peers / 10))
+    return Waiting(by_weight, min(_queueing_percent(use), of_jobs / 10 / cpus) if cpus > FEW_PROCESSORS else 0.0)
+
+
+def _queueing_percent(use: ContainerUse) -> float:
+    """The pressure of a service with several threads, unless they still finish their work and sleep."""
+    if use.busy_threads == 0 or (use.usage.cpu <= MILLICORES_PER_CPU and (use.busy_threads or 0) <= 1):
+        return 0.0
+    return (use.cpu_pressure_percent or 0.0) - (SIBLINGS_PERCENT if use.busy_threads is None else 0)
 
 
 def kept_waiting_percent(use: ContainerUse, rivals: Rivals, least_percent: float) -> float:
     """The percentage of time in which rivals kept a service waiting; 0 if that is too little to matter."""
     waits = rivals(use)
-    return round(waits, 2) if waits >= least_waiting_percent(use, least_percent) else 0.0
+    if waits.by_weight >= least_waiting_percent(use, least_percent):
+        return round(waits.by_weight, 2)
+    return round(waits.at_any_weight, 2) if waits.at_any_weight >= least_percent else 0.0
 
 
 def weight_of(use: ContainerUse) -> int:

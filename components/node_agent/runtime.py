@@ -109,9 +109,8 @@ class Counters:
     """What the kernel counted since the container's cgroup was made. None: not reported."""
 
     cpu_periods: int | None = None
-    """CPU periods with work."""
     cpu_throttled: int | None = None
-    """CPU periods in which the limit was used up."""
+    """Of the CPU periods with work, those in which the limit was used up."""
     cpu_throttled_us: int | None = None
     cpu_pressure_us: int | None = None
     """Time in which some of the container's tasks waited for CPU, microseconds."""
@@ -126,6 +125,7 @@ class Counters:
     """Memory with all page cache, as a share of the limit."""
     io_pressure_us: int | None = None
     """Time in which some of its tasks waited for a disk. It is read once the memory limit has been reached."""
+    busy_threads: int | None = None
     brake_trips: int | None = None
     """How often it has run into the watcher's brake. Those are no `memory_limit_hits`."""
 

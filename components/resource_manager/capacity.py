@@ -92,16 +92,19 @@ class Rank(NamedTuple):
     is_greedy: bool = False
 
 
-def greedy(shares: Mapping[str, Share], known: frozenset[str], usable_cpu: int) -> frozenset[str]:
+def greedy(
+    shares: Mapping[str, Share], known: frozenset[str], usable_cpu: int, needy: frozenset[str]
+) -> frozenset[str]:
     """The containers without a CPU limit, if they use over half of the node, and more than the limits leave.
 
     Their usage is then whatever the others leave, and says nothing about a need. It falls when services get more,
-    so those that are `known` stay greedy until one of them has ended.
+    so those that are `known` stay greedy until one of them has ended. The `needy` ones are never greedy, because
+    their agent has seen that they take only what they need.
     """
     usage = {name: _capacity.amount(one.taken).cpu for name, one in shares.items() if one.cpu_by_use}
     if usable_cpu < 2 * sum(usage.values()) and usable_cpu < together(shares.values()).cpu:
-        return frozenset(usage)
-    return known if known <= usage.keys() else frozenset()
+        return frozenset(usage) - needy
+    return known - needy if known <= usage.keys() else frozenset()
 
 
 def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], Rank]) -> Mapping[str, Share]:

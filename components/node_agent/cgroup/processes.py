@@ -1,17 +1,60 @@
 """The processes and threads of a container. Reading their names needs no capability."""
 
+import math
 import os
+from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.cgroup.paths import Placement
+from components.node_agent.cgroup.paths import Placement, read_text
 
 PROCESSES_MAX: Final = 32
 THREADS_MAX: Final = 32
 """The most threads of one process that are looked at. A language runtime starts its own threads first."""
+COUNTED_MAX: Final = 128
+"""The busy threads of a container with more threads than this are not counted."""
+COUNTED_FROM_CPUS: Final = 0.5
+"""Nor are those of a container that uses less, because counting takes one file for each thread."""
+COUNTS_KEPT: Final = 5
+SPACING_S: Final = 0.08
+"""Over a shorter time the usage is not known, because the kernel counts CPU time in ticks."""
+
+
+class BusyThreads:
+    """Counts the threads of one cgroup that run or wait for a processor. Not thread-safe.
+
+    The lowest of the last counts is reported. So it is 0 for a program that pauses between its requests, and it
+    does not matter whether the work moves from thread to thread.
+    """
+
+    def __init__(self, proc: str, tasks_file: str) -> None:
+        self._proc, self._tasks_file = proc, tasks_file
+        self._counts: deque[int] = deque(maxlen=COUNTS_KEPT)
+        self._at, self._cpu_time_us = -math.inf, 0
+
+    def count(self, cpu_time_us: int, now: float) -> int | None:
+        """The count at `now` (seconds), when the cgroup has used this much CPU time; None: not counted."""
+        if now - self._at >= SPACING_S:
+            is_busy = cpu_time_us - self._cpu_time_us >= COUNTED_FROM_CPUS * (now - self._at) * 1_000_000
+            self._at, self._cpu_time_us = now, cpu_time_us
+            if is_busy and (states := self._states()):
+                self._counts.append(states.count("R"))
+            else:
+                self._counts.clear()
+        return min(self._counts, default=None)
+
+    def _states(self) -> list[str]:
+        """The state of each thread that can be seen. The stat file of a whole process would add up its threads."""
+        ids, states = list[str](), list[str]()
+        with suppress(OSError):
+            ids = read_text(self._tasks_file).split()
+        for tid in ids if len(ids) <= COUNTED_MAX else ():
+            with suppress(OSError, IndexError):
+                states.append(read_text(f"{self._proc}/{tid}/task/{tid}/stat").rpartition(")")[2].split()[0])
+        return states
 
 
 def processes(pid: int, placement: Placement) -> list[int]:

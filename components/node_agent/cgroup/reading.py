@@ -18,6 +18,7 @@ from components.node_agent.cgroup.formats import Format, number, pressure_us, th
 from components.node_agent.cgroup.huge_pages import HugeFaults
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
 from components.node_agent.cgroup.paths import Levels, Placement, read_text
+from components.node_agent.cgroup.processes import BusyThreads
 from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
@@ -71,7 +72,8 @@ class RunReader:
         self._cpu, self._memory = placement.levels["cpu"].own, placement.levels["memory"].own
         self._counting = placement.levels.get("cpuacct", placement.levels["cpu"]).own
         self._measured = bool(self._cpu and self._memory and self._counting)
-        self._queue = RunQueue(proc, f"{self._cpu[0]}/{form.tasks_file}") if self._measured else None
+        tasks = f"{self._cpu[0]}/{form.tasks_file}" if self._measured else ""
+        self._queue, self._threads = RunQueue(proc, tasks), BusyThreads(proc, tasks)
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
         self._working_set, self._kernel_v1 = WorkingSet(), KernelMemoryV1()
         self._huge_faults = HugeFaults(proc) if form.version == 1 else None
@@ -96,6 +98,8 @@ class RunReader:
             if self._last is None or not self.watch.quiet or is_lowest_weight(self._last.limits.cpu_shares):
                 return None
             if self._last_counter is None or self._counter() != self._last_counter:
+                return None
+            if self._last.counters.busy_threads is not None:  # it has only just stopped, so that count is outdated
                 return None
             if (peak := self._peaks.seen(self._use, time.monotonic())) != self._last.peak_bytes:
                 self._last = replace(self._last, peak_bytes=peak)
@@ -154,7 +158,7 @@ class RunReader:
         if self._unit is not None:
             counters = self._unit.add_to(counters)
         throttled, waited_us = self._throttling.add(self._levels()), counters.cpu_pressure_us
-        if waited_us is None and self._queue is not None:
+        if waited_us is None:
             waited_us = self._queue.waited_us(now, may_starve=is_lowest_weight(seen.limits.cpu_shares))
         peak, nearly_full = self._peaks.seen(use, now), (1 - CACHE_LEFT) * (most or 0) * BYTES_PER_MIB
         has_cache = most is not None and use.reclaimable >= CACHE_LEFT * most * BYTES_PER_MIB
@@ -163,12 +167,13 @@ class RunReader:
         if reached_limit and self.placement.unified:
             counters = replace(counters, io_pressure_us=pressure_us(f"{self.placement.unified}/io.pressure"))
         fill = round(100 * (use.used + use.reclaimable) / (most * BYTES_PER_MIB)) if most else None
+        cpu_time_us = form.cpu_time_us(self._last_counter) if self._last_counter else 0
         return replace(
             seen,
             memory_bytes=use.used,
             shared_bytes=use.shared,
             swapped_bytes=use.swapped,
-            cpu_time_us=form.cpu_time_us(self._last_counter) if self._last_counter else 0,
+            cpu_time_us=cpu_time_us,
             working_set_bytes=self._working_set.measure(use, now, reached_limit=reached_limit),
             peak_bytes=peak,
             unwritten_bytes=use.unwritten if form.version == 2 else 0,  # v1 refuses a limit, and does not kill
@@ -181,6 +186,7 @@ class RunReader:
                 cpu_throttled=throttled.get("cpu_throttled"),
                 cpu_throttled_us=throttled.get("cpu_throttled_us"),
                 cpu_pressure_us=waited_us,
+                busy_threads=self._threads.count(cpu_time_us, now),
             ),
         )
 

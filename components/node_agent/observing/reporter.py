@@ -13,6 +13,7 @@ from components.node_agent.identity import group_of, labelled_policy, pullpiris
 from components.node_agent.memo import Memo
 from components.node_agent.meters import StrainMeter, UsageMeter
 from components.node_agent.observing.endings import Endings
+from components.node_agent.observing.greed import Greed
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
 from schemas._overflow import EXPANDED_BYTES_MAX, compressed
@@ -70,6 +71,7 @@ class Reporter:
         """The newest observation of all containers."""
         self._last: dict[str, ContainerUse] = {}
         """The newest use of each container, by id."""
+        self._greed: dict[str, Greed] = {}
 
     def seen(self, all_: Observation) -> None:
         """Learn from a complete observation which containers exist, and forget the usage of others."""
@@ -82,6 +84,17 @@ class Reporter:
     def cpu_usage(self, container_id: str) -> int:
         """The millicores of a container's newest sample."""
         return last.usage.cpu if (last := self._last.get(container_id)) else 0
+
+    def follow_greed(self, node_percent: float) -> None:
+        """Judge the regular samples of the containers without a CPU limit, beside the node's CPU usage."""
+        unlimited = (key for key, use in self._last.items() if not use.limits.cpu_limit)
+        self._greed = {key: self.greed(key) for key in unlimited}
+        for key, greed in self._greed.items():
+            greed.add(self._last[key], node_percent)
+
+    def greed(self, container_id: str) -> Greed:
+        """What the samples of a container without a CPU limit have shown."""
+        return self._greed.get(container_id) or Greed()
 
     def still_running(self, seen: Observation) -> Observation:
         """The observation without the containers that a later complete observation shows as not running.
@@ -139,7 +152,8 @@ class Reporter:
         instant = (
             {"instant": part.limits, "instant_waits": part.waits_s > 0 or None} if (part := sample.instant) else {}
         )
-        return {**read, **instant, "cpu_place": reading.cpu_place}
+        is_needed = not reading.limits.cpu_limit and self.greed(container.id).needs(usage.cpu)
+        return {**read, **instant, "cpu_place": reading.cpu_place, "needs_its_cpu": is_needed or None}
 
     def uses(
         self,
@@ -192,6 +206,7 @@ class Reporter:
             usage=usage,
             limits=reading.limits,
             cpu_peak=cpu_peak or None,
+            busy_threads=reading.counters.busy_threads,
             memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,
             memory_working_set=working_set if working_set > usage.memory else None,
             memory_shared=reading.shared_bytes // BYTES_PER_MIB or None,

@@ -123,10 +123,14 @@ class Snapshots:
         if whole and living != {key for key, actual in reported.items() if actual is not None}:
             return self.want(SnapshotTrigger.CONTAINER, now, after_s=DEBOUNCE_S, fresh=False)
         outdated = _is_outdated(self.last, seen) or self.last.host_memory != self._observer.host.steady
-        return self.limits_changed(now) if outdated or self._unlimited_usage_has_jumped(self.last) else []
+        return self.limits_changed(now) if outdated or self._unlimited_usage_has_changed(self.last) else []
 
-    def _unlimited_usage_has_jumped(self, snapshot: NodeSnapshot) -> bool:
+    def _unlimited_usage_has_changed(self, snapshot: NodeSnapshot) -> bool:
         unlimited = [one for one in snapshot.containers if one.actual is not None and not one.actual.cpu_limit]
+        for one in unlimited:
+            greed, usage = self._reporter.greed(one.runtime_id), self._reporter.cpu_usage(one.runtime_id)
+            if greed.is_greedy if one.needs_its_cpu else greed.needs(usage):
+                return True
         reported = sum(one.usage.cpu for one in unlimited if one.usage is not None)
         present = sum(self._reporter.cpu_usage(one.runtime_id) for one in unlimited)
         return present >= max(reported + USAGE_JUMP_MILLICORES, reported * USAGE_JUMP_FACTOR)

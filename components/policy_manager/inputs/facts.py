@@ -35,6 +35,8 @@ class Neighbourhood(NamedTuple):
     """Whether piriscale has raised the CPU weight of another container, and not that of the workload."""
     unlimited_cpu: int = 0
     """The millicores that the others without a CPU limit use, unless they have the lowest weight."""
+    borrowers: frozenset[str] = frozenset()
+    """The names of the background jobs among them that may borrow CPU."""
 
 
 @dataclass(frozen=True, kw_only=True)

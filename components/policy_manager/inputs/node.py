@@ -248,9 +248,9 @@ class Node:
         unlimited = (
             name for name, its in limits.items() if not (its.cpu_limit or is_lowest_weight(its.cpu_shares))
         )
-        return Neighbourhood(
-            used, self.capacity.total.cpu, services, room, outweighs, sum(used[name] for name in unlimited)
-        )
+        borrowers = frozenset(name for name in used if _may_borrow(self.workloads[name]))
+        unlimited_cpu = sum(used[name] for name in unlimited)
+        return Neighbourhood(used, self.capacity.total.cpu, services, room, outweighs, unlimited_cpu, borrowers)
 
     def pinned(self) -> dict[Workload, frozenset[int]]:
         """The CPUs of each running workload that is pinned.
@@ -321,6 +321,10 @@ def _has_raised_weight(workload: Workload) -> bool:
         return False
     targets = (action.target.cpu_shares or 0 for action in workload.actions.values() if not action.dry_run)
     return account.raised or max(targets, default=0) > account.baseline
+
+
+def _may_borrow(workload: Workload) -> bool:
+    return workload.reported is not None and workload.reported.state.cpu_baseline is not None
 
 
 def _unborrowed(workload: Workload, used: int) -> int:

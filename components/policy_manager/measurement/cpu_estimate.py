@@ -83,6 +83,8 @@ class CpuEstimator:
         """When the present saturation began, or infinity. A change of the limit does not end a saturation."""
         self.threads: int | None = None
         """How many threads wanted to run at once when the container was last throttled; None: not known."""
+        self.busy_threads: int | None = None
+        """The agent's newest count of the threads that always run or wait; None: it has not counted them."""
         self.load: Load | None = None
         """The newest need that may be remembered as a peak.
 
@@ -117,6 +119,7 @@ class CpuEstimator:
         seconds = seconds if seconds < tuning.STALE_S else tuning.CFS_PERIOD_S
         self.sampled_at, self._late_at = now, now if late else self._late_at
         self._started_at = self._started_at if sample.age_ms is None else now - sample.age_ms / 1000
+        self.busy_threads = sample.busy_threads
         self.peak_uses.add(max(sample.usage.cpu, sample.cpu_peak or 0), now)
         self._recent.append(Interval(seconds, sample.usage.cpu))
         if self._backlog:
@@ -198,12 +201,14 @@ class CpuEstimator:
         """Estimate the number of busy threads from the time for which the container was throttled.
 
         The estimate can be too high, so the lowest count is kept. It rises only when it has proved too low: when
-        the container is still throttled under a limit of one CPU for each counted thread, or uses more than that.
+        the container is still throttled under a limit of one CPU for each counted thread, uses more than that,
+        or has more busy threads by the agent's count.
         """
         if self.threads is not None and limit >= self.threads * MILLICORES_PER_CPU:
             proof = self.last(tuning.SATURATED_S if self.saturated else tuning.MEAN_S)
             found = proof and threads.from_throttling(limit, proof.throttled_ms, proof.seconds)
-            self.threads = max(found or self.threads, threads.from_peak(round(min(last.used, limit))))
+            by_usage = threads.from_peak(round(min(last.used, limit)))
+            self.threads = max(found or self.threads, by_usage, self.busy_threads or 0)
         elif signs.near_limit(last.used, limit) and (
             found := threads.from_throttling(limit, last.throttled_ms, last.seconds)
         ):

@@ -9,8 +9,6 @@ WANTED_ERROR: Final = 0.05
 """An estimate from the throttled time can be too high by this many CPUs."""
 PEAK_ERROR: Final = 0.2
 """The peak of a fast sample can be too high by this many CPUs, because the kernel counts CPU time in ticks."""
-WHOLE_WITHIN: Final = 0.1
-"""A usage within this many CPUs of a whole number is taken to come from threads that never sleep."""
 
 
 def from_throttling(limit: int, throttled_ms: float, seconds: float) -> int | None:
@@ -30,9 +28,3 @@ def from_throttling(limit: int, throttled_ms: float, seconds: float) -> int | No
 def from_peak(millicores: int) -> int:
     """The least number of threads that can use this much CPU."""
     return math.ceil(millicores / MILLICORES_PER_CPU - PEAK_ERROR)
-
-
-def uses_whole_processors(millicores: float) -> bool:
-    """Whether a usage is close to 1, 2, 3 or more whole CPUs, as that of threads that never sleep."""
-    processors = round(millicores / MILLICORES_PER_CPU)
-    return processors > 0 and abs(millicores / MILLICORES_PER_CPU - processors) < WHOLE_WITHIN

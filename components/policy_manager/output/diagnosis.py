@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from components.common import _refusals
+from components.common.measurement._threads import all_threads_run
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES
 from components.policy_manager.rules.demand import ceiling
@@ -108,7 +108,7 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) 
             if most
             else diagnosis.evidence
         )
-        found.append(_diagnosis(diagnosis.bottleneck, evidence, diagnosis.limit, *diagnosis.workloads))
+        found.append(diagnosis.model_copy(update={"evidence": evidence[:TEXT_LENGTH_MAX]}))
     if found and facts.paused is not None:
         return (_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
     if found and facts.policy.observe:
@@ -219,7 +219,7 @@ def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
 def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
     reading = plan.facts.episode.reading
     used = reading.used.cpu if reading else 0
-    if uses_whole_processors(used):
+    if all_threads_run(used, plan.facts.usage.cpu.busy_threads):
         return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
     throttled = [name for name in survey.throttled[: NAMED_MAX + 1] if name != plan.workload.name]
     uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""

@@ -3,14 +3,16 @@
 import math
 from typing import Final, NamedTuple
 
+from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import cache_is_short
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from schemas.codec import TEXT_LENGTH_MAX
-from schemas.diagnosis import Bottleneck, Diagnosis
+from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import CPU, MEMORY, ROOMS, Amount
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent
+from schemas.units import MILLICORES_PER_CPU
 
 NODE_BUSY_PERCENT: Final = 90.0
 """A node is busy from this CPU usage on.
@@ -30,11 +32,18 @@ class Finding(NamedTuple):
     text: str
     bottleneck: Bottleneck
     workloads: tuple[str, ...] = ()
+    detail: Detail | None = None
 
     def diagnosis(self, limit: str) -> Diagnosis:
         """The finding as it is published."""
         evidence = self.text[:TEXT_LENGTH_MAX]
-        return Diagnosis(bottleneck=self.bottleneck, evidence=evidence, limit=limit, workloads=self.workloads)
+        return Diagnosis(
+            bottleneck=self.bottleneck,
+            evidence=evidence,
+            limit=limit,
+            workloads=self.workloads,
+            detail=self.detail,
+        )
 
 
 def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
@@ -101,19 +110,28 @@ def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
 def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
     """The finding for the weight.
 
-    It names the busiest neighbours, unless most of the load is outside containers.
+    It names the busiest neighbours, unless most of the load is outside containers. On many processors no weight
+    protects it from a job, so jobs come first there.
     """
-    others, node_cpu, *_ = facts.neighbourhood()
+    others, node_cpu, services, *_ = neighbourhood = facts.neighbourhood()
     in_others = sum(others.values())
     outside = (event.node_cpu_percent or 0) * (node_cpu or 0) / 100 - in_others - (event.usage or Amount()).cpu
     usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else math.inf
     if min(outside, usable - in_others) > in_others:  # within a cpuset, load on other processors is harmless
         text += f", beside processes outside containers ({CPU.show(round(outside))} CPU)"
         return Finding(True, text, Bottleneck.OUTSIDE_LOAD)
-    busy = sorted((name for name, cpu in others.items() if cpu >= BUSY_MILLICORES), key=lambda name: -others[name])
-    named = tuple(busy[:NEIGHBOURS_NAMED])
+    is_wide = (node_cpu or 0) > FEW_PROCESSORS * MILLICORES_PER_CPU
+    busy = (name for name, cpu in others.items() if cpu >= BUSY_MILLICORES)
+    named = tuple(sorted(busy, key=lambda name: (is_wide and name in services, -others[name]))[:NEIGHBOURS_NAMED])
+    detail = Detail.BORROWING_JOB if neighbourhood.borrowers.intersection(named[:1]) else Detail.DESPITE_WEIGHT
     beside = ", ".join(f"{name} ({CPU.show(others[name])} CPU)" for name in named)
-    return Finding(True, text + (f", beside {beside}" if named else ""), Bottleneck.NEIGHBOURS, named)
+    return Finding(
+        True,
+        text + (f", beside {beside}" if named else ""),
+        Bottleneck.NEIGHBOURS,
+        named,
+        detail if is_wide else None,
+    )
 
 
 def _bad_metrics(event: PerfEvent) -> set[str]:

@@ -47,7 +47,8 @@ def gate_is_open(facts: Facts, *, by_throttling: bool) -> bool:
     if by_throttling or CPU_LIMIT in facts.preallocates or facts.peak_need:
         return True
     keeps_raise = facts.was_raised and facts.record.useless_until != UNTIL_NEXT_RAISE
-    asks_for_more = facts.late and facts.record.search is not None
+    # An event asks for no more than one CPU for each thread that was busy. The watcher tries whether more start.
+    asks_for_more = facts.late and (facts.record.search is not None or CPU_LIMIT in facts.episode.short)
     return (asks_for_more or keeps_raise) and not facts.waits_for_metric
 
 

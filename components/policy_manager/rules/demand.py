@@ -4,6 +4,7 @@ import math
 from typing import Final, NamedTuple
 
 from components.common._starts import default_memory_max
+from components.common.measurement._threads import MEASURING_ERROR
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning
@@ -200,10 +201,22 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"
         # A remembered peak proves that the program can use more, even if its start has a single thread.
         least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
-        # The watcher would repeat a raise that has kept the service in time, at the next burst.
-        least = max(least, limit) if facts.node_moves_cpu and not facts.late else least
+        least = max(least, limit) if limit > most and _may_need_more_than(facts, threads) else least
         bounds.append(Ceiling(max(most, least), why, Bottleneck.THREADS))
     return min(bounds, key=lambda bound: bound.limit)
+
+
+def _may_need_more_than(facts: Facts, threads: int) -> bool:
+    """Whether a service keeps a limit above one CPU for each of so many threads.
+
+    That number is only an estimate until the service has left the rest unused without waiting for a processor.
+    A runtime such as Go's takes a second to start more threads under a higher limit.
+    """
+    if facts.node_moves_cpu and not facts.late:
+        return True  # the watcher would repeat a raise that has kept the service in time, at the next burst
+    last, is_counted = facts.cpu_use(tuning.SETTLED_S), facts.usage.cpu.busy_threads in (None, threads)
+    is_proved = last and is_counted and last.used <= threads * MILLICORES_PER_CPU * MEASURING_ERROR
+    return facts.service and (facts.cpu_short or not is_proved)
 
 
 def weight_for(priority: int, max_shares: int, default: int = KERNEL_CPU_SHARES) -> int:

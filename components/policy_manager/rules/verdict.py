@@ -13,13 +13,20 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from components.common.measurement._threads import all_threads_run
 from components.policy_manager.inputs.effect import Reading, Result, Step, rounded, trend_of, used_by, worst_before
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, GaveUp, Record
+from components.policy_manager.inputs.record import (
+    CPU_LIMIT,
+    MEMORY_LIMIT,
+    UNTIL_NEXT_RAISE,
+    WEIGHT,
+    GaveUp,
+    Record,
+)
 from components.policy_manager.measurement import tuning
-from components.policy_manager.measurement.threads import uses_whole_processors
 from components.policy_manager.rules.demand import ceiling
-from schemas.diagnosis import Bottleneck
+from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
 
@@ -129,7 +136,7 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
     )
     if not (facts.is_raised_ahead(CPU_LIMIT) or is_just_raised):
         return record
-    spins = CPU_LIMIT in episode.short or uses_whole_processors(reading.used.cpu)
+    spins = CPU_LIMIT in episode.short or all_threads_run(reading.used.cpu, facts.usage.cpu.busy_threads)
     if not spins or CPU_LIMIT in episode.given_up:
         return record.with_episode(preallocation=None)
     # The spinning itself may have been recorded as a peak, just before the episode began.
@@ -191,6 +198,7 @@ def _as_good_before(after: Reading, trend: Trend | None) -> str:
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
     episode, doubt = facts.episode, (_doubt(steps, after) or _barely_used(facts, steps, after)) if better else ""
+    doubt = doubt or (_still_waited(facts, steps, after) if better else "")
     judged, steps = episode.judged, _with_instant_raises(facts, steps)
     # No event reports a kill that came between the request for a raise and its arrival, but a sample does.
     sampled_kill_mib = facts.usage.killed_at_mib if facts.usage.killed_at >= steps[0].before.at else 0
@@ -238,6 +246,19 @@ def _doubt(steps: Sequence[Step], after: Reading) -> str:
     return f"it stayed as bad for {delay_s:.0f} s after the last raise" if delay_s > TURNS_WITHIN_S else ""
 
 
+def _still_waited(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
+    """The doubt about raises after which a service waited for a processor; empty: there is no such doubt.
+
+    The kernel's figure also improves if waiting merely replaces throttling, and when the peak ends.
+    """
+    episode = facts.episode
+    if after.from_kernel and WEIGHT in episode.short and episode.last_event_at > steps[-1].at:
+        return "it still waited for a processor after the last raise"
+    is_behind_job = any(one.detail == Detail.BORROWING_JOB for one in episode.diagnoses)
+    only_weight = all(step.target.keys() == {WEIGHT} for step in steps)
+    return "it waited for a background job, which had the lowest weight already" * (is_behind_job and only_weight)
+
+
 def _barely_used(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
     """The doubt about a latency that improved by more than the earlier CPU limit can explain; empty: no doubt.
 
@@ -267,6 +288,9 @@ def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previ
         can_have = facts.account(name).need <= facts.limits[name] or facts.waits_for_extra
         if can_have and facts.limits[name] < ceiling(facts, name).limit:
             return True
+    only_waits = facts.node_moves_cpu and episode.short == {WEIGHT} and reading.is_app_metric
+    if only_waits and any(CPU_LIMIT in step.target for step in steps):  # it has not been able to try that limit
+        return True
     queue_moves = CPU_LIMIT in episode.short and previous is not None and not reading.same(previous)
     warms_up = any(MEMORY_LIMIT in step.target for step in steps) and MEMORY_LIMIT not in episode.short
     if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:

@@ -150,7 +150,8 @@ class UnitOfWork:
             self.live.greedy.get(node.node, frozenset()),
             self.ledger.shares(node.node, {}, lambda _: Rank()),
         )
-        if (found := greedy(unranked, known, (node.total or Amount()).less(self.reserved(node)).cpu)) != known:
+        usable = (node.total or Amount()).less(self.reserved(node))
+        if (found := greedy(unranked, known, usable.cpu, self.live.needy.get(node.node, frozenset()))) != known:
             self.live.greedy[node.node] = found
         room, usage = with_host(self.capacity(node), node.host, self.rules), Amount()
         if room.unlimited:

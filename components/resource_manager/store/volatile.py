@@ -198,6 +198,8 @@ class Live:
     """The last published capacity of each node."""
     greedy: Table[str, frozenset[str]] = field(default_factory=Table)
     """By node, the containers without a CPU limit that take whatever is left."""
+    needy: Table[str, frozenset[str]] = field(default_factory=Table)
+    """By node, those that do not, according to its agent."""
     allowances: Table[str, Allowance] = field(default_factory=Table)
     """What is set aside on each node for the containers without a limit."""
     permit_requests: Table[str, RequestedPermit] = field(default_factory=Table)
@@ -251,6 +253,7 @@ class Live:
         self.permits.pop(node, None)
         self.allowances.pop(node, None)
         self.greedy.pop(node, None)
+        self.needy.pop(node, None)
         self.unnamed.pop(node, None)
         self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))

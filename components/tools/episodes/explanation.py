@@ -194,6 +194,8 @@ def _actions(episode: Episode, memory_limit: int | None) -> Iterator[Line]:
     baseline = episode.baseline.memory_limit
     has_raise = baseline and (episode.killed_under_mib or 0) > baseline
     none = "no further raise" if has_raise and not episode.killed_by_other_limit else "no raise"
+    if any(one.after.cpu_limit for one in episode.lowered.values()):
+        none = f"{none}, but CPU was taken back from {some_of(list(episode.lowered))}"
     if episode.killed_before_raise:
         none = "it was raised before, but killed before that was in force"
     left = episode.memory_raised_to and min(episode.memory_raised_to, memory_limit or episode.memory_raised_to)

@@ -6,12 +6,12 @@ from typing import Final
 from components.common.measurement._collector import Collector
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, give_variable, switch_on
-from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.episode import Change, Episode, EpisodeState
 from components.tools.episodes.kills import MEMORY_LIMIT
 from components.tools.overview.codes import detail_of, overcommit_of
 from schemas.allocation import Leak
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
-from schemas.limits import ROOMS
+from schemas.limits import CPU, ROOMS
 from schemas.node import Deployment
 from schemas.scaling import PRIORITY_MAX
 
@@ -173,15 +173,25 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
         return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
     other, rival = diagnosis.workloads[0], episode.rival_priority
     if diagnosis.bottleneck is Bottleneck.NEIGHBOURS:
-        return Remedy(
-            f"if {other} can wait, lower its weight",
-            f"piriscale scale {other} --node {episode.node} --cpu-shares 128",
-        )
+        return _against_neighbour(episode, other, detail_of(diagnosis))
     if rival is None:
         return _without_rival(episode, diagnosis.workloads)
     if rival < PRIORITY_MAX:
         return label_for(episode, "priority", rival + 1).after(f"if it matters more than {other},")
     return label_for(episode, "priority", 0, other).after(f"if {other} can wait,")
+
+
+def _against_neighbour(episode: Episode, other: str, detail: str | None) -> Remedy:
+    if detail == Detail.DESPITE_WEIGHT:
+        lead = f"if {other} can wait, give it a CPU limit that leaves enough, or"
+        return label_for(episode, "class", "background", other).after(lead)
+    if detail != Detail.BORROWING_JOB:
+        command = f"piriscale scale {other} --node {episode.node} --cpu-shares 128"
+        return Remedy(f"if {other} can wait, lower its weight", command)
+    if enough := episode.lowered.get(other, Change()).after.cpu_limit:
+        return label_for(episode, "cpu-max", CPU.show(enough), other).after("if that wait was too long,")
+    text = f"bound what {other} borrows with the label piriscale.cpu-max; see what it has"
+    return Remedy(text, f"piriscale status --node {episode.node}")
 
 
 def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:

@@ -32,6 +32,7 @@ from schemas.performance import (
 from schemas.scaling import ScalingAction, ScalingStatus
 
 LEAD_IN_SAMPLES: Final = 6
+LEAD_IN_CHANGES: Final = 16
 LEAD_IN_S: Final = 30.0
 """A chart begins with the samples that led to the first event, if they are no older than this."""
 CHANGED_MAX: Final = 64
@@ -51,8 +52,8 @@ class _Workload:
     """The open episode."""
     ended: Episode | None = None
     """The episode that ended last. An OOM kill can be reported just after the end that it caused."""
-    instant: deque[tuple[int, Limits, Limits]] = field(default_factory=lambda: deque(maxlen=LEAD_IN_SAMPLES))
-    """Its newest instant changes: the time, and the limits before and after."""
+    instant: deque[tuple[int, str, Limits, Limits]] = field(default_factory=lambda: deque(maxlen=LEAD_IN_CHANGES))
+    """The newest instant changes that were made for it: the time, whose limits, and those before and after."""
     kills: tuple[int, int] = (0, 0)
     """The time and the number of the OOM kills in its last health message."""
     last_kill: WorkloadHealth | None = None
@@ -162,8 +163,8 @@ class Tracker:
         answers = cause.type not in (*BY_PEOPLE, CauseType.RECONCILE) and not cause.preallocation
         if served is not None and (answers or is_instant(final)):
             self._add_change(served, name, before, after)
-        if is_instant(final) and not cause.for_workload and (workload := self._workloads.get((final.node, name))):
-            workload.instant.append((self._now_ms, before, after))
+        if is_instant(final) and (workload := self._workloads.get((final.node, cause.for_workload or name))):
+            workload.instant.append((self._now_ms, name, before, after))
 
     def _add_change(self, served: Episode, name: str, before: Limits, after: Limits) -> None:
         """Add a change of the limits of the workload `name` to the episode for which it was made."""
@@ -275,11 +276,11 @@ class Tracker:
         self._changed(episode, begins)
 
     def _take_instant(self, workload: _Workload, episode: Episode) -> None:
-        """The watcher is faster than an event, so the raises for an episode may have come just before it."""
+        """The watcher is faster than an event, so the changes for an episode may have come just before it."""
         while workload.instant:
-            at_ms, before, after = workload.instant.popleft()
+            at_ms, name, before, after = workload.instant.popleft()
             if episode.covers(at_ms):
-                self._add_change(episode, episode.workload_id, before, after)
+                self._add_change(episode, name, before, after)
 
     def _add_event(self, episode: Episode, event: PerfDegraded) -> None:
         limits = event.limits or Limits()

@@ -39,6 +39,9 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
         by = f": {some_of(diagnosis.workloads)}" if with_workloads and diagnosis.workloads else ""
         load = "load outside containers" if diagnosis.bottleneck is Bottleneck.OUTSIDE_LOAD else "other load"
         return f"{load} stopped its borrowing{by}"
+    if diagnosis.workloads and detail_of(diagnosis) == Detail.BORROWING_JOB:
+        job = f"the background job {diagnosis.workloads[0]}" if with_workloads else "a background job"
+        return f"{job} occupies the processors"
     if detail_of(diagnosis) == Detail.SHARED_CPUS:
         return f"it is pinned to the same CPUs as {some_of(diagnosis.workloads) if with_workloads else 'others'}"
     words, lead = _WORDS[diagnosis.bottleneck]
