@@ -17,13 +17,7 @@ HEADROOM = 1.25
 """A fixed limit is the peak times this, unless the scene names it."""
 UNMANAGED = "--label=piriscale.enabled=false"
 
-CONTENDERS = {
-    "piriscale": "the labels service and background",
-    "threshold": "a threshold in place of the label service",
-    "throttling": "a threshold, and raise-on=throttling",
-    "fixed": "fixed limits that fit the peaks",
-    "weights": "weights, and no limits",
-}
+CONTENDERS = ("piriscale", "threshold", "throttling", "fixed", "weights")
 
 
 @dataclass(frozen=True)

@@ -15,6 +15,7 @@ HEADER = struct.Struct("3d")
 ITEM = struct.Struct("2d")
 FILES = ("cpu.max", "cpu.stat", "cpu.pressure", "cpu.weight", "cpu.idle")
 LOOK_S = 0.1
+CONFIG = "PIRISCALE_CONFIG=/etc/piriscale/piriscale.toml"
 
 
 class Load:
@@ -64,7 +65,7 @@ def play(stage, containers, way, *, calm_s, seconds, why_at_s):
         time.sleep(max(0, began + step * LOOK_S - time.monotonic()))
         looks.append((time.monotonic() - began, {role: load.look() for role, load in loads.items()}))
         if why is None and why_at_s is not None and step * LOOK_S >= why_at_s:
-            command = ("piriscale", "why", next(iter(loads.values())).name)
+            command = ("env", CONFIG, "piriscale", "why", next(iter(loads.values())).name)
             why = stage.spawn(*command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     return {
         "items": {role: load.items() for role, load in loads.items()},
