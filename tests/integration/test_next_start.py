@@ -215,7 +215,7 @@ def test_a_permit_that_the_control_plane_does_not_renew_is_deleted(node, boot, t
 
 
 @pytest.mark.parametrize(
-    "damage", [(b"{", b"\0"), (b'"version":2', b'"version":3'), (b'"factor":2.0', b'"factor":0'), (b"}}", b"")]
+    "damage", [(b"{", b"\0"), (b'"version":3', b'"version":4'), (b'"factor":2.0', b'"factor":0'), (b"}}", b"")]
 )
 def test_a_damaged_file_means_no_permit_and_a_warning(node, boot, tmp_path, caplog, damage):
     file = tmp_path / FILE_NAME
@@ -225,11 +225,14 @@ def test_a_damaged_file_means_no_permit_and_a_warning(node, boot, tmp_path, capl
     assert not node.agent.starting and not node.fill("db", 50) and f"{file} is unreadable" in caplog.text
 
 
-def test_the_file_of_the_releases_up_to_0_8_0_opens_whole(node, boot, tmp_path):
+@pytest.mark.parametrize("version", [1, 2], ids=["up to 0.8.0", "0.9.0"])
+def test_the_file_of_an_earlier_release_opens_whole(node, boot, tmp_path, version):
     node.agent.close()
     stored = json.loads((file := tmp_path / FILE_NAME).read_text())
-    del stored["runs"]["db"]["ran_out_at"]
-    file.write_text(json.dumps(stored | {"version": 1}))
+    assert stored["runs"]["db"].keys() == {"needed", "raised_to", "ran_out_at"}
+    if version == 1:
+        del stored["runs"]["db"]["ran_out_at"]
+    file.write_text(json.dumps(stored | {"version": version}))
     assert boot(alone=True).create("db") == 128
 
 

@@ -79,6 +79,66 @@ def test_one_failure_does_not_let_a_heap_that_is_always_filled_grow_with_each_st
     assert limits == [320, 640, 640, 640]
 
 
+def starts(boot, runs, how="start"):
+    """The limit at each start. Each run has the MiB that it wants in its heap, its seconds and its exit code."""
+    node = boot(memory=4000)
+    node.wait(3)
+    limits = [node.create("jvm", 320, program=JVM)]
+    for heap_mib, seconds, code in runs:
+        began = node.seconds
+        for used in range(0, min(heap_mib, limits[-1] * 95 // 100) + BESIDE_THE_HEAP_MIB, 10):
+            node.runtime.set_usage("jvm", Amount(memory=used))
+            next(node.run(1, 0.02))
+        node.wait(seconds - (node.seconds - began))
+        if how == "restart policy":
+            member = node.runtime._named("jvm")
+            member.container = ended = replace(member.container, exit_code=code)
+            limits.append(node.restart("jvm"))
+            node.runtime._ended.append(ended)
+            node.changed()
+            continue
+        exits(node, code)
+        if how == "reboot":
+            node.agent.close()
+            node = boot(memory=4000, alone=True)
+            limits.append(node.create("jvm", 320, program=JVM))
+        else:
+            limits.append(node.restart("jvm", node.memory("jvm") * (how == "Podman 5.1")))
+    return limits
+
+
+ALL = 4000
+each_way_to_start = pytest.mark.parametrize("how", ["start", "restart policy", "Podman 5.1", "reboot"])
+
+
+@each_way_to_start
+def test_a_larger_heap_that_changes_nothing_is_taken_back_and_not_tried_again(boot, how):
+    assert starts(boot, [(ALL, 3, 1)] * 4, how) == [320, 640, 320, 320, 320]
+
+
+@each_way_to_start
+def test_a_heap_is_doubled_again_if_the_larger_one_lasted_longer(boot, how):
+    assert starts(boot, [(900, 2, 1), (900, 4, 1), (900, 5, 0)], how) == [320, 640, 1280, 1280]
+
+
+@pytest.mark.parametrize(
+    ("runs", "limits"),
+    [
+        pytest.param([(290, 3, 1), (290, 3, 1)], [640, 320], id="the same error without a second raise"),
+        pytest.param([(ALL, 6, 1), (50, 1, 1)], [640, 640], id="an early error tells nothing"),
+        pytest.param([(ALL, 3, 1), (ALL, 3, 2)], [640, 640], id="nor does another error"),
+        pytest.param([(ALL, 3, 1), (ALL, 3, 143), (ALL, 3, 1)], [640, 640, 320], id="nor does a stop"),
+        pytest.param([(ALL, 3, 1), (340, 3, 0), (ALL, 3, 1)], [640, 640, 1280], id="a success confirms it"),
+        pytest.param(
+            [(ALL, 3, 1), (50, 1, 143), (ALL, 3, 1)], [640, 320, 640], id="only a larger heap refutes it"
+        ),
+        pytest.param([(ALL, 3, 1), (ALL, 3, 1), (ALL, 6, 1)], [640, 320, 640], id="a later error is a new one"),
+    ],
+)
+def test_what_confirms_or_refutes_a_full_heap(boot, runs, limits):
+    assert starts(boot, runs)[1:] == limits
+
+
 def test_a_raise_for_the_page_cache_does_not_enlarge_the_next_heap(boot):
     node = reader(boot(), 150)
     member = node.runtime._named("maps")

@@ -29,6 +29,21 @@ public class Main {
     }
 }
 """
+FAILS_ANYWAY = """
+public class Main {
+    public static void main(String[] words) throws Exception {
+        long heap = Runtime.getRuntime().maxMemory(), end = System.currentTimeMillis() + 8000;
+        System.out.println("heap " + (heap >> 20));
+        var cache = new java.util.ArrayList<byte[]>();
+        while (cache.size() < heap * 0.93 / (64 << 10)) {
+            cache.add(new byte[64 << 10]);
+            if (cache.size() % 16 == 0) Thread.sleep(2);
+        }
+        Thread.sleep(Math.max(0, end - System.currentTimeMillis()));
+        System.exit(cache.isEmpty() ? 0 : 1);
+    }
+}
+"""
 
 
 @pytest.fixture
@@ -83,15 +98,27 @@ def test_the_second_try_of_a_pods_member_gets_what_the_first_member_does_not_use
     assert (exit_codes(own_podman, "second"), exit_codes(own_podman, "first")) == ([137, 0], [])
 
 
-@pytest.mark.parametrize("policy", ["no", "on-failure:3"])
-def test_a_jvm_whose_heap_was_full_starts_with_more_from_then_on(own_podman, system, policy):
+def start_jvm(podman, source, policy):
     java = (installed("java", "default-jdk-headless"), "-XX:MaxRAMPercentage=95", "/srv/Main.java")
     options = [f"--restart={policy}", *(f"--volume={one}:{one}:ro" for one in Path("/etc").glob("java-*"))]
-    how = {"files": {"Main.java": FILLS_ITS_HEAP}, "options": options, "memory_mib": 320, "labels": SERVICE}
-    programs.program(own_podman, "jvm", *java, **how)
+    how = {"files": {"Main.java": source}, "options": options, "memory_mib": 320, "labels": SERVICE}
+    programs.program(podman, "jvm", *java, **how)
+
+
+@pytest.mark.parametrize("policy", ["no", "on-failure:3"])
+def test_a_jvm_whose_heap_was_full_starts_with_more_from_then_on(own_podman, system, policy):
+    start_jvm(own_podman, FILLS_ITS_HEAP, policy)
     for runs in (1, 2, 3):
         eventually(lambda runs=runs: len(exit_codes(own_podman, "jvm")) >= runs, "the run has ended")
         if runs == 2 or (runs, policy) == (1, "no"):
             own_podman.command("start", "jvm")
     assert exit_codes(own_podman, "jvm") == [1, 0, 0], own_podman.command("logs", "jvm")
     assert system.client.heard(f"node/{NODE}/instant")[-1]["after"]["memory_limit"] == 640
+
+
+def test_a_jvm_that_fails_for_another_reason_returns_to_its_first_heap(own_podman, system):
+    start_jvm(own_podman, FAILS_ANYWAY, "on-failure:3")
+    for runs in (1, 2, 3, 4):
+        eventually(lambda runs=runs: len(exit_codes(own_podman, "jvm")) >= runs, "the run has ended")
+    heaps = [int(mib) for mib in re.findall(r"heap (\d+)", own_podman.command("logs", "jvm"))]
+    assert [round(heap / heaps[0]) for heap in heaps] == [1, 2, 1, 1], heaps

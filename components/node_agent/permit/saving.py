@@ -76,5 +76,5 @@ def _is_outdated(saved: StoredPermit | None, wanted: StoredPermit | None) -> boo
 
 
 def _has_grown(before: LastRun, run: LastRun) -> bool:
-    has_new_limit = run.raised_to > before.raised_to or run.ran_out_at > before.ran_out_at
-    return has_new_limit or run.needed > (1 + NOTICEABLE) * before.needed
+    is_other_failure = (run.ran_out_at, run.suspicion) != (before.ran_out_at, before.suspicion)
+    return is_other_failure or run.raised_to > before.raised_to or run.needed > (1 + NOTICEABLE) * before.needed

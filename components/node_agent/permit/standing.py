@@ -41,7 +41,7 @@ class StandingPermit:
             return None
         known = self._stored.workloads
         kept = {name: run for name, run in runs.items() if (run.raised_to or run.ran_out_at) and name in known}
-        return self._stored.model_copy(update={"version": 2, "runs": kept})
+        return self._stored.model_copy(update={"version": 3, "runs": kept})
 
     def learn(self, permit: Permit, seen: Observation) -> None:
         """Follow a permit from ResourceManager."""
@@ -65,7 +65,7 @@ class StandingPermit:
         if before and baselines.keys() <= before.baselines.keys():
             baselines = before.baselines | baselines
         self._stored = StoredPermit(
-            version=2,
+            version=3,
             terms=permit.model_copy(update=_OF_NO_BOOT | _NOT_STORED),
             node_memory=seen.total.memory,
             workloads=known,
