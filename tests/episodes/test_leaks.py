@@ -132,12 +132,12 @@ def test_all_views_agree_on_a_leak_from_its_rise_to_its_kill(car):
     for text in views(car):
         assert re.search("still rising by 1.[456] MiB/s.* too early to tell", text), text
         assert not re.search("Create it with more|saved it|likely", text), text
-    assert (needs(car), metric(car, OUTGROWN)) == ([], 0)
+    assert (needs(car), metric(car, OUTGROWN)) == ([], 64 << 20)
     assert len({one.rising for one in car.all(WorkloadDemand)}) <= 3, "a steady rate is not published again"
     play(car, 75, app=lambda s: 122 + 1.5 * s)
     for text in views(car):
         assert "likely a memory leak" in text and not re.search("Create it with more|too early", text), text
-    assert (len(needs(car)), metric(car, OUTGROWN)) == (1, 0)
+    assert (len(needs(car)), metric(car, OUTGROWN)) == (1, 64 << 20)
     play(car, 15, app=lambda s: 235 + 1.5 * s)
     car.runtime.oom_kill("app")
     car.changed()
@@ -155,6 +155,12 @@ def test_usage_that_has_levelled_off_is_advised_more_memory(car, mib, seconds, h
     assert (needs(car), metric(car, OUTGROWN)) == ([], 64 << 20)
 
 
+@pytest.mark.parametrize(("mib", "outgrown"), [(215, 64 << 20), (50, 0)])
+def test_usage_above_the_created_limit_is_exported_whatever_its_growth_is_taken_for(car, mib, outgrown):
+    play(car, 75, app=lambda s: min(mib, 10 + (mib - 10) * s / 40))
+    assert (bool(leak_of(car)), metric(car, OUTGROWN)) == (bool(outgrown), outgrown)
+
+
 def test_a_container_that_is_not_watched_and_was_raised_by_hand_gets_the_same_account():
     with closing(SmallNode()) as car:
         car.add("app", 100, 64)
@@ -163,7 +169,7 @@ def test_a_container_that_is_not_watched_and_was_raised_by_hand_gets_the_same_ac
         play(car, 60, app=lambda s: 32 + 1.5 * s)
         for text in views(car):
             assert re.search("still rising by 1.[456] MiB/s", text) and "Create it with more" not in text, text
-        assert metric(car, OUTGROWN) == 0
+        assert metric(car, OUTGROWN) == 64 << 20
         play(car, 35)
         assert "Create it with more memory" in views(car)[0]
 
@@ -262,10 +268,21 @@ def why(car, drive):
     return drive.json("why", "app")
 
 
-def test_why_does_not_blame_a_leak_for_a_kill_at_the_created_limit(drive):
+def test_a_rise_that_is_killed_at_a_maximum_equal_to_its_created_limit_is_a_likely_leak(drive):
     with closing(SmallNode()) as car:
         car.serve("app", memory_max="64Mi")
-        play(car, 54, app=lambda s: 10 + s)
+        play(car, 45, app=lambda s: 10 + 1.2 * s)
+        kill(car)
+        assert leak_of(car).killed and advice_for(car).recommended.memory_limit > 64
+        found = why(car, drive)
+    assert "cause: likely a memory leak" in found["text"] and "keep its maximum" in found["remedy"]["text"]
+    assert "memory-max" not in str(found["text"])
+
+
+def test_a_short_load_that_is_killed_at_such_a_maximum_is_advised_a_higher_one(drive):
+    with closing(SmallNode()) as car:
+        car.serve("app", memory_max="64Mi")
+        play(car, 18, app=lambda s: 10 + 3 * s)
         kill(car)
         found = why(car, drive)
     assert "likely a memory leak" not in str(found["text"])

@@ -182,7 +182,7 @@ def demand_of(
         preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
         unmet=Limits.model_validate(plan.unmet) if plan.unmet else None,
         not_preallocated=_why_not_preallocated(plan),
-        outgrown_memory=course.levelled_above,
+        outgrown_memory=plan.workload.outgrown_mib,
         leak=course.leak,
         rising=_at_known_rate(course.rising, before.rising if before else None),
     )

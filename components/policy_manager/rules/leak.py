@@ -25,7 +25,7 @@ LEAST_SHARE: Final = 0.2
 HORIZON_S: Final = 7 * 86_400.0
 """A rise of `LONG_S` is a leak at any usage, if it would reach the maximum within this time."""
 UNTIL_KILL_S: Final = 30.0
-"""A rise of this length is a leak if it ends in an OOM kill, although the limit had been raised."""
+"""A rise of this length is a leak if it ends in an OOM kill, after a raise or at its maximum."""
 LOADED_S: Final = 60.0
 """A short ramp has levelled off when its memory has then been held for this long."""
 KEPT_S: Final = 600.0
@@ -39,15 +39,13 @@ class Course(NamedTuple):
 
     leak: Leak | None = None
     rising: Rising | None = None
-    levelled_above: int | None = None
-    """The created limit in MiB, if the usage has levelled off above it."""
 
 
 def course_of(facts: Facts, stays_above: int | None = None) -> Course:
     """What every view reports. `stays_above` is the created limit, if the usage has been above it for a while."""
     floor, growth = facts.memory_floor, facts.record.growth
     if MEMORY_LIMIT not in facts.limits:
-        return Course(levelled_above=stays_above)
+        return Course()
     if growth is not None:
         maximum = ceiling(facts, MEMORY_LIMIT).limit
         leak = Leak(
@@ -65,7 +63,7 @@ def course_of(facts: Facts, stays_above: int | None = None) -> Course:
         return Course(rising=_rising(facts, rise, killed=False))
     if (rise := floor.fatal) and not stays_above and facts.now - rise.end.at <= KEPT_S:
         return Course(rising=_rising(facts, rise, killed=True))
-    return Course(levelled_above=stays_above)
+    return Course()
 
 
 def _rising(facts: Facts, rise: Rise, *, killed: bool) -> Rising:
@@ -91,7 +89,8 @@ def _growth(facts: Facts, known: Growth | None) -> Growth | None:
     floor, now = facts.memory_floor, facts.now
     if (kill := floor.kill) and now - kill.at <= REPORTED_S and not (known and known.last_at >= kill.at):
         recent = (one for one in floor.last_rises if kill.at - one.end.at <= REPORTED_S)
-        long_s = UNTIL_KILL_S if kill.mib > facts.account(MEMORY_LIMIT).baseline else LONG_S
+        lacked_a_raise = kill.mib <= facts.account(MEMORY_LIMIT).baseline < ceiling(facts, MEMORY_LIMIT).limit
+        long_s = LONG_S if lacked_a_raise else UNTIL_KILL_S
         leaks = (one for one in recent if one.seconds >= long_s or _is_leak(facts, one, kill.mib))
         if ended := known if known and not known.killed else _of(next(leaks, None)):
             if is_short_ramp(kill.mib - ended.first_mib, ended.mib_per_s):

@@ -76,7 +76,7 @@ def on_memory_usage(overview: Overview, key: Key) -> Iterator[Note]:
         return
     if demand.rising and not demand.rising.killed:
         yield Note(str(demand.rising), "its memory usage is still rising")
-    elif demand.outgrown_memory:
+    elif demand.outgrown_memory and not demand.leak:
         text = (
             f"it steadily uses more than the {MEMORY.words(demand.outgrown_memory)} that it was created with, so "
             "its next start may depend on piriscale. Create it with more memory, or start it from a unit with "
