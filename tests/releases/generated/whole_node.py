@@ -115,12 +115,7 @@ class WholeNode(Node):
         super()._begin(number, phase)
         for one in self.workloads:
             if event := one.drawn["events"].get(str(number)):
-                one.use(one.drawn["uses"][0])
-                one.create() if event == "re-creation" else getattr(self.runtime, event)(one.name)
-                self._killed.discard(one.name)
-                if one.drawn["heap_percent"]:
-                    self._size_heap(one)
-                self._tell_agent(ContainersChanged())
+                self.apply(event, one)
         began, first = CLOCK.seconds, {one: one.used for one in self._running}
         while moving := [one for one in self._running if one.used != one.drawn["uses"][number]]:
             is_slow = all(0 < one.drawn["mib_s"] < FAST_MIB_S for one in moving)
@@ -132,6 +127,21 @@ class WholeNode(Node):
                 )
                 self._end_if_full(one)
             self._step(STEP_S if is_slow else GROWING_STEP_S)
+
+    def apply(self, event, one):
+        """`event` is one of those in a workload's `events`."""
+        one.use(one.drawn["uses"][0])
+        one.create() if event == "re-creation" else getattr(self.runtime, event)(one.name)
+        self._killed.discard(one.name)
+        if one.drawn["heap_percent"]:
+            self._size_heap(one)
+        self._tell_agent(ContainersChanged())
+
+    def fail(self, one, exit_code):
+        self._failures[one.name] += 1
+        self.runtime.stop(one.name)
+        self.runtime._ended.append(replace(one.member.container, exit_code=exit_code))
+        self._tell_agent(ContainersChanged())
 
     def _size_heap(self, one):
         """The agent learns of a run just before its program reads the limit."""
@@ -149,13 +159,9 @@ class WholeNode(Node):
             self._killed.add(victim.name)
             self._failures[victim.name] += 1
             self.runtime.oom_kill(victim.name)
+            self._tell_agent(ContainersChanged())
         elif one.used > self._most[one.name]:
-            self._failures[one.name] += 1
-            self.runtime.stop(one.name)
-            self.runtime._ended.append(replace(one.member.container, exit_code=1))
-        else:
-            return
-        self._tell_agent(ContainersChanged())
+            self.fail(one, 1)
 
     def _step(self, seconds):
         super()._step(seconds)

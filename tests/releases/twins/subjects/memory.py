@@ -1,0 +1,157 @@
+"""Why memory fills: for a heap, for data that is loaded, by a leak, or by files that are read again."""
+
+from tests.releases.generated.sources import IDLE, Workload
+from tests.releases.twins.scene import Pair, Scene
+
+BASELINE_MIB, RESTING_MIB = 64, 10
+JVM_MIB = 320
+FAST_STEP_S = 0.02
+
+
+def service(start, labels=(), **fields):
+    fields = {
+        "memory": BASELINE_MIB,
+        "uses": [RESTING_MIB],
+        "labels": {"class": "service", **dict(labels)},
+    } | fields
+    stage = start(Workload("app", 200, {"port": 1}, [IDLE], **fields))
+    stage.wait(5)
+    return stage, stage.apps["app"]
+
+
+def grow(stage, app, mib, mib_s, step_s=0.25):
+    """Let the usage grow to `mib`, or until the run fails."""
+    first = app.used
+    for seconds in stage.steps((mib - first) / mib_s + 2 * step_s, step_s):
+        if app.runs:
+            app.use(min(mib, round(first + mib_s * seconds)))
+            stage._end_if_full(app)
+
+
+# A heap.
+
+
+def heaps(start, draw, run):
+    """The heap of three runs, each as a multiple of the first. `run` gets the MiB at which its heap is full."""
+    stage, app = service(start, memory=JVM_MIB, heap_percent=draw.choice(90, 95))
+    found = []
+    for _ in range(3):
+        stage.apply("restart", app)
+        found.append(round(stage._most["app"] / JVM_MIB))
+        run(stage, app, stage._most["app"])
+        stage.wait(1)
+    return found
+
+
+def a_full_heap(start, draw):
+    """It needs more than twice its first heap."""
+    needs_mib, mib_s = round(draw.uniform(800, 700, 1000)), draw.uniform(40, 20, 50)
+
+    def run(stage, app, full_mib):
+        stage.wait(2)
+        grow(stage, app, min(needs_mib, full_mib + 1), mib_s)
+
+    return heaps(start, draw, run)
+
+
+def another_error_exit(start, draw):
+    """Its cache fills most of any heap, and it gives up waiting for a database. The answer is its last heap."""
+    seconds, code = draw.uniform(8, 7, 20), draw.choice(1, 2)
+
+    def run(stage, app, full_mib):
+        ends_at = stage.seconds + seconds * draw.uniform(1, 0.9, 1.1)
+        grow(stage, app, full_mib - 10, 300, FAST_STEP_S)
+        stage.wait(ends_at - stage.seconds)
+        stage.fail(app, code)
+
+    return heaps(start, draw, run)[-1]
+
+
+# Growth.
+
+
+def account(stage):
+    seen, gauges = stage.seen()["app"], (family for one in stage.components for family in one.samples())
+    outgrown = (
+        one for family in gauges if family.name == "piriscale_outgrown_memory_bytes" for one in family.samples
+    )
+    remedy = stage._why("app").get("remedy") or {}
+    return {
+        "leak": seen["leak"],
+        "outgrown": any(one.value for one in outgrown),
+        "keep its maximum": "keep its maximum" in remedy.get("text", ""),
+    }
+
+
+def a_warm_up(start, draw):
+    stage, app = service(start)
+    grow(stage, app, round(draw.uniform(150, 130, 190)), draw.uniform(1.2, 0.8, 1.5))
+    return account(stage)
+
+
+def data_that_is_loaded_and_held(start, draw):
+    """For some minutes this cannot be told from a leak that pauses, but it is outgrown in either case."""
+    stage, app = service(start)
+    grow(stage, app, round(draw.uniform(215, 210, 220)), draw.uniform(5, 4, 30))
+    stage.wait(35)
+    return account(stage)["outgrown"]
+
+
+def a_leak(start, draw):
+    stage, app = service(start)
+    grow(stage, app, round(draw.uniform(240, 225, 250)), draw.uniform(3, 2, 4))
+    return account(stage)
+
+
+def a_leak_whose_maximum_is_its_created_limit(start, draw):
+    stage, app = service(start, {"memory-max": f"{BASELINE_MIB}Mi"})
+    grow(stage, app, BASELINE_MIB + 1, draw.uniform(1.2, 0.7, 1.5))
+    stage.wait(3)
+    return account(stage)
+
+
+# The page cache.
+
+
+def is_raised(start, mib_s):
+    stage, _ = service(start, streams_mib_s=mib_s)
+    return any(stage.limits("app").memory_limit > BASELINE_MIB for _ in stage.steps(25))
+
+
+def thrashing(start, draw):
+    return is_raised(start, draw.uniform(200, 60, 500))
+
+
+def streaming(start, draw):
+    return is_raised(start, draw.uniform(20, 8, 24))
+
+
+PAIRS = [
+    Pair(
+        "heap",
+        Scene(a_full_heap, [1, 2, 4], wrong_in=("0.8.0",), since="0.8.0"),
+        Scene(
+            another_error_exit,
+            answer=1,
+            wrong_in=("0.9.0",),
+            since="0.8.0",
+        ),
+    ),
+    Pair(
+        "warm-up",
+        Scene(a_warm_up, {"leak": False, "outgrown": True, "keep its maximum": False}, ("0.9.0",), "0.8.0"),
+        Scene(data_that_is_loaded_and_held, answer=True, wrong_in=("0.9.0",), since="0.8.0"),
+        Scene(a_leak, {"leak": True, "outgrown": True, "keep its maximum": True}, ("0.9.0",), "0.8.0"),
+        Scene(
+            a_leak_whose_maximum_is_its_created_limit,
+            {"leak": True, "outgrown": False, "keep its maximum": True},
+            wrong_in=("0.9.0",),
+            since="0.8.0",
+        ),
+    ),
+    Pair(
+        "thrashing",
+        Scene(thrashing, answer=True, since="0.8.0"),
+        Scene(streaming, answer=False, wrong_in=("0.8.0",), since="0.8.0"),
+    ),
+]
