@@ -10,7 +10,7 @@ from schemas.performance import PerfDegraded, PerfEffect, RaiseVerdict
 
 BY_KERNEL = {"labels": {"class": "service"}, "threshold_ms": None}
 BY_METRIC = {"threshold_ms": 100}
-both_signs = pytest.mark.parametrize("how", [BY_KERNEL, BY_METRIC], ids=["by the kernel", "by its metric"])
+BACKGROUND = {"piriscale.class": "background"}
 
 
 def count_threads(vehicle, name, count):
@@ -33,7 +33,6 @@ def serve_nav(vehicle, cpu, how):
     nav = vehicle.serve("nav", cpu, load=1.0, threads=6, cost_s=0.03, **how)
     vehicle.wait(4)
     nav.load = 5.2
-    return nav
 
 
 def cause(vehicle):
@@ -41,31 +40,38 @@ def cause(vehicle):
     return found.bottleneck, found.detail, found.workloads
 
 
-def verdicts_after_peak(vehicle, nav):
-    nav.load = 0.5
+def verdicts_without(vehicle, neighbour):
+    vehicle.runtime.set_usage(neighbour, Amount(memory=10))
     vehicle.until(lambda: not vehicle.plan("nav").diagnoses, 15)
     return {one.verdict for one in vehicle.all(PerfEffect, "nav")}
 
 
-@both_signs
+@pytest.mark.parametrize("how", [BY_KERNEL, BY_METRIC], ids=["by the kernel", "by its metric"])
 def test_a_service_that_waits_beside_a_container_without_limits_keeps_its_limit(queues, how):
     vehicle = queues(8)
     vehicle.runtime.add("hog", Limits(), Amount(cpu=8000, memory=10))
-    nav = serve_nav(vehicle, 3000, how)
+    serve_nav(vehicle, 3000, how)
     limits = [vehicle.cpu("nav") for _ in vehicle.run(35 if how is BY_METRIC else 8)]
     assert limits == sorted(limits) and limits[-1] > 5200, vehicle.history()
     assert cause(vehicle) == (Bottleneck.NEIGHBOURS, Detail.DESPITE_WEIGHT, ("hog",))
-    assert RaiseVerdict.HELPED not in verdicts_after_peak(vehicle, nav)
 
 
-@both_signs
-def test_a_service_that_waits_beside_a_background_job_is_late_because_of_that_job(queues, how):
+@pytest.mark.parametrize(
+    ("how", "limits", "labels", "detail"),
+    [
+        pytest.param(BY_KERNEL, Limits(cpu_limit=500), BACKGROUND, Detail.BORROWING_JOB, id="it borrows"),
+        pytest.param(BY_METRIC, Limits(cpu_limit=500), BACKGROUND, Detail.BORROWING_JOB, id="by its metric"),
+        pytest.param(BY_KERNEL, Limits(), BACKGROUND, Detail.DESPITE_WEIGHT, id="it has no limit"),
+        pytest.param(BY_KERNEL, Limits(), {}, Detail.DESPITE_WEIGHT, id="it has no label either"),
+    ],
+)
+def test_a_service_that_waits_is_late_because_of_a_job_and_no_weight_helps(queues, how, limits, labels, detail):
     vehicle = queues(8, policy_manager={"instant": False})
-    vehicle.add_job(**{"class": "background"})
-    nav = serve_nav(vehicle, 6500, how)
-    vehicle.wait(4)
-    assert cause(vehicle) == (Bottleneck.NEIGHBOURS, Detail.BORROWING_JOB, ("job",))
-    assert verdicts_after_peak(vehicle, nav) == {RaiseVerdict.CANNOT_TELL}
+    vehicle.runtime.add("job", limits, Amount(cpu=8000, memory=10), labels=labels)
+    serve_nav(vehicle, 6500, how)
+    vehicle.wait(2)
+    assert cause(vehicle) == (Bottleneck.NEIGHBOURS, detail, ("job",))
+    assert verdicts_without(vehicle, "job") == {RaiseVerdict.CANNOT_TELL}
 
 
 @pytest.mark.parametrize(("busy", "bottleneck"), [(3, Bottleneck.THREADS), (0, Bottleneck.NONE)])

@@ -324,7 +324,8 @@ def _has_raised_weight(workload: Workload) -> bool:
 
 
 def _may_borrow(workload: Workload) -> bool:
-    return workload.reported is not None and workload.reported.state.cpu_baseline is not None
+    """A background job without a CPU limit has the baseline 0, and no loan that could be taken back."""
+    return bool(workload.reported and workload.reported.state.cpu_baseline)
 
 
 def _unborrowed(workload: Workload, used: int) -> int:
