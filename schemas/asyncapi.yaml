@@ -4062,6 +4062,10 @@ components:
         restarting:
           type: boolean
           description: it is between two runs, and restarts by itself
+        restarts:
+          description: 'absent: it is in no restart loop'
+          allOf:
+          - $ref: '#/components/schemas/Restarts'
         paused:
           type: boolean
           description: its processes are frozen, as by `podman pause`
@@ -6712,6 +6716,26 @@ components:
       type: object
       required:
       - sync_state
+    Restarts:
+      description: 'A container keeps restarting by itself: at least three times in a row, and its present run is young.'
+      properties:
+        number:
+          description: restarts in a row
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        run_ms:
+          description: the time between the last two
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        exit_code:
+          type: integer
+          description: 'how its last run ended; absent: not known'
+      required:
+      - number
+      - run_ms
+      type: object
     Rising:
       description: Memory usage that is still rising steadily. It is too early to tell a leak from a warm-up.
       properties:
@@ -7421,6 +7445,11 @@ components:
           propertyNames:
             maxLength: 384
           type: object
+        restarts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'how often systemd has restarted it by itself; absent: never'
       required:
       - name
       type: object

@@ -131,6 +131,15 @@ class UnitReport(Frozen):
     overrides: dict[Annotated[str, Field(max_length=384)], Name] = Field(
         {}, max_length=8, description="the run-time drop-ins that hide the owner's values, each with its limit"
     )
+    restarts: Count | None = Field(None, description="how often systemd has restarted it by itself; absent: never")
+
+
+class Restarts(Frozen):
+    """A container keeps restarting by itself: at least three times in a row, and its present run is young."""
+
+    number: Count = Field(description="restarts in a row")
+    run_ms: Count = Field(description="the time between the last two")
+    exit_code: int | None = Field(None, description="how its last run ended; absent: not known")
 
 
 class Heap(Frozen):
@@ -169,6 +178,7 @@ class ContainerReport(Frozen):
     started_at: Count = Field(0, description="UTC epoch ms; 0: never started")
     running: bool = True
     restarting: bool | None = Field(None, description="it is between two runs, and restarts by itself")
+    restarts: Restarts | None = Field(None, description="absent: it is in no restart loop")
     paused: bool | None = Field(None, description="its processes are frozen, as by `podman pause`")
     actual: RepeatedLimits | None = None
     instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")

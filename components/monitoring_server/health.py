@@ -234,7 +234,7 @@ def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool]:
 
 def _silent(workload: Workload, now: float) -> tuple[str, ...]:
     """The own metrics that have had no sample for longer than their pace explains."""
-    if now - workload.began_at < FIRST_SAMPLE_S:
+    if workload.may_await_first_sample(now):
         return ()
     late = (one for one in workload.app_windows if not one.arrives(now) and now - one.arrived_at >= FIRST_SAMPLE_S)
     return tuple(dict.fromkeys(window.threshold.metric for window in late))

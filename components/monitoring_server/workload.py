@@ -64,6 +64,8 @@ class Workload:
         """The number of its events that have no outcome yet."""
         self._rate_limited_until = NEVER
         self.rules = rules
+        self._waited_s = 0.0
+        """For how long the earlier runs of a restart loop have awaited a first sample."""
         self.start_new_container(now)
 
     def start_new_container(self, now: float) -> None:
@@ -74,6 +76,7 @@ class Workload:
         self.runs = True
         """Whether the workload's container runs, as far as is known."""
         self.started_at = 0
+        self._last_run_was_silent = False
         self.began_at = now
         """When the workload's run began, or when it was first seen, monotonic seconds."""
         self.awaits_first_good_sample = self.rules.startup
@@ -288,9 +291,13 @@ class Workload:
             self._memory_limit = report.actual.memory_limit
         if report.started_at != self.started_at:
             if self.started_at:
+                self._last_run_was_silent = self._has_no_sample_yet
                 self.began_at, self._growth = now, None
             self.awaits_first_good_sample |= self.rules.startup
             self.started_at = report.started_at
+        loop = report.restarts  # runs that succeed and give samples are a job that is repeated on purpose
+        goes_on = loop is not None and (loop.exit_code or self._last_run_was_silent)
+        self._waited_s = loop.number * loop.run_ms / 1000 if loop and goes_on else 0.0
         if not report.running:
             self.app = {}
 
@@ -317,7 +324,15 @@ class Workload:
         """Whether the container has just started, and its probe or Prometheus source has not got an answer yet."""
         age_s = self.use.age_ms / 1000 if self.use and self.use.age_ms is not None else START_MAX_S
         young = age_s < min(START_MAX_S, now - self.began_at + FIRST_SAMPLE_S)
-        return self.rules.polled and young and all(pace.at < self.began_at for pace in self._paces.values())
+        return self.rules.polled and young and self._has_no_sample_yet
+
+    @property
+    def _has_no_sample_yet(self) -> bool:
+        return all(pace.at < self.began_at for pace in self._paces.values())
+
+    def may_await_first_sample(self, now: float) -> bool:
+        """Whether it is too early to miss a sample. In a restart loop, that time does not begin with each run."""
+        return now - self.began_at + self._waited_s < FIRST_SAMPLE_S
 
     def _lacks_metric(self, now: float) -> bool:
         return self.starting(now) or (
@@ -345,8 +360,7 @@ class Workload:
 
         CPU usage does not count while an application metric arrives or is awaited.
         """
-        awaited = bool(self.app_windows) and now - self.began_at < FIRST_SAMPLE_S
-        awaited = awaited and all(pace.at < self.began_at for pace in self._paces.values())
+        awaited = bool(self.app_windows) and self.may_await_first_sample(now) and self._has_no_sample_yet
         if awaited or any(window.arrives(now) for window in self.app_windows):
             return self._windows_during_start if self._kernel_decides(now) else self._windows_beside_app
         unused = self._held_back.window if self._held_back and not self._kernel_decides(now) else None

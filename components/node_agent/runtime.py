@@ -71,6 +71,8 @@ class Container:
     restarts: bool = False
     """Whether a restart policy may start the container again when this run ends."""
     has_restart_policy: bool = False  # unlike `restarts`, also in the policy's last try
+    restart_count: int | None = None
+    """How often that policy has restarted it since somebody last started it; None: not inspected yet."""
     infra: bool = False
     """Whether the container only holds the namespaces of a pod."""
     pod: str = ""

@@ -16,7 +16,7 @@ from schemas.enums import ActionOutcome, Phase, Reason, SyncState
 from schemas.instant import PermitStatus
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
-from schemas.node import ContainerReport, UnitReport
+from schemas.node import ContainerReport, Restarts, UnitReport
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
 from schemas.performance import PerfState, WorkloadHealth
 from schemas.scaling import ScalingControl
@@ -83,6 +83,7 @@ SCENES = [
     (OF_CAM, "kills", [WorkloadHealth(**CAM, oom_kills=1)]),
     (OF_CAM, "demand", [DEMAND]),
     (OF_CAM, "crash", [container(exit_code=139)]),
+    (OF_CAM, "restarts", [container(restarts=Restarts(number=3, run_ms=5000, exit_code=137))]),
     (OF_CAM, "stopped", [container(exit_code=139, running=False)]),
     (OF_CAM, "stopped", [STOPPED]),
     (OF_CAM, "override", [cam(GOOD, desired=None), container(unit=OVERRIDE)]),

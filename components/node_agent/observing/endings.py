@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from components.node_agent.observing.observe import ContainerSample, Observation
+from components.node_agent.observing.restarts import RestartLoops
 from components.node_agent.runtime import Container
 
 SHOWN_S: Final = 5.0
@@ -21,11 +22,13 @@ class Endings:
     def __init__(self) -> None:
         self._last: dict[str, tuple[Container, float]] = {}
         """With the time at which it became known, by id."""
+        self.loops = RestartLoops()
         self.expires_at = math.inf
-        """When the first of the removed containers is no longer shown, monotonic seconds."""
+        """When the first removed container or restart loop is no longer shown, monotonic seconds."""
 
     def added_to(self, seen: Observation) -> Observation:
         """A snapshot's observation, with the containers that ended by themselves and are gone."""
+        self.loops.learn(seen)
         self._last |= {one.id: (one, seen.at) for one in seen.ended}
         ids, names = {one.id for one in seen.containers}, {one.name for one in seen.containers}
         # While the runtime does not answer, a missing container may be in its next run.
@@ -40,7 +43,7 @@ class Endings:
             if one.id not in ids and one.name not in names and (_failed(one) or one.exit_code == 0)
         }
         since = (self._last[one.container.id][1] for one in removed.values())
-        self.expires_at = min(since, default=math.inf) + SHOWN_S
+        self.expires_at = min(min(since, default=math.inf) + SHOWN_S, self.loops.expires_at)
         return replace(seen, samples=(*seen.samples, *removed.values()))
 
     def explained(self, sample: ContainerSample, at: float) -> ContainerSample:

@@ -134,6 +134,7 @@ class Reporter:
             "carries_over": (container.alive and self.carries_over(container, seen)) or None,
             "policy": seen.member_labels.get(container.id),
             "unit": sample.unit,
+            "restarts": self.endings.loops.of(container, seen.at),
             "heap": seen.heaps.get(container.id),
             **self._in_force(sample, seen.at, epoch_ms),
         }

@@ -20,6 +20,7 @@ from components.tools.episodes.present import Answer, is_seen, notes_on_limits, 
 from components.tools.episodes.remedies import against_leak, remedy_for
 from components.tools.overview.heaps import HeapCrash
 from components.tools.overview.newest import Key
+from components.tools.overview.notes import describe_restarts
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import listed
 from schemas.wording import for_people
@@ -27,6 +28,13 @@ from schemas.wording import for_people
 
 def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     """The answer for a cause. Without `overview`, nothing is known about the present."""
+    found = _of_cause(key, facts, cause, overview, now_ms)
+    if overview and (loop := overview.measures.restarts_of(key)):
+        found.add_line("restarts", describe_restarts(loop))
+    return found
+
+
+def _of_cause(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     rising = demand.rising if overview and (demand := overview.demands.get(key)) else None
     desired = overview.workloads[key].desired if overview and key in overview.workloads else None
     memory_limit = desired.memory_limit if desired else None

@@ -21,7 +21,7 @@ from components.tools.episodes.kernel import (
 )
 from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
 from components.tools.episodes.tracker import Tracker
-from components.tools.overview.conditions import condition_of, describe_silent_sources, remarks_on
+from components.tools.overview.conditions import RESTARTS, condition_of, describe_silent_sources, remarks_on
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
@@ -138,7 +138,7 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     """How a workload is watched now. It is called "in time" only if something measures it."""
     who = f"{key[1]} on {key[0]}"
     watched = overview.health[key].watched if key in overview.health else ()
-    remarks = listed(*(one.text for one in remarks_on(overview, key, now_ms)))
+    remarks = listed(*(one.text for one in remarks_on(overview, key, now_ms) if one.kind != RESTARTS))
     notes = [("note", remarks)] if remarks else []
     if absent := absent_role(overview):
         remedy = Remedy("see what is missing", "piriscale status")

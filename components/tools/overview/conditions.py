@@ -13,7 +13,7 @@ from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottle
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import notes_on
+from components.tools.overview.notes import describe_restarts, notes_on
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
@@ -39,6 +39,7 @@ NODE_LOST: Final = "node lost"
 REMOVED: Final = "removed"
 KILLS: Final = "kills"
 """The kind of the remark on OOM kills. It comes before everything else that is said about a workload."""
+RESTARTS: Final = "restarts"
 ABSENCES: Final[dict[Reason | None, str]] = {Reason.NOT_RUNNING: "stopped", Reason.UNKNOWN_WORKLOAD: "gone"}
 """Words for a container that has no limits in force, by the reason of its state."""
 ASKED_TO_END: Final = (0, 130, 137, 143)
@@ -142,10 +143,7 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
         silence = describe_silent_sources(overview, key, now_ms)
         missed = overview.missed_raises.get(key, "")
         yield from _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken))
-    if _crashed(overview, key) and not overview.measures.absence_of(key):
-        code = overview.measures.exit_code_of(key)
-        text = f"it crashed with exit code {code}, and was started again: see its log"
-        yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
+    yield from _on_restarts(overview, key)
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its limits need attention")
     for source in broken:
@@ -184,6 +182,17 @@ def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_
             f"{silence}: unless it is idle, see `piriscale sources`" if silence else for_people(health.attention)
         )
         yield Remark("samples", text, "a threshold without samples")
+
+
+def _on_restarts(overview: Overview, key: Key) -> Iterator[Remark]:
+    """Runs that succeed may be a job that is repeated on purpose. OOM kills have a remark of their own."""
+    code, loop = overview.measures.exit_code_of(key), overview.measures.restarts_of(key)
+    if _crashed(overview, key) and not overview.measures.absence_of(key):
+        often = f" {loop.number} times in a row" if loop else ""
+        text = f"it crashed with exit code {code}, and was started again{often}: see its log"
+        yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
+    elif loop and loop.exit_code and not overview.has_oom_kills(key):
+        yield Remark(RESTARTS, f"{describe_restarts(loop)}: see its log", "keeps restarting")
 
 
 def _crash_hint(overview: Overview, key: Key, code: int | None) -> str:

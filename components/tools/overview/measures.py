@@ -8,7 +8,7 @@ from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
 from schemas.instant import InstantChange
 from schemas.limits import Limits
 from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
-from schemas.node import STATED_MAX, ContainerReport, Deployment, Heap, NodeSnapshot, UnitReport
+from schemas.node import STATED_MAX, ContainerReport, Deployment, Heap, NodeSnapshot, Restarts, UnitReport
 
 
 @dataclass
@@ -33,6 +33,7 @@ class _Node:
     """The instant changes that Podman has not been told of yet."""
     left_out: int = 0
     ended_with_full_shm: tuple[str, ...] = ()
+    restarts: dict[str, Restarts] = field(default_factory=dict)
 
 
 class Measures:
@@ -130,6 +131,10 @@ class Measures:
         """How a container last ended. One that runs has a code only if it lately crashed."""
         return self._nodes[key[0]].exit_codes.get(key[1]) if key[0] in self._nodes else None
 
+    def restarts_of(self, key: Key) -> Restarts | None:
+        """A container's restart loop; None: it is in none."""
+        return self._nodes[key[0]].restarts.get(key[1]) if key[0] in self._nodes else None
+
     def ended_with_full_shm(self, key: Key) -> bool:
         """Whether the agent saw a workload's last ended run leave its /dev/shm full."""
         return key[0] in self._nodes and key[1] in self._nodes[key[0]].ended_with_full_shm
@@ -183,6 +188,7 @@ def _node_of(snapshot: NodeSnapshot, aliases: Aliases, runs: dict[str, bool] | N
         unrecorded,
         snapshot.left_out or 0,
         snapshot.ended_with_full_shm or (),
+        {one.workload_id: one.restarts for one in snapshot.containers if one.restarts},
     )
 
 

@@ -9,8 +9,10 @@ from components.tools.overview.newest import Key
 from components.tools.overview.other_limits import reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
+from components.tools.overview.words import lasting
 from schemas.labels import OwnPolicy
 from schemas.limits import MEMORY, ROOMS
+from schemas.node import Restarts
 from schemas.wording import for_people
 
 THROTTLED: Final = "throttled and unwatched"
@@ -40,6 +42,8 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
+    if (loop := overview.measures.restarts_of(key)) and not loop.exit_code and overview.is_service(key):
+        yield Note(describe_restarts(loop), "a service keeps ending without an error")
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
     yield from on_memory_usage(overview, key)
@@ -50,6 +54,12 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
             "To have its limits managed, create it with --cpus and --memory"
         )
         yield Note(text, "a service without a limit to raise")
+
+
+def describe_restarts(loop: Restarts) -> str:
+    """Such as "it keeps restarting: 13 times in a row, last after 5 s with exit code 137"."""
+    code = "" if loop.exit_code is None else f" with exit code {loop.exit_code}"
+    return f"it keeps restarting: {loop.number} times in a row, last after {lasting(loop.run_ms)}{code}"
 
 
 def _blocked(overview: Overview, key: Key) -> Iterator[Note]:

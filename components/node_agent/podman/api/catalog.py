@@ -102,6 +102,7 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         pid=int(state.get("Pid") or 0),
         restarts=_restarts(body, failed=True),
         has_restart_policy=_restart_policy(body).get("Name") in ("always", "unless-stopped", "on-failure"),
+        restart_count=max(0, int(body.get("RestartCount") or 0)),
         infra=bool(body.get("IsInfra")),
         pod=str(body.get("Pod") or ""),
         created_with=stored,

@@ -146,6 +146,7 @@ class Overrides:
             uid=unit.uid,
             stated=stated,
             scaled=self._scales_unit(container),
+            restarts=loaded.restarts or None,
             overrides={str(active[name].path): SETTINGS[name].limit for name in sorted(hiding)},
         )
         return _Review(report, loaded.files, None if outdated else fingerprint)

@@ -57,6 +57,7 @@ class Loaded(NamedTuple):
     """Its file and its drop-ins, in the order in which they count."""
     drop_ins: str
     """The folder of its run-time changes."""
+    restarts: int = 0
 
 
 def remedy(unit: Unit) -> str:
@@ -82,8 +83,9 @@ def load(unit: Unit, names: Iterable[str], timeout_s: float) -> Loaded:
             bus.get(found, "Unit", name) for name in ("FragmentPath", "DropInPaths", "Transient")
         )
         properties = {name: _limit(bus, found, name) for name in names}
+        restarts = int(bus.get(found, "Service", "NRestarts"))
     files = (file, *sorted(drop_ins, key=lambda path: Path(path).name))
-    return Loaded(properties, files, f"{file}.d" if transient else unit.drop_ins)
+    return Loaded(properties, files, f"{file}.d" if transient else unit.drop_ins, restarts)
 
 
 def _limit(bus: _Connection, found: Any, name: str) -> int:

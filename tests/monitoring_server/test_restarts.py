@@ -1,0 +1,40 @@
+"""The wait for a first sample goes on through a restart loop, and begins again after any other restart."""
+
+import pytest
+
+from components.common.settings import ThresholdSettings
+from schemas.metrics import AppMetrics
+from schemas.node import ContainerReport, Restarts
+from tests.monitoring_server.driver import MonitorDriver
+
+
+def play(exit_code, *, by_itself=True, has_sample=False, runs=8, run_s=5):
+    """Each run uses its whole limit. Returns whether that caused an event, and whether samples were missed."""
+    monitor, events = MonitorDriver(ThresholdSettings(workload="nav", fps_min=7)), []
+    monitor.use(1000)
+    for run in range(runs):
+        loop = Restarts(number=run, run_ms=1000 * run_s, exit_code=exit_code) if by_itself and run >= 3 else None
+        monitor.report(ContainerReport(workload_id="nav", started_at=1 + run, restarts=loop))
+        for _ in range(run_s):
+            events += monitor.use(1000, after_s=0, cpu_throttled_percent=100) + monitor.wait(1)
+        if has_sample:
+            monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", fps=30))
+    return bool(events), bool(monitor.health.attention)
+
+
+@pytest.mark.parametrize("exit_code", [137, 0])
+def test_a_loop_without_samples_is_judged_by_its_usage(exit_code):
+    assert play(exit_code) == (True, True)
+
+
+@pytest.mark.parametrize(
+    "twin",
+    [
+        {"exit_code": 0, "has_sample": True, "run_s": 25},
+        {"exit_code": 137, "by_itself": False},
+        {"exit_code": 137, "runs": 2, "run_s": 25},
+    ],
+    ids=["a repeated job", "its owner restarts it", "one restart"],
+)
+def test_any_other_run_gets_the_whole_wait(twin):
+    assert play(**twin) == (False, False)

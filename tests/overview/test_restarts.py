@@ -1,0 +1,45 @@
+"""A container that keeps failing and restarting needs attention. A job that is repeated does not."""
+
+import pytest
+
+from components.tools.cli.commands.why import answer
+from components.tools.overview.attention import notes
+from schemas.enums import SyncState
+from schemas.node import ContainerReport, Restarts
+from schemas.performance import PerfState, WatchedBy, WorkloadHealth
+from tests.overview.test_attention import seen
+from tests.overview.test_conditions import CAM, cam, needs, snapshot
+
+OF_CAM = {"node": "hpc-1", "workload_id": "cam"}
+SAID = "it keeps restarting: 13 times in a row, last after 5.2 s with exit code {}"
+
+
+def looping(code, *more, **fields):
+    report = ContainerReport(
+        workload_id="cam", restarts=Restarts(number=13, run_ms=5200, exit_code=code), **fields
+    )
+    return seen(cam(SyncState.SYNCHRONIZED), snapshot(report), *more)
+
+
+@pytest.mark.parametrize("code", [1, 130, 137, 143])
+def test_a_loop_of_failures_needs_attention_whatever_ends_its_runs(code):
+    assert needs(looping(code)) == [f"cam · hpc-1 · {SAID.format(code)}: see its log"]
+
+
+def test_a_crash_or_a_kill_keeps_its_one_line():
+    (crash,) = needs(looping(139, exit_code=139))
+    assert "crashed with exit code 139, and was started again 13 times in a row" in crash
+    (kill,) = needs(looping(137, WorkloadHealth(**OF_CAM, oom_kills=13)))
+    assert "13 OOM kills" in kill
+
+
+def test_runs_that_succeed_need_no_attention_and_only_a_service_gets_a_note():
+    job, service = looping(0), looping(0, WorkloadHealth(**OF_CAM, watched_by=WatchedBy.KERNEL))
+    assert needs(job) == needs(service) == notes(job) == []
+    assert [one.text for one in notes(service)] == [f"cam · hpc-1 · {SAID.format(0)}"]
+
+
+@pytest.mark.parametrize("more", [(), (PerfState(episode_id="e", since=1, **OF_CAM),)], ids=["calm", "degraded"])
+def test_why_names_the_restarts_once(more):
+    lines = answer(CAM, looping(137, *more), None, None).lines
+    assert [line for line in lines if "restart" in line[1]] == [("restarts", SAID.format(137))]

@@ -1,0 +1,51 @@
+"""Whether a container that starts again and again is in trouble."""
+
+from tests.releases.generated.sources import Workload
+from tests.releases.twins.scene import Pair, Scene
+
+LIMIT = 100
+NOTICED, LEFT_ALONE = {"status": 1, "raised": True}, {"status": 0, "raised": False}
+
+
+def _worker(start, run_s, endings, *, gives_frames=False):
+    """Each run computes at its limit. `endings` has each run's exit code, and Podman's count after it."""
+    from tests.releases.twins.restarts_stage import RestartingStage
+
+    stage = start(Workload("app", LIMIT, {"port": 1}, [1000], labels={"fps-min": "7"}), kind=RestartingStage)
+    is_raised = False
+    for ending in endings:
+        stage.wait(run_s)
+        if gives_frames:
+            stage.report("app", fps=25)
+        is_raised |= stage.limits("app").cpu_limit > LIMIT
+        stage.restart("app", *ending)
+    stage.wait(run_s)
+    return {"status": stage.seen()["app"]["status"], "raised": is_raised}
+
+
+def a_watchdog_ends_each_run(start, draw):
+    code = draw.choice(137, 143, 0)
+    return _worker(start, draw.choice(5, 6, 8), [(code, count) for count in range(1, 10)])
+
+
+def a_job_is_repeated_on_purpose(start, draw):
+    return _worker(start, draw.choice(10, 8, 15), [(0, count) for count in range(1, 6)], gives_frames=True)
+
+
+def one_restart(start, draw):
+    return _worker(start, draw.choice(20, 25), [(draw.choice(137, 143, 0), 1)])
+
+
+def its_owner_restarts_it(start, draw):
+    return _worker(start, draw.choice(8, 12), [(draw.choice(143, 137), 0)] * 5)
+
+
+PAIRS = [
+    Pair(
+        "restarts",
+        Scene(a_watchdog_ends_each_run, NOTICED, wrong_in=("0.7.0", "0.8.0", "0.9.0")),
+        Scene(a_job_is_repeated_on_purpose, LEFT_ALONE),
+        Scene(one_restart, LEFT_ALONE),
+        Scene(its_owner_restarts_it, LEFT_ALONE),
+    ),
+]
