@@ -62,6 +62,37 @@ for second in range(1, 10**9):
     rates = [*rates[1:], frames]
     publish(sum(rates) / 60)
 """
+HANG = """
+time.sleep(7)
+began = time.monotonic()
+for second in range(1, 10**9):
+    while time.monotonic() < began + second:
+        pass
+    publish(min(5000, 1000 * (time.monotonic() - began)))
+"""
+HANG_THAT_GETS_WORSE = """
+while True:
+    due = time.monotonic() + 1
+    while time.monotonic() < due:
+        pass
+    publish(500 if os.path.exists("/tmp/worse") else 400)
+"""
+OUTLIERS = """
+time.sleep(3)
+began = time.monotonic()
+for second in range(1, 10**9):
+    time.sleep(max(0, began + second - 0.5 - time.monotonic()))
+    work(0.07)
+    time.sleep(max(0, began + second - time.monotonic()))
+    publish(20 if second % 7 else 400)
+"""
+POLLER = """
+began = time.monotonic()
+for second in range(1, 10**9):
+    while time.monotonic() < began + second:
+        pass
+    publish(900 if second == 10 else 20 + second % 3)
+"""
 
 
 @pytest.fixture
@@ -114,3 +145,32 @@ def test_a_raise_that_changes_the_course_of_a_metric_stays(start, name, metric, 
     assert effect["verdict"] == "HELPED", effect
     time.sleep(3)
     assert box.quota_and_period[0] >= 70_000
+
+
+def cpu_limit(box):
+    return box.quota_and_period[0] // 100
+
+
+@pytest.mark.extended
+def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_regain_it_by_getting_worse(start):
+    hang, client = start("hang", "latency_ms", HANG, {"latency-ms": 3000, "cpu-max": 0.3})
+    worse, _ = start("worse", "latency_ms", HANG_THAT_GETS_WORSE, {"latency-ms": 300, "cpu-max": 0.3})
+    assert [first(client, "perf/effect", name)["verdict"] for name in ("worse", "hang")] == ["DID_NOT_HELP"] * 2
+    time.sleep(5)
+    Path(f"/proc/{worse.pid}/root/tmp/worse").touch()
+    client.await_message(
+        "perf/outcome",
+        lambda body: body["workload_id"] == "worse" and body.get("reason") == "NO_EFFECT",
+        since=client.mark(),
+        timeout_s=WITHIN_S,
+    )
+    assert (cpu_limit(hang), cpu_limit(worse)) == (200, 200)
+
+
+@pytest.mark.extended
+def test_throttling_that_does_no_harm_gets_at_most_one_step(start):
+    outliers, client = start("outliers", "latency_ms", OUTLIERS, {"latency-ms": 300})
+    poller, _ = start("poller", "latency_ms", POLLER, {"latency-ms": 300, "cpu-max": 0.8})
+    first(client, "perf/recovered", "poller")
+    time.sleep(15)
+    assert (cpu_limit(outliers), cpu_limit(poller)) == (200, 400), client.story(0)

@@ -156,8 +156,8 @@ class Episode:
     given_up: frozenset[str] = frozenset()
     """The names of the limits that are no longer raised, because raising them did not help."""
     gave_up: GaveUp = GaveUp()
-    needs_raises: bool = False
-    """Whether the metric got worse when the raises were taken back. They then stay until the episode ends."""
+    second_trial: Annotated[bool, Field(alias="needs_raises")] = False
+    """Whether the raises came back because the metric got worse without them. That happens once in an episode."""
 
 
 @dataclass(frozen=True, kw_only=True)

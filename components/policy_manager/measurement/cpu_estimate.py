@@ -81,6 +81,8 @@ class CpuEstimator:
         """The time of the newest sample, and the time of the newest sample that showed a saturation."""
         self.saturated_since = math.inf
         """When the present saturation began, or infinity. A change of the limit does not end a saturation."""
+        self.relieved_at = -math.inf
+        """The time of the newest sample outside a saturation."""
         self.threads: int | None = None
         """How many threads wanted to run at once when the container was last throttled; None: not known."""
         self.busy_threads: int | None = None
@@ -195,7 +197,7 @@ class CpuEstimator:
                 self._backlog = Backlog()
                 self._backlog.add(min(last.used, limit), last.seconds)
         elif self.sampled_at - self.saturated_at >= tuning.RELIEVED_S and self.last(tuning.RELIEVED_S):
-            self.saturated_since = math.inf
+            self.saturated_since, self.relieved_at = math.inf, self.sampled_at
 
     def _count_threads(self, last: Interval, limit: int, signs: Signs) -> None:
         """Estimate the number of busy threads from the time for which the container was throttled.

@@ -28,7 +28,7 @@ class Phase(StrEnum):
     READY = "READY"
     """A search has ended. A service asks for its peak need, and a job for its present need."""
     GAVE_UP = "GAVE_UP"
-    """More CPU did not help. `verdict.py` has taken the raises back, and decides when to try again."""
+    """More CPU did not help. `giving_up.py` has taken the raises back, and decides when to try again."""
 
 
 def phase_of(facts: Facts) -> Phase:

@@ -1,9 +1,7 @@
-"""Judges whether the raises of an episode helped, and gives up on those that did not. Pure.
+"""Judges whether the raises of an episode helped, and hands those that did not to `giving_up.py`. Pure.
 
 While a queue grows, the metric gets worse after each single raise, even if the raises will help in the end. So all
-raises of an episode get one verdict together. They have helped if they changed the metric's level or its course: a
-queue that grew and now shrinks was helped, and so was a mean that fell and has stopped falling. If the course gets
-worse when they are taken back, they return and stay.
+raises of an episode get one verdict together. They have helped if they changed the metric's level or its course.
 
 An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
 raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
@@ -14,29 +12,27 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.measurement._threads import all_threads_run
-from components.policy_manager.inputs.effect import Reading, Result, Step, rounded, trend_of, used_by, worst_before
-from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import (
-    CPU_LIMIT,
-    MEMORY_LIMIT,
-    UNTIL_NEXT_RAISE,
-    WEIGHT,
-    GaveUp,
-    Record,
+from components.policy_manager.inputs.effect import (
+    LEAST_CHANGE,
+    TURNS_WITHIN_S,
+    Reading,
+    Result,
+    Step,
+    rounded,
+    trend_of,
+    used_by,
+    worst_before,
 )
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
 from components.policy_manager.measurement import tuning
+from components.policy_manager.rules import giving_up
 from components.policy_manager.rules.demand import ceiling
+from components.policy_manager.rules.giving_up import reconsider as reconsider  # noqa: PLC0414
 from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
 
-CLEAR_DROP: Final = 0.3
-"""CPU usage has clearly dropped when it is lower by this share."""
-TURNS_WITHIN_S: Final = 3.0
-"""With enough CPU, a queue begins to shrink within this time.
-
-A metric that improves only later may have done so for another reason.
-"""
 SMALL_BURST_PERIODS: Final = 3
 """A burst that fits into the quota of this many CFS periods is delayed by at most that many periods."""
 RELAPSE_S: Final = 60.0
@@ -75,7 +71,7 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
     if (reading := episode.reading) is None or not steps:
-        return _after_giving_up(facts, reading) if reading else record
+        return giving_up.after_event(facts, reading, previous) if reading else record
     if reading.in_time or (
         not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous)
     ):
@@ -97,29 +93,47 @@ def _are_in_force(facts: Facts, steps: Sequence[Step]) -> bool:
 
 def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Reading) -> Record:
     """The record with the result of raises after which the workload is still late. It may give up on them."""
-    better = not reading.is_app_metric or reading.better_than(before) or _changed_course(steps, reading)
+    better = not reading.is_app_metric or reading.better_than(before) or _changed_course(facts, steps, reading)
     if _files_never_fit(facts, steps):  # more page cache always helps a little, so require a factor of two
-        better = _half_as_good(before, reading)
-    better |= facts.episode.needs_raises
-    if better and not facts.episode.steps:  # there is no new raise whose result could be reported
+        better = before.half_as_good_as(reading)
+    # Without a new raise there is no result to report. Raises that have passed a second trial are not doubted.
+    if not facts.episode.steps and (better or (facts.episode.judged and facts.episode.second_trial)):
         return facts.record
     record = _with_result(facts, result := _result(facts, steps, reading, better=better))
     if better and not _out_of_patience(facts, reading):
         return record.with_episode(judged=result if reading.is_app_metric else None)
-    return _give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
+    return giving_up.give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
 
 
-def _changed_course(steps: Sequence[Step], after: Reading) -> bool:
-    """Whether the metric has begun to improve since the raises, or has got worse much more slowly since they came.
+def _changed_course(facts: Facts, steps: Sequence[Step], after: Reading) -> bool:
+    """Whether the metric has begun to improve since the raises, or has got worse more slowly since they came.
 
-    The latency of a hung service also stops rising, but only at its time-out, long after the raises.
+    A long mean stops getting worse once its service has enough. So does the latency of a hang, at its time-out.
+    A stop therefore counts only if the service uses the raises without using them up, or in their second trial.
     """
-    first, now = steps[0].before, after.course
-    if now is None or first.course is None:
-        return now is not None and now > 0
-    lost = -after.gain(first) * abs(first.value)
-    explained = -first.course * (steps[0].at - first.at + TURNS_WITHIN_S) - now * (after.at - steps[0].at)
-    return after.has_better_course(first) and (now > 0 or after.same(first) or lost <= explained)
+    first, course = steps[0].before, after.course
+    if course is None or first.course is None:
+        return course is not None and course > 0
+    if not after.has_better_course(first):
+        return False
+    came_with_raises = after.same(first) or after.turned_soon_after(steps[0].at, first)
+    has_stopped = course >= LEAST_CHANGE * first.course
+    may_be_time_out = has_stopped and not (facts.episode.second_trial or _has_enough(facts, steps[0], after))
+    return course > 0 or (came_with_raises and not may_be_time_out)
+
+
+def _has_enough(facts: Facts, first: Step, after: Reading) -> bool:
+    """Whether the service has used more than its earlier CPU limit, and does not take all that it gets."""
+    is_held_back = after.throttled and facts.signs.near_limit(after.used.cpu, facts.limits.get(CPU_LIMIT))
+    # A thread that never sleeps either runs or waits for a processor.
+    wanted = after.used.cpu + (10 * last.pressure_percent if (last := facts.cpu_use(tuning.MEAN_S)) else 0)
+    spins = is_held_back or all_threads_run(wanted, facts.usage.cpu.busy_threads)
+    return not spins and _peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, 0)
+
+
+def _peak_cpu(facts: Facts, first: Step, after: Reading) -> int:
+    """The highest CPU usage since the first raise."""
+    return max(after.used.cpu, facts.usage.cpu.peak_uses.since(first.at) or 0)
 
 
 def _with_preallocation_on_trial(facts: Facts) -> Record:
@@ -197,8 +211,8 @@ def _as_good_before(after: Reading, trend: Trend | None) -> str:
 
 
 def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
-    episode, doubt = facts.episode, (_doubt(steps, after) or _barely_used(facts, steps, after)) if better else ""
-    doubt = doubt or (_still_waited(facts, steps, after) if better else "")
+    doubts = (find(facts, steps, after) for find in (_doubt, _barely_used, _still_waited) if better)
+    episode, doubt = facts.episode, next(filter(None, doubts), "")
     judged, steps = episode.judged, _with_instant_raises(facts, steps)
     # No event reports a kill that came between the request for a raise and its arrival, but a sample does.
     sampled_kill_mib = facts.usage.killed_at_mib if facts.usage.killed_at >= steps[0].before.at else 0
@@ -227,13 +241,13 @@ def _with_instant_raises(facts: Facts, steps: tuple[Step, ...]) -> tuple[Step, .
     )
 
 
-def _doubt(steps: Sequence[Step], after: Reading) -> str:
+def _doubt(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
     """Why the last reading does not prove that the raises helped; empty: there is no such doubt."""
     if after.from_kernel and not after.better_than(worst_before(steps)):
         return "it is held back no less than before"  # its load may have grown, so the raises stay
     if (trend := after.trend) is None:
         return ""
-    if not after.in_time and _changed_course(steps, after):
+    if not after.in_time and _changed_course(facts, steps, after):
         # The first samples of a noisy level can look like a slope, which then seems to have ended.
         return _within_noise(steps, after) if trend.noise and not after.course else ""
     if doubt := _within_noise(steps, after):
@@ -371,10 +385,9 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
     A metric can recover by itself, for example when old samples leave its window. The raise was needless then.
     """
     first, names = result.steps[0], result.came_from.keys()
-    if CPU_LIMIT in names:
-        used = max(result.after.used.cpu, facts.usage.cpu.peak_uses.since(first.at) or 0)
-        if first.before.throttled or used > result.came_from[CPU_LIMIT]:
-            return True
+    used = _peak_cpu(facts, first, result.after)
+    if CPU_LIMIT in names and (first.before.throttled or used > result.came_from[CPU_LIMIT]):
+        return True
     memory = facts.record.accounts.get(MEMORY_LIMIT)
     if MEMORY_LIMIT not in names or memory is None:
         return names != {CPU_LIMIT}
@@ -384,73 +397,3 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
         return False
     exceeds_earlier_limit = (facts.memory_for_peak(memory.baseline) or 0) > result.came_from[MEMORY_LIMIT]
     return True if memory.on_trial_from is None or exceeds_earlier_limit else None
-
-
-def _give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
-    """The record in which the result's limits are no longer raised.
-
-    With `undo`, they return to their old values. An OOM kill has proved that the memory is needed, so that stays.
-    """
-    record, count = facts.record, sum(bool(step.action_id) for step in result.steps)
-    why = {0: "preallocated CPU" if facts.is_preallocated(CPU_LIMIT) else "more CPU", 1: "one scaling"}.get(
-        count, f"{count} scalings"
-    ) + " did not help"
-    why += f"{' enough' if result.better else ''}: {result}"
-    on_trial = facts.episode.preallocation
-    came_from = {**result.came_from, **(on_trial.came_from if on_trial else {})}
-    names = came_from.keys() & facts.limits.keys()
-    if result.killed_at_mib and not (names := names - {MEMORY_LIMIT}):
-        return record
-    for name in names:
-        need = facts.limits[name]
-        if undo:
-            need = min(need, max(came_from[name], facts.policy.min.number(name) or 0))
-        if undo and name == CPU_LIMIT:
-            record = record.without_peaks_above(facts.episode.peak_need, facts.now)
-        account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
-        record = record.with_accounts(**{name: account})
-    used = result.after.used.cpu
-    spins = CPU_LIMIT in facts.episode.short or on_trial is not None
-    gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=spins)
-    return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
-
-
-def _after_giving_up(facts: Facts, reading: Reading) -> Record:
-    """The record in which raises are allowed again, if the metric has become worse without them.
-
-    A worse course proves that they had helped. A metric that is only twice as bad may have been on its way there.
-    """
-    record, then = facts.record, facts.episode.gave_up.reading
-    if then is None or then.metric != reading.metric:
-        return record
-    got_worse = then.has_better_course(reading) or (then.course == 0 and then.better_than(reading))
-    if got_worse and facts.episode.given_up != {MEMORY_LIMIT}:  # more page cache always helps a little
-        return _resumed(record).with_episode(needs_raises=True)
-    return _resumed(record) if _half_as_good(reading, then) else record
-
-
-def _half_as_good(reading: Reading, other: Reading) -> bool:
-    """Whether `reading` is at most half as good as `other`, such as twice the latency or half the throughput."""
-    return reading.gain(other) <= (-0.5 if reading.lower_is_worse else -1)
-
-
-def reconsider(facts: Facts) -> Record:
-    """The record in which raises are allowed again, if the evidence has changed since giving up.
-
-    That is so if the workload is saturated now although it was seen to use clearly less, because its usage then
-    follows a load. A workload that seemed hung is also tried again after `RETRY_S`.
-    """
-    record, last = facts.record, facts.cpu_use(tuning.MEAN_S)
-    if record.episode is None or not record.episode.given_up:
-        return record
-    gave_up = record.episode.gave_up
-    needs_more = facts.usage.cpu.saturated and not facts.signs.near_limit(gave_up.cpu, facts.usage.cpu.limit)
-    if needs_more or (gave_up.spins and facts.now - gave_up.at >= tuning.RETRY_S):
-        return _resumed(record)
-    if last and not facts.cpu_short and last.used < gave_up.cpu * (1 - CLEAR_DROP):
-        return record.with_episode(gave_up=replace(gave_up, cpu=int(last.used), spins=False))
-    return record
-
-
-def _resumed(record: Record) -> Record:
-    return record.with_episode(given_up=frozenset(), gave_up=GaveUp())

@@ -82,11 +82,73 @@ def outliers_far_longer_than_their_throttling(start, draw):
     return service.outcome()
 
 
+SMALL, LARGEST = 30, 300
+
+
+def _small_service(start, need, **more):
+    labels = {"latency-ms": "300", "cpu-max": f"{LARGEST}m", **more}
+    return start(Workload("app", SMALL, {"port": 1}, [need], labels=labels))
+
+
+def _report(stage, seconds, latency_ms, steps_a_sample):
+    for step, _ in enumerate(stage.steps(seconds, PERIOD_S)):
+        if step % steps_a_sample == 0:
+            stage.report("app", latency_ms=latency_ms())
+
+
+def _share(stage):
+    limit = stage.limits("app").cpu_limit
+    return "its maximum" if limit == LARGEST else "at most one step" if limit <= 2 * SMALL else "several steps"
+
+
+def a_service_that_is_short_of_cpu(start, draw):
+    """Its second peak is larger than its first, and does not make it late again."""
+    stage, app = _small_service(start, SMALL // 2), "app"
+    first, second = round(draw.uniform(50, 40, 90)), round(draw.uniform(260, 250, 280))
+    for need, seconds in ((SMALL // 2, 5), (first, 10), (SMALL // 2, 5), (second, 5)):
+        stage.apps[app].need(need)
+        _report(stage, seconds, lambda need=need: 900 if stage.limits(app).cpu_limit < need else FAST_MS, 10)
+    episodes = {one.episode_id for one in stage.heard("PerfDegraded", app)}
+    return {"episodes": len(episodes), "enough": stage.limits(app).cpu_limit >= second}
+
+
+def a_poller_that_is_late_once(start, draw):
+    """Its latency happens to drift upwards, far below the threshold."""
+    stage, steps = _small_service(start, ONE_THREAD), draw.choice(10, 5, 2)
+    noise_ms, slow_ms = draw.uniform(0, 0, 4), draw.uniform(900, 350, 2000)
+
+    def fast():
+        return abs(draw.rng.gauss(FAST_MS + stage.seconds / 10, noise_ms))
+
+    _report(stage, draw.uniform(10, 6, 15), fast, steps)
+    _report(stage, draw.choice(1, 2) * steps * PERIOD_S, lambda: slow_ms, steps)
+    _report(stage, 20, fast, steps)
+    return _share(stage)
+
+
+def a_poller_whose_probe_answers_after_its_start(start, draw):
+    stage = _small_service(start, ONE_THREAD, probe=":1/health")
+    server = stage.apps["app"].server
+    server.pages["/health"] = {"status": 503}
+    for _ in stage.steps(5, PERIOD_S):
+        if stage.limits("app").cpu_limit > SMALL:
+            break
+    server.pages["/health"] = {}
+    stage.wait(draw.uniform(25, 20, 40), PERIOD_S)
+    return _share(stage)
+
+
 PAIRS = [
     Pair(
         "bursts",
         Scene(bursts_that_throttling_delays, RAISED, wrong_in=("0.7.0", "0.8.0")),
         Scene(outliers_among_bursts, LEFT_ALONE, wrong_in=("0.9.0",)),
         Scene(outliers_far_longer_than_their_throttling, LEFT_ALONE, wrong_in=("0.9.0",)),
+    ),
+    Pair(
+        "polling",
+        Scene(a_service_that_is_short_of_cpu, {"episodes": 1, "enough": True}),
+        Scene(a_poller_that_is_late_once, "at most one step", wrong_in=("0.9.0",)),
+        Scene(a_poller_whose_probe_answers_after_its_start, "at most one step", wrong_in=("0.9.0",)),
     ),
 ]

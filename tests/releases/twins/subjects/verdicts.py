@@ -1,82 +1,188 @@
 """Whether a raise has helped a service that is still late."""
 
+import math
+from collections import deque
+
 from tests.releases.generated.sources import IDLE, Workload
 from tests.releases.twins.scene import Pair, Scene
 
 BASELINE, MAXIMUM = 200, 600
 ONE_THREAD = 1000
 STEP_S = 0.25
+VERDICT_S = 45
+"""A verdict is due this long after a raise. If the metric still moved then, it comes 30 s later."""
 
 
 class Service:
-    """A service with one threshold, which reports its metric at a fixed interval."""
+    """A service with one threshold. Its metric is a function of the seconds since `run` was called."""
 
-    def __init__(self, start, draw, metric, threshold):
-        labels = {"cpu-max": f"{MAXIMUM}m"}
-        drawn = Workload("app", BASELINE, {"port": 1}, [IDLE], labels=labels)
-        drawn.thresholds.append({"above": {metric: threshold}} if metric == "queue" else {metric: threshold})
+    def __init__(self, start, draw, metric, threshold, *, maximum=MAXIMUM):
+        drawn = Workload("app", BASELINE, {"port": 1}, [IDLE], labels={"cpu-max": f"{maximum}m"})
+        kind = "below" if metric == "frames" else "above"
+        drawn.thresholds.append({metric: threshold} if metric == "latency_ms" else {kind: {metric: threshold}})
         self.stage, self._metric = start(drawn), metric
         self._steps, self._steps_a_sample = 0, draw.choice(4, 2, 1)
-        self.run(8, IDLE, lambda _: threshold / 10)
+        self.limits = []
+        """Its CPU limit in each step of the last run."""
+        self.run(8, IDLE, lambda _: threshold * (1.2 if kind == "below" else 0.1))
 
     @property
     def limit(self):
         return self.stage.limits("app").cpu_limit
 
-    def run(self, seconds, need, value, until=lambda: False):
-        """`value` is called for each step, with the seconds since the first."""
+    def run(self, seconds, need, metric, until=lambda: False):
+        self.limits = []
+        self.stage.apps["app"].need(need)
         for passed_s in self.stage.steps(seconds, STEP_S):
             if until():
                 return
-            self.stage.apps["app"].need(need)
-            measured, self._steps = value(passed_s), self._steps + 1
+            sample, self._steps = {self._metric: metric(passed_s)}, self._steps + 1
+            self.limits.append(self.limit)
             if self._steps % self._steps_a_sample == 0:
-                sample = {self._metric: measured}
-                self.stage.report("app", **{"values": sample} if self._metric == "queue" else sample)
+                self.stage.report("app", **sample if self._metric == "latency_ms" else {"values": sample})
 
-    def lose_the_raise(self, value):
+    def lose_the_raise(self, metric):
         """Spin until a raise has come and gone."""
-        self.run(20, ONE_THREAD, value, until=lambda: self.limit > BASELINE)
+        self.run(20, ONE_THREAD, metric, until=lambda: self.limit > BASELINE)
         assert self.limit > BASELINE
-        self.run(60, ONE_THREAD, value, until=lambda: self.limit == BASELINE)
+        self.run(VERDICT_S, ONE_THREAD, metric, until=lambda: self.limit == BASELINE)
 
     def outcome(self):
-        effects = self.stage.heard("PerfEffect", "app")
-        return {"keeps a raise": self.limit > BASELINE, "helped": bool(effects and effects[-1].helped)}
+        """What has become of the raise, if there was one in the last run, and whether any verdict was "helped"."""
+        raised = [limit > BASELINE for limit in self.limits]
+        since = raised[raised.index(True) :] if any(raised) else None
+        fate = "none" if since is None else "stays" if all(since) else "returns" if since[-1] else "is taken back"
+        return {"raise": fate, "helped": any(one.helped for one in self.stage.heard("PerfEffect", "app"))}
 
 
 class Queue:
-    """A backlog of `length` items, whose inflow needs so many millicores. One CPU does 100 items a second."""
+    """The length of a deep backlog whose inflow needs so many millicores. One CPU does 100 items a second."""
 
-    def __init__(self, service, inflow, length=0.0, *, hung=False):
-        self._service, self.inflow, self.length, self._hung = service, inflow, length, hung
+    def __init__(self, service, draw, inflow, *, hung=False):
+        self._service, self._rng, self.inflow, self._hung = service, draw.rng, inflow, hung
+        self._length, self._noise = draw.uniform(20_000, 15_000, 90_000), draw.uniform(0, 0, 3)
 
     def __call__(self, _seconds):
-        self.length += (self.inflow - (0 if self._hung else self._service.limit)) * STEP_S / 10
-        return max(0.0, self.length)
+        self._length += (self.inflow - (0 if self._hung else self._service.limit)) * STEP_S / 10
+        return self._length + self._rng.gauss(0, self._noise)
 
 
-HELPED = {"keeps a raise": True, "helped": True}
-IN_VAIN = {"keeps a raise": False, "helped": False}
+class MeanFrameRate:
+    """The mean of the last minute. The service makes 30 frames a second with `need` millicores."""
+
+    def __init__(self, service, need):
+        self._service, self._need = service, need
+        self._rates = deque([30.0] * round(60 / STEP_S), maxlen=round(60 / STEP_S))
+
+    def __call__(self, _seconds):
+        self._rates.append(30 * min(1, self._service.limit / self._need))
+        return sum(self._rates) / len(self._rates)
+
+
+HELPED = {"raise": "stays", "helped": True}
+IN_VAIN = {"raise": "is taken back", "helped": False}
+LEFT_ALONE = {"raise": "none", "helped": False}
+BEFORE_0_9_0 = ("0.7.0", "0.8.0")
 
 
 def a_queue_that_drains(start, draw):
     service = Service(start, draw, "queue", 500)
-    queue = Queue(service, draw.uniform(0.8, 0.5, 0.9) * MAXIMUM, draw.uniform(20_000, 15_000, 90_000))
-    service.run(45, ONE_THREAD, queue)
+    service.run(VERDICT_S, ONE_THREAD, Queue(service, draw, draw.uniform(0.8, 0.5, 0.9) * MAXIMUM))
     return service.outcome()
 
 
-def a_hang_whose_queue_grows(start, draw):
+def a_long_mean_that_stops_falling(start, draw):
+    service, need = Service(start, draw, "frames", 25), round(draw.uniform(0.9, 0.8, 0.98) * MAXIMUM)
+    service.run(20 + VERDICT_S, need, MeanFrameRate(service, need))
+    return service.outcome()
+
+
+def a_hang_that_reaches_its_time_out(start, draw):
+    """Its latency is the age of its oldest request. It may have a whole processor, or be throttled to the end."""
+    timeout_ms = draw.choice(5000, 4000, 10_000)
+    threshold_ms = timeout_ms - draw.uniform(2000, 1100, 3500)
+    service = Service(start, draw, "latency_ms", threshold_ms, maximum=draw.choice(MAXIMUM, 2 * ONE_THREAD))
+    service.run(30 + VERDICT_S, ONE_THREAD, lambda seconds: min(timeout_ms, 1000 * seconds))
+    return service.outcome()
+
+
+def a_hang_whose_mean_approaches_its_time_out(start, draw):
+    service, lag_s = Service(start, draw, "latency_ms", draw.uniform(4000, 3000, 4500)), draw.uniform(3, 1, 5)
+    service.run(10 + VERDICT_S, ONE_THREAD, lambda seconds: 5000 * (1 - math.exp(-seconds / lag_s)))
+    return service.outcome()
+
+
+def a_busy_service_whose_peer_hangs(start, draw):
+    """It is near its limit, so it gets a raise, but it never uses it."""
+    service = Service(start, draw, "latency_ms", draw.uniform(3000, 2000, 3900))
+    service.run(VERDICT_S, round(0.9 * BASELINE), lambda seconds: min(5000, 1000 * seconds))
+    return service.outcome()
+
+
+def a_queue_that_grows_faster_without_the_raise(start, draw):
     service = Service(start, draw, "queue", 500)
-    service.run(45, ONE_THREAD, Queue(service, draw.uniform(300, 100, 900), 20_000, hung=True))
+    queue = Queue(service, draw, draw.uniform(1.2, 1.0, 1.6) * MAXIMUM)
+    service.run(3 * VERDICT_S, ONE_THREAD, queue)
+    return {"stays in the end": min(service.limits[-round(VERDICT_S / STEP_S) :]) > BASELINE}
+
+
+def a_latency_that_is_higher_without_the_raise(start, draw):
+    """The first late samples were on their way up, so the raise seems to be useless at first."""
+    service, factor = Service(start, draw, "latency_ms", 300), draw.uniform(1.5, 1.2, 1.9)
+    service.lose_the_raise(lambda _: 400)
+    service.run(2 * VERDICT_S, ONE_THREAD, lambda _: 400 * (1 if service.limit > BASELINE else factor))
+    return service.outcome()
+
+
+def a_hang_whose_latency_rises_later(start, draw):
+    service, later_s = Service(start, draw, "latency_ms", 300), draw.uniform(10, 7, 40)
+    worse_ms = draw.uniform(500, 450, 750)
+    service.lose_the_raise(lambda _: 400)
+    service.run(later_s + VERDICT_S, ONE_THREAD, lambda seconds: 400 if seconds < later_s else worse_ms)
+    return service.outcome()
+
+
+def a_hang_whose_inflow_rises_later(start, draw):
+    service = Service(start, draw, "queue", 500)
+    queue = Queue(service, draw, draw.uniform(300, 200, 600), hung=True)
+    service.lose_the_raise(queue)
+    service.run(draw.uniform(10, 8, 40), ONE_THREAD, queue)
+    queue.inflow *= draw.uniform(2, 1.6, 3)
+    service.run(VERDICT_S + 20, ONE_THREAD, queue)
+    return service.outcome()
+
+
+def a_hang_that_gets_worse_whenever_it_loses_its_raise(start, draw):
+    """The first time, nothing tells that from a service that needs the raise."""
+    service, factor = Service(start, draw, "latency_ms", 300), draw.uniform(1.25, 1.15, 1.3)
+    service.lose_the_raise(lambda _: 400)
+    service.run(10, ONE_THREAD, lambda _: 400 * factor)
+    service.run(VERDICT_S, ONE_THREAD, lambda _: 400 * factor, until=lambda: service.limit == BASELINE)
+    service.run(VERDICT_S, ONE_THREAD, lambda _: 400 * factor**2)
     return service.outcome()
 
 
 PAIRS = [
     Pair(
         "draining",
-        Scene(a_queue_that_drains, HELPED, wrong_in=("0.7.0", "0.8.0")),
-        Scene(a_hang_whose_queue_grows, IN_VAIN),
+        Scene(a_queue_that_drains, HELPED, wrong_in=BEFORE_0_9_0),
+        Scene(a_hang_that_reaches_its_time_out, IN_VAIN, wrong_in=("0.9.0",)),
+    ),
+    Pair(
+        "levelling",
+        Scene(a_long_mean_that_stops_falling, HELPED, wrong_in=BEFORE_0_9_0),
+        Scene(a_hang_whose_mean_approaches_its_time_out, IN_VAIN, wrong_in=("0.9.0",)),
+        Scene(a_busy_service_whose_peer_hangs, IN_VAIN, wrong_in=("0.9.0",)),
+    ),
+    Pair(
+        "worse-level",
+        Scene(a_latency_that_is_higher_without_the_raise, HELPED, wrong_in=BEFORE_0_9_0),
+        Scene(a_hang_whose_latency_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(a_hang_that_gets_worse_whenever_it_loses_its_raise, LEFT_ALONE, wrong_in=("0.9.0",)),
+    ),
+    Pair(
+        "worse-course",
+        Scene(a_queue_that_grows_faster_without_the_raise, {"stays in the end": True}, wrong_in=BEFORE_0_9_0),
+        Scene(a_hang_whose_inflow_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
     ),
 ]
