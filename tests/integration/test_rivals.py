@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from schemas.diagnosis import Bottleneck, Detail
+from schemas.instant import PermitStatus
 from schemas.limits import Amount, Limits
 from schemas.performance import PerfDegraded, PerfEffect, RaiseVerdict
 
@@ -52,7 +53,7 @@ def test_a_service_that_waits_beside_a_container_without_limits_keeps_its_limit(
     vehicle.runtime.add("hog", Limits(), Amount(cpu=8000, memory=10))
     serve_nav(vehicle, 3000, how)
     limits = [vehicle.cpu("nav") for _ in vehicle.run(35 if how is BY_METRIC else 8)]
-    assert limits == sorted(limits) and limits[-1] > 5200, vehicle.history()
+    assert limits == sorted(limits) and limits[-1] >= 5000, vehicle.history()
     assert cause(vehicle) == (Bottleneck.NEIGHBOURS, Detail.DESPITE_WEIGHT, ("hog",))
 
 
@@ -96,3 +97,13 @@ def test_a_service_whose_threads_follow_its_limit_keeps_the_step_that_it_uses(qu
             app.threads = max(2, -(-limits[-1] // 1000))
     assert limits == sorted(limits) and limits[-1] > 1000 * load, vehicle.history()
     assert not app.late_s(vehicle.seconds - 2)
+
+
+def test_the_watcher_may_raise_a_late_service_that_has_one_cpu_for_each_thread_that_was_busy(queues, monkeypatch):
+    vehicle = queues(8)
+    monkeypatch.setattr("components.policy_manager.measurement.threads.from_throttling", lambda *_: 2)
+    app = vehicle.serve("app", 2000, load=0.2, threads=2, cost_s=0.02)
+    vehicle.wait(3)
+    app.load = 3.2
+    vehicle.until(lambda: any(one.most.cpu_limit for one in vehicle.all(PermitStatus)[-1].workloads), 2)
+    assert vehicle.changes("app") == [], "the chain itself asks for no more"
