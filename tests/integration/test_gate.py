@@ -342,6 +342,19 @@ def test_a_raise_that_leaves_the_course_as_it_was_is_taken_back(queues, first_ms
     assert vehicle.cpu("app") == 200, vehicle.history()
 
 
+def test_a_hang_that_only_waits_for_a_processor_loses_its_raise_too(queues):
+    (vehicle, app), waited = watching(queues, latency_ms=3000), [0]
+    app.load = 3
+
+    def measure(_cpus):
+        waited[0] += 1000
+        vehicle.runtime.host_load = 1.7 * (vehicle.cpu("app") > 200)
+        return {"latency_ms": min(waited[0], 5000)}
+
+    report(vehicle, 80, measure)
+    assert (vehicle.cpu("app"), set(verdicts(vehicle, "app"))) == (200, {RaiseVerdict.DID_NOT_HELP})
+
+
 def test_a_slow_sender_keeps_its_episode_until_a_window_of_new_samples_has_come(node):
     vehicle = node()
     vehicle.add("app", 200, latency_ms="300")

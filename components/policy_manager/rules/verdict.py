@@ -35,6 +35,11 @@ from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, 
 
 SMALL_BURST_PERIODS: Final = 3
 """A burst that fits into the quota of this many CFS periods is delayed by at most that many periods."""
+UNTRIED_S: Final = 2 * tuning.DRAIN_S
+"""A service that only waits for a processor cannot try its higher limit, so its verdict is put off this long.
+
+It is not put off for ever, because a hung service on a busy node waits too.
+"""
 RELAPSE_S: Final = 60.0
 """A new episode within this time can put the last verdict in doubt.
 
@@ -303,13 +308,13 @@ def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previ
         if can_have and facts.limits[name] < ceiling(facts, name).limit:
             return True
     only_waits = facts.node_moves_cpu and episode.short == {WEIGHT} and reading.is_app_metric
-    if only_waits and any(CPU_LIMIT in step.target for step in steps):  # it has not been able to try that limit
-        return True
+    is_untried = only_waits and any(CPU_LIMIT in step.target for step in steps)
     queue_moves = CPU_LIMIT in episode.short and previous is not None and not reading.same(previous)
     warms_up = any(MEMORY_LIMIT in step.target for step in steps) and MEMORY_LIMIT not in episode.short
     if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:
         return True
-    return queue_moves or facts.now - _last_new_high_at(facts, steps) < tuning.DRAIN_S
+    due_s = UNTRIED_S if is_untried else tuning.DRAIN_S
+    return queue_moves or facts.now - _last_new_high_at(facts, steps) < due_s
 
 
 def _last_new_high_at(facts: Facts, steps: Sequence[Step]) -> float:
