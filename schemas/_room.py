@@ -36,6 +36,8 @@ class Bound(StrEnum):
     PARENT = "PARENT"
     HOST = "HOST"
     NODE = "NODE"
+    PROCESSORS = "PROCESSORS"
+    """The node has capacity, but a service of a higher rank has waited for its processors."""
 
 
 class Holding(NamedTuple):

@@ -4309,6 +4309,11 @@ components:
           default: false
           description: 'true: nobody waits for it, so it yields to services of its priority'
           type: boolean
+        most_borrowed:
+          description: set for a job that borrows; what the agent has taken returns up to this limit
+          exclusiveMinimum: 0
+          maximum: 1099511627776
+          type: integer
       type: object
     CpuPlace:
       description: 'Where a container''s CPU weight counts: among the children of one cgroup.'
@@ -4863,7 +4868,8 @@ components:
           type: integer
           description: set if it needs more than `attainable` already
         bound:
-          description: MAXIMUM, PARENT, NODE, or HOST (real memory); later releases may add others
+          description: MAXIMUM, PARENT, NODE, HOST (real memory), or PROCESSORS (the holder has waited for them); later
+            releases may add others
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
         size:
@@ -6166,6 +6172,10 @@ components:
           description: 'absent: only the named containers are permitted'
           allOf:
           - $ref: '#/components/schemas/StartTerms'
+        protection:
+          description: 'absent: only CPU weights protect the services'
+          allOf:
+          - $ref: '#/components/schemas/Protection'
         kept_for_host:
           maximum: 9007199254740992
           minimum: 0
@@ -6243,6 +6253,10 @@ components:
           description: 'absent: only the named containers are permitted'
           allOf:
           - $ref: '#/components/schemas/StartTerms'
+        protection:
+          description: 'absent: only CPU weights protect the services'
+          allOf:
+          - $ref: '#/components/schemas/Protection'
       type: object
     PermitStatus:
       description: The part of its permit that an agent applies now. It answers a permit, and follows each change.
@@ -6316,6 +6330,12 @@ components:
           maxItems: 50
           type: array
           description: 'the raises that it could not make in full during the last 10 s; absent: it does not say'
+        earlier_refusals:
+          items:
+            $ref: '#/components/schemas/InstantRefusal'
+          maxItems: 50
+          type: array
+          description: the refusals of CPU that have left `refusals` in the last 50 s
         blocked:
           items:
             $ref: '#/components/schemas/InstantRefusal'
@@ -6345,6 +6365,27 @@ components:
       - confirming
       - done
       type: string
+    Protection:
+      description: The services for which the agent lowers the CPU limits of lower ranks while they wait for processors.
+      properties:
+        priorities:
+          description: each service with its priority
+          maxProperties: 500
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              maximum: 9007199254740992
+              minimum: 0
+              type: integer
+          type: object
+        usable_cpu:
+          description: the millicores that the node's containers can really use together
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+      required:
+      - priorities
+      - usable_cpu
+      type: object
     PullpiriPolicy:
       description: A Policy by which Pullpiri removes a package when the CPU usage of its node exceeds a threshold.
       properties:

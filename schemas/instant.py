@@ -30,6 +30,17 @@ class CpuBounds(Frozen):
     """The rank with which a container gets and gives CPU."""
 
     job: bool = Field(False, description="true: nobody waits for it, so it yields to services of its priority")
+    most_borrowed: Millicores | None = Field(
+        None,
+        description="set for a job that borrows; what the agent has taken returns up to this limit",
+    )
+
+
+class Protection(Frozen):
+    """The services for which the agent lowers the CPU limits of lower ranks while they wait for processors."""
+
+    priorities: dict[Name, Count] = Field(max_length=PERMITTED_MAX, description="each service with its priority")
+    usable_cpu: Count = Field(description="the millicores that the node's containers can really use together")
 
 
 class InstantBounds(Frozen):
@@ -73,6 +84,7 @@ class StartTerms(Frozen):
 
 
 _Starts = Annotated[StartTerms | None, Field(description="absent: only the named containers are permitted")]
+_Protection = Annotated[Protection | None, Field(description="absent: only CPU weights protect the services")]
 _Workloads = Annotated[
     tuple[InstantBounds, ...], Field(max_length=PERMITTED_MAX, description="each workload with its bounds")
 ]
@@ -93,6 +105,7 @@ class PermitRequest(LongMessage):
     workloads: _Workloads = ()
     owed: _Owed = None
     starts: _Starts = None
+    protection: _Protection = None
 
 
 class Permit(LongMessage):
@@ -115,6 +128,7 @@ class Permit(LongMessage):
     workloads: _Workloads = ()
     owed: _Owed = None
     starts: _Starts = None
+    protection: _Protection = None
     kept_for_host: Count | None = Field(None, description="the MiB of `grantable` that no automatic raise takes")
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
@@ -133,7 +147,10 @@ class InstantRefusal(Frozen):
     limit: Literal["cpu_limit", "memory_limit"] = Field(description="the limit that could not be raised")
     attainable: Count = Field(description="the highest limit that it can get, in millicores or MiB")
     needed: Count | None = Field(None, description="set if it needs more than `attainable` already")
-    bound: Name = Field(description="MAXIMUM, PARENT, NODE, or HOST (real memory); later releases may add others")
+    bound: Name = Field(
+        description="MAXIMUM, PARENT, NODE, HOST (real memory), or PROCESSORS (the holder has waited for them); "
+        "later releases may add others"
+    )
     size: Count = Field(description="the capacity of that bound")
     parent: str | None = Field(None, max_length=256, description="with PARENT: its pod, unit or slice, as a path")
     holders: dict[Name, Count] = Field({}, max_length=16, description="who holds most of it, and how much")
@@ -145,7 +162,7 @@ class InstantRefusal(Frozen):
 class PermitStatus(LongMessage):
     """The part of its permit that an agent applies now. It answers a permit, and follows each change."""
 
-    divisible = ("workloads", "unwatched", "refusals", "blocked")
+    divisible = ("workloads", "unwatched", "refusals", "earlier_refusals", "blocked")
 
     node: Name
     boot_id: Count
@@ -161,6 +178,9 @@ class PermitStatus(LongMessage):
         None,
         max_length=REFUSALS_MAX,
         description="the raises that it could not make in full during the last 10 s; absent: it does not say",
+    )
+    earlier_refusals: tuple[InstantRefusal, ...] | None = Field(
+        None, max_length=REFUSALS_MAX, description="the refusals of CPU that have left `refusals` in the last 50 s"
     )
     blocked: tuple[InstantRefusal, ...] | None = Field(
         None, max_length=REFUSALS_MAX, description="the limits that it could not raise at all; absent: none"

@@ -28,6 +28,8 @@ def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
     words, (is_, holds) = ROOMS[refusal.limit].words, ("was", "held") if past else ("is", "holds")
     if refusal.bound == Bound.MAXIMUM:
         return f"instant raises end at its maximum of {words(refusal.size)}"
+    if refusal.bound == Bound.PROCESSORS:
+        return f"{', '.join(refusal.holders)}, which has a higher priority, {is_} short of processors"
     what = f"its {kind_of_parent(refusal.parent)} of {words(refusal.size)}" if refusal.parent else "the node"
     stopped = dict.fromkeys(refusal.stopped or (), " (not running)")
     holders = [f"{name}{stopped.get(name, '')} {holds} {words(held)}" for name, held in refusal.holders.items()]

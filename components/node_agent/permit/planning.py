@@ -65,6 +65,8 @@ class _Run(NamedTuple):
     limits: Limits
     parents: tuple[Parent, ...]
     borrows_above: int | None
+    protected_at: int | None
+    """Its priority, if the lower ranks give while it waits for processors."""
     owed: Limits
     base: int | None
     started_at: float
@@ -124,6 +126,8 @@ class Planner:
             host_margin=permit.host_margin,
             members=members,
         )
+        if permit.protection:
+            plan["usable_cpu"] = permit.protection.usable_cpu
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
         found = blocked(plan, used)
         refusals = (*(with_all_holders(one, permit) for one in islice(found, REFUSALS_MAX)), *found)
@@ -165,6 +169,7 @@ class Planner:
             limits=reading.limits,
             parents=reading.groups,
             borrows_above=permit.borrowers.get(container.name),
+            protected_at=permit.protection.priorities.get(container.name) if permit.protection else None,
             owed=_owed(permit, container.name),
             base=base if base_seq <= permit.seq else None,
             started_at=self._started_at[container.id, container.pid],
@@ -237,11 +242,13 @@ def _member(
         owed=_amounts(run.owed),
         base=run.base,
         restore_after_s=None,
-        priority=0,
+        priority=run.protected_at or 0,
         factor=1.0,
         ended=False,
         started_at=run.started_at,
     )
+    if run.protected_at is not None:
+        member["protected"] = True
     applied = bounds and _without(bounds, obstructed)
     if applied is None or (applied.most.empty and not applied.cpu):
         return member, None
@@ -279,5 +286,7 @@ def _permit(member: Member, bounds: InstantBounds) -> None:
     member["least"] = {name: floor for name, floor in floors.items() if floor and name in moved}
     if bounds.cpu:
         member["cpu_role"] = "job" if bounds.cpu.job else "service"
+    if bounds.cpu and bounds.cpu.most_borrowed:
+        member["most_borrowed"] = bounds.cpu.most_borrowed
     member["restore_after_s"] = bounds.memory.restore_after_s if bounds.memory else None
     member["factor"], member["priority"] = bounds.factor, bounds.priority or 0

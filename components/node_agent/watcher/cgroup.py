@@ -29,6 +29,7 @@ class CgroupFiles:
     def __init__(self, place: Place) -> None:
         self._place, self._v1 = place, place["version"] == 1
         self._open: dict[str, int] = {}
+        self._has_psi = not self._v1
         self._kernel_v1 = KernelMemoryV1(skips=10)
         self._throttling = Throttling()
         self.group = place["cpu_time"].rpartition("/")[0]
@@ -100,7 +101,13 @@ class CgroupFiles:
         return CpuCounters(used_us, totals["us"])
 
     def waited_us(self, now: float) -> int | None:
-        """The time that its tasks have spent in the run queue."""
+        """Its CPU pressure. Without PSI, that is the time which its tasks have spent in the run queue."""
+        if self._has_psi:
+            try:
+                some = self._poll(self._place["cpu_time"], "cpu.pressure").partition(b"\n")[0]
+                return int(some.rpartition(b"total=")[2])
+            except OSError:
+                self._has_psi = False
         return self._run_queue.waited_us(now)
 
     def cpu_time_us(self) -> int:

@@ -1,4 +1,4 @@
-"""Whether a container's CPU limit holds it back, and how much it uses. Pure. Amounts are in millicores.
+"""What holds a container back, and how much CPU it uses. Pure. Amounts are in millicores.
 
 A container is short if its limit has held it back for a tenth of a period, and it then uses up its next quota too.
 After a raise, it is short again if it uses up the new quota. A queue does so at once: 100m become 200m after 8 ms,
@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import WORTH
 from components.node_agent.watcher.plan import CpuCounters
+from components.node_agent.watcher.pressure import Pressure
 
 CPU_PERIOD_S: Final = 0.025
 HELD_BACK_SHARE: Final = 0.1
@@ -20,7 +21,7 @@ SUSPECT_PERIOD_S: Final = 0.01
 QUOTA_SHARE: Final = 0.8
 """A quota counts as used up from this share on, as under the default `cpu_percent` of ordinary raises."""
 SPENT_SHARE: Final = 0.95
-"""A container that has used this share of its limit for `WINDOW_S` is held back by any throttling."""
+"""A container that has used this share of its limit for `WINDOW_S` uses its whole limit."""
 START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 WINDOW_S: Final = 0.3
@@ -35,12 +36,10 @@ QUEUE_PERIODS: Final = 2.5
 """A container that is short twice within this many periods has a queue."""
 LASTS_S: Final = 0.5
 """By then, a container whose limit is enough has usually worked off the queue that grew before its raise."""
-WHOLE_CPU: Final = 1000
-NEVER_IDLE: Final = 900
-"""From this sum of usage and time in the run queue on, a container's usage hides its load.
-
-Below it, the container sleeps at times. Its work is then only delayed, and its usage is all that it needs.
-"""
+THREAD: Final = 1000
+"""What one running thread uses."""
+TICK_ERROR: Final = 0.25
+"""The kernel counts CPU time at its ticks, so a short measurement can be too high by this part of a thread."""
 
 
 class Shortage(NamedTuple):
@@ -51,24 +50,39 @@ class Shortage(NamedTuple):
     """Its mean under that limit."""
     throttled_ms: int
     has_queue: bool
-    lasts: bool
+    reach: int
+    """What its running threads could use without a limit."""
+    demand: float = 0.0
+    """Its mean within `WINDOW_S`. Each raise brings a fresh quota, so a queue takes this beyond the limit."""
+    is_held: bool = False
+    """Whether this very limit has held it back. After a raise, it may only have used most of the new quota."""
+    lasts: bool = False
     """Whether it has been held back for `LASTS_S`, and still is."""
+    is_guess: bool = False
+    """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
 
 class Usage(NamedTuple):
-    """A container's mean and its busiest period within `WINDOW_S`, and its busiest period within `BURSTS_S`."""
+    """What a container has used."""
 
     mean: float
+    """Within `WINDOW_S`. The time that it waited for a processor counts as usage."""
     busiest: float
+    """Its busiest period within `WINDOW_S`."""
     busiest_of_minute: float
-    was_short_for_long: bool = False
-    """Whether its last raise came after a shortage that had lasted."""
+    sustained_of_minute: float
+    """Its highest usual usage within `BURSTS_S`. A burst does not show in this."""
+    had_queue: bool
+    """Within `BURSTS_S`."""
+    was_held_back: bool
+    """Whether its limit had really held it back before its last raise."""
 
 
 class _Suspicion(NamedTuple):
     """A container was held back. If it uses up a quota beyond `used_us` by `until`, it is short of CPU."""
 
     until: float
+    since: float
     used_us: int
     throttled_ms: int
 
@@ -80,24 +94,39 @@ class _Reading(NamedTuple):
     """The usage in the period that ended with this reading."""
 
 
+class _Highest:
+    """The highest value within `BURSTS_S`."""
+
+    def __init__(self) -> None:
+        self._value, self._at = 0.0, -math.inf
+
+    def add(self, value: float, now: float) -> None:
+        if value >= self.at(now):
+            self._value, self._at = value, now
+
+    def at(self, now: float) -> float:
+        return self._value if now - self._at <= BURSTS_S else 0.0
+
+
 class CpuMeter:
     """Follows the CPU counters of one container. `period_s` is the kernel's period for its limit."""
 
     def __init__(self, period_s: float, started_at: float) -> None:
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[_Reading] = deque()
-        self._held_since = self._held_at = self._raised_at = self._short_at = -math.inf
+        self._held_since = self._held_at = self._raised_at = self._short_at = self._queued_at = -math.inf
         self._suspicion: _Suspicion | None = None
-        self._limit = math.inf
-        self._busiest = (0.0, -math.inf)
-        """The usage in the busiest recent period, and when that was."""
+        self.limit = math.inf
+        """As it was last read or written."""
+        self._reach = THREAD
+        self._guessed_from: float | None = None
+        """The limit before a raise that was a guess, until the container has used that raise."""
+        self._busiest, self._sustained = _Highest(), _Highest()
         self._windows: deque[float] = deque(maxlen=USUAL_WINDOWS)
-        """The usage between the last readings of the run queue."""
-        self._was_short_for_long = False
-        self._run_queue: tuple[float, int | None, int] = (-math.inf, None, 0)
-        """The time of the last reading of the run queue, its counter, and the CPU time by then."""
-        self._hidden = 0.0
-        """The time in the run queue before that reading, if it counts as usage."""
+        self._window_start = (-math.inf, 0)
+        """When the present window began, and the CPU time by then."""
+        self._was_held_back = False
+        self.pressure = Pressure()
 
     @property
     def period_s(self) -> float:
@@ -114,8 +143,8 @@ class CpuMeter:
         if self._readings and counters.used_us < self._readings[-1].counters.used_us:
             # It has restarted, and the plan does not know that yet.
             self._readings.clear()
-            self._suspicion, self._run_queue = None, (-math.inf, None, 0)
-        before = self._readings[-1].counters if self._readings else counters
+            self._suspicion, self._window_start, self.pressure = None, (-math.inf, 0), Pressure()
+        read_at, before, _ = self._readings[-1] if self._readings else _Reading(now, counters, 0.0)
         self._add(counters, now)
         if self._suspicion and now > self._suspicion.until:
             self._suspicion = None
@@ -124,11 +153,11 @@ class CpuMeter:
         since = max(now - self._period_s, self._held_at)  # one period's throttling can be reported in parts
         earlier = next((one.counters for one in self._readings if since <= one.at < now), before)
         held_us = counters.throttled_us - earlier.throttled_us
-        if held_us >= HELD_BACK_SHARE * self._period_s * 1e6 or self._spends_quota(read_limit()):
+        if (limit := read_limit()) and self._is_held_back(held_us, limit):
             self._note_held_back(now)
             if now >= self._deaf_until:
-                used_us = (self._suspicion or before).used_us
-                self._suspicion = _Suspicion(now + self._period_s, used_us, held_us // 1000)
+                first = self._suspicion or _Suspicion(now, read_at, before.used_us, 0)
+                self._suspicion = first._replace(until=now + self._period_s, throttled_ms=held_us // 1000)
         return self._suspicion is not None
 
     def shortage(self, limit: int) -> Shortage | None:
@@ -140,12 +169,34 @@ class CpuMeter:
         self._suspicion, usage = None, self._mean(min(WINDOW_S, now - self._raised_at))
         if usage >= limit:  # only the fresh quota of its last raise has let it run
             self._note_held_back(now)
-        lasts = self._held_at > self._raised_at and self._held_at - self._held_since >= LASTS_S
-        return Shortage(limit, min(usage, limit), suspicion.throttled_ms, has_queue, lasts)
+        self._reach = _reach((used_us - suspicion.used_us) / 1000 / max(now - suspicion.since, SUSPECT_PERIOD_S))
+        if self._reach > THREAD:  # threads that wait for processors show only in the sum of their throttled times
+            self._reach = max(self._reach, _reach(limit + suspicion.throttled_ms / self._period_s))
+        self._queued_at, is_held = now if has_queue else self._queued_at, self._held_at > self._raised_at
+        return Shortage(
+            limit,
+            min(usage, limit),
+            suspicion.throttled_ms,
+            has_queue,
+            self._reach,
+            demand=self._mean(WINDOW_S),
+            is_held=is_held,
+            lasts=is_held and self._held_at - self._held_since >= LASTS_S,
+        )
+
+    def guessed_shortage(self, limit: int, now: float) -> Shortage | None:
+        """Go runs only as many threads as its limit allows, and at least two. So it is never throttled.
+
+        The guess that such a program could use more is repeated only after it has been right.
+        """
+        is_settled = now - WINDOW_S >= max(self._deaf_until, self._held_at) and self._guessed_from is None
+        if not (is_settled and self._uses_whole(limit) and _reach(limit) > THREAD):
+            return None
+        return Shortage(limit, limit, 0, has_queue=False, reach=limit, is_guess=True)
 
     def observed_limit(self, limit: int, now: float) -> None:
         """Note a limit that was read from the kernel. If it is higher than before, somebody else has raised it."""
-        before, self._limit = self._limit, limit
+        before, self.limit = self.limit, limit
         if limit > before:
             self.changed_limit(limit, now)
             self._follow_raise(self._suspicion.throttled_ms if self._suspicion else None, now)
@@ -153,35 +204,34 @@ class CpuMeter:
     def changed_limit(self, limit: int, now: float) -> None:
         """Note a limit that was written just now. The write has also given the container a fresh quota."""
         # The kernel reports throttled time when the throttling ends, so the next report is about the old limit.
-        self._limit, self._deaf_until = limit, max(self._deaf_until, now + self._period_s / 2)
+        self.limit, self._deaf_until = limit, max(self._deaf_until, now + self._period_s / 2)
 
     def raised(self, short: Shortage, limit: int, now: float) -> None:
         """Note the watcher's own raise."""
         self.changed_limit(limit, now)
-        self._raised_at, self._was_short_for_long = now, short.lasts
-        self._follow_raise(short.throttled_ms, now)
+        self._raised_at, self._was_held_back = now, short.is_held
+        self._guessed_from = short.limit if short.is_guess else self._guessed_from
+        self._follow_raise(None if short.is_guess else short.throttled_ms, now)
 
     def _follow_raise(self, throttled_ms: int | None, now: float) -> None:
-        """Below a whole CPU, using up the new quota is enough for the next raise.
-
-        From a whole CPU on, the container must be throttled again, because a single thread could not use more.
-        """
+        """Using up the new quota is enough for the next raise, while its threads could use clearly more."""
         self._suspicion = None
-        if throttled_ms is not None and self._limit * (1 + WORTH) <= WHOLE_CPU:
-            self._suspicion = _Suspicion(now + self._period_s, self._readings[-1].counters.used_us, throttled_ms)
+        if throttled_ms is not None and self.limit * (1 + WORTH) <= self._reach:
+            at, counters, _ = self._readings[-1]
+            self._suspicion = _Suspicion(now + self._period_s, at, counters.used_us, throttled_ms)
 
-    def is_run_queue_due(self, now: float) -> bool:
-        """That reading takes a file for each thread, so it is made once in `WINDOW_S`."""
-        return now - self._run_queue[0] >= WINDOW_S
-
-    def add_run_queue(self, waited_us: int | None, now: float) -> None:
-        """Add the time that the container has waited for a processor; None: it was not read."""
-        (at, before_us, used_before_us), used_us = self._run_queue, self._readings[-1].counters.used_us
-        waited = 0.0 if waited_us is None or before_us is None else (waited_us - before_us) / 1000 / (now - at)
-        used = (used_us - used_before_us) / 1000 / (now - at)
+    def ends_window(self, now: float) -> bool:
+        """Whether `WINDOW_S` have passed since it last said so. It then notes the usage of that time."""
+        (at, used_before_us), used_us = self._window_start, self._readings[-1].counters.used_us
+        if now - at < WINDOW_S:
+            return False
+        self._window_start, used = (now, used_us), (used_us - used_before_us) / 1000 / (now - at)
         if now - self._raised_at > WINDOW_S:
             self._windows.append(used)
-        self._run_queue, self._hidden = (now, waited_us, used_us), waited if used + waited >= NEVER_IDLE else 0.0
+            self._sustained.add(sorted(self._windows)[len(self._windows) // 2], now)
+        if self._guessed_from and used > self._guessed_from * (1 + WORTH):
+            self._guessed_from = None
+        return True
 
     def recent_usage(self, now: float, seconds: float = WINDOW_S) -> float:
         """The mean CPU usage over the given time, whether or not the container was held back."""
@@ -192,20 +242,24 @@ class CpuMeter:
         readings = self._readings
         if now - max(self._held_at, self._raised_at) < WINDOW_S or not readings or now - readings[0].at < WINDOW_S:
             return None
-        hidden = self._hidden if now - self._run_queue[0] < 2 * WINDOW_S else 0.0
         busiest = max((one.period for one in readings if now - one.at < WINDOW_S - self._period_s), default=0.0)
-        of_minute, at = self._busiest
         mean = self._mean(WINDOW_S)
         same_load = sorted(one for one in self._windows if mean / 2 < one < 2 * mean) or [mean]
-        mean = max(mean, same_load[len(same_load) // 2])
-        return Usage(mean + hidden, busiest, of_minute if now - at <= BURSTS_S else 0, self._was_short_for_long)
+        mean = max(self.pressure.unhindered(mean, now), same_load[len(same_load) // 2])
+        of_minute = (self._busiest.at(now), self._sustained.at(now), now - self._queued_at <= BURSTS_S)
+        return Usage(mean, busiest, *of_minute, self._was_held_back)
 
-    def _spends_quota(self, limit: int | None) -> bool:
-        """One thread that needs most of the period for its quota is hardly throttled, however long its queue is.
+    def _is_held_back(self, throttled_us: int, limit: int) -> bool:
+        """The throttled time is a sum over the processors.
 
-        That is so just below a whole CPU, and while it also waits for a processor.
+        Threads that need most of the period for their quota are hardly throttled, however long their queue is.
+        That is so just below all that they can use, and while they also wait for processors.
         """
-        return limit is not None and limit < WHOLE_CPU and self._mean(WINDOW_S) >= SPENT_SHARE * limit
+        is_long = throttled_us >= HELD_BACK_SHARE * self._period_s * 1e6 * max(1, limit / THREAD)
+        return is_long or (self._uses_whole(limit) and limit < _reach(limit))
+
+    def _uses_whole(self, limit: int) -> bool:
+        return self._mean(WINDOW_S) >= SPENT_SHARE * limit
 
     def _note_held_back(self, now: float) -> None:
         self._held_since = self._held_since if now - self._held_at <= max(WINDOW_S, 2 * self._period_s) else now
@@ -218,9 +272,8 @@ class CpuMeter:
         while len(readings) > 2 and now - readings[1].at >= max(WINDOW_S, self._period_s):
             readings.popleft()
         if moved:
-            period, (busiest, at) = self._mean(self._period_s), self._busiest
-            readings[-1] = _Reading(now, counters, period)
-            self._busiest = (period, now) if period >= busiest or now - at > BURSTS_S else self._busiest
+            readings[-1] = _Reading(now, counters, self._mean(self._period_s))
+            self._busiest.add(readings[-1].period, now)
 
     def _mean(self, seconds: float) -> float:
         """The usage in the last `seconds`. Between two readings, it is taken to be even."""
@@ -233,3 +286,8 @@ class CpuMeter:
                 return (newest.counters.used_us - before_us) / 1000 / seconds
             later = earlier
         return (newest.counters.used_us - later.counters.used_us) / 1000 / seconds
+
+
+def _reach(usage: float) -> int:
+    """What the threads behind a usage could use if they never stopped."""
+    return THREAD * max(1, math.ceil(usage / THREAD - TICK_ERROR))

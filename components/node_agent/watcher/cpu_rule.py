@@ -1,33 +1,50 @@
 """The CPU law. Pure. Amounts are in millicores.
 
-1. A service that its limit holds back gets that limit times `factor`, from free CPU first. One that only waits for
-   a processor gets nothing.
+A service is held back if its limit throttles it, if it uses its whole limit, or if it waits for processors on a
+node that is nearly full. `cpu_meter.py` finds that out. The permit has each container's floor and maximum.
+
+1. A service that its limit throttles gets that limit times `factor`, from free CPU first. One that only uses its
+   whole limit gets nothing but free CPU.
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
-   recent period. One that waits for a processor whenever it does not run has nothing unused.
-3. Then jobs of the same or a lower priority give what they have above their baselines.
-4. If it is still held back after half a second, services of a lower priority give what they use, a tenth of its
-   limit at a time, down to their baselines. Equals share evenly. The winner gives back only when
-   another tenth is unused, or every dip in its usage would move both limits.
-5. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
+   recent period. The time that it waits for a processor counts as usage.
+3. Then the lower ranks give what they use, at once and down to their baselines: first the jobs, and then the
+   services of a lower priority. The winner gives back only when another tenth is unused, or every dip in its usage
+   would move both limits.
+4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
+5. A service that only waits gets no higher limit. The lower ranks give all the same, background jobs first, until
+   some processors are idle. What they gave comes back gradually.
+6. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
-The lowest priority gives first, and among equals the one with the most to give. `cpu_meter.py` finds out who is
-held back, and what each uses. The permit has each container's floor and maximum.
+The lowest priority gives first, and among equals the one with the most to give.
 """
 
 import math
 from bisect import bisect_left
 from collections.abc import Callable, Mapping
+from itertools import groupby
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_down, rounded_up
-from components.node_agent.watcher.cpu_meter import WHOLE_CPU, Shortage, Usage
-from components.node_agent.watcher.plan import CPU, CpuRole, Transfer
+from components.node_agent.watcher.cpu_meter import Shortage, Usage
+from components.node_agent.watcher.plan import CPU, Amounts, CpuRole, Transfer
 
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
 BURST_MARGIN: Final = 2.0
 """Against a mere burst, a neighbour keeps this multiple of its own largest one. With less, they would trade."""
+WAITING_SHARE: Final = 0.15
+"""Background jobs give when a service waits for this share of its time. Its own threads cause a third of that."""
+LONG_WAITING_SHARE: Final = 0.25
+"""The other lower ranks give from this share on. They need what they use, and a calm service can wait a little."""
+FULL_SHARE: Final = 0.85
+"""A node is nearly full when its containers use this share of what they may use.
+
+From there on, a waking thread often finds no idle processor, whatever the weights are. It then queues behind its
+own siblings. Waiting on an emptier node has other causes, such as more threads than processors.
+"""
+RETURN_PER_S: Final = 0.01
+"""With each second in which no higher rank has waited, the lower ranks may fill this much more of the node."""
 
 
 class Party(NamedTuple):
@@ -40,8 +57,15 @@ class Party(NamedTuple):
     """None: its permit is from an older release, whose PolicyManager carries out rules 3 and 4."""
     usage: Usage | None = None
     """None: it has nothing unused, or that is not known."""
+    borrows: bool = False
+
+    @property
+    def rank(self) -> "Rank":
+        """A background job ranks below all others, and another job below the services of its priority."""
+        return not self.borrows, self.priority, self.role != "job"
 
 
+Rank = tuple[bool, int, bool]
 Attainable = Callable[[Mapping[str, int]], int]
 """Returns the highest limit that fits for the taker, if some neighbours have these limits."""
 
@@ -49,41 +73,92 @@ Attainable = Callable[[Mapping[str, int]], int]
 def transfer(
     taker: Party, short: Shortage, wanted: int, neighbours: Mapping[str, Party], attainable: Attainable
 ) -> Transfer:
-    """Apply the law for a container that is held back."""
-    step = rounded_up(CPU, taker.limit + max(SMALLEST_CHANGE, math.ceil(WORTH * taker.limit)))
+    """Apply the law for a container that its limit holds back."""
+    step = first_step(taker.limit)
     smallest = min(wanted, taker.limit + SMALLEST_CHANGE if short.lasts else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
             return other.limit
-        bursts = 0 if short.has_queue else min(BURST_MARGIN * other.usage.busiest_of_minute, wanted)
+        # A neighbour that has needed its raise only for bursts would take it back with its next one.
+        only_bursts = other.usage.had_queue and other.usage.sustained_of_minute <= other.floor
+        is_burst = not short.has_queue or (only_bursts and other.rank >= taker.rank and not short.lasts)
+        bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
         slack = max(WORTH * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
-        has_won = other.usage.was_short_for_long and other.priority > taker.priority
+        has_won = other.usage.was_held_back and other.priority > taker.priority
         return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else keeps
 
     def of_jobs(other: Party, _target: int) -> int:  # rule 3
-        gives = taker.role == "service" and other.role == "job" and other.priority <= taker.priority
-        return other.floor if gives else other.limit
+        return other.floor if other.role == "job" and _gives(other, taker) else other.limit
 
-    def in_use(other: Party, target: int) -> int:  # rule 4
-        if not (taker.role == other.role == "service" and other.priority <= taker.priority):
-            return other.limit
-        return other.floor if other.priority < taker.priority else other.floor + target - taker.floor
+    def of_lower_ranks(other: Party, _target: int) -> int:
+        return other.floor if _gives(other, taker) else other.limit
 
-    limit, lowered = _highest(smallest, wanted, (unused, of_jobs), neighbours, attainable)
-    if short.lasts and limit < (most := min(step, wanted)):
-        limit, lowered = _highest(smallest, most, (unused, of_jobs, in_use), neighbours, attainable)
+    def of_equals(other: Party, target: int) -> int:  # rule 4
+        is_equal = taker.role == other.role == "service" and other.rank == taker.rank
+        return _even(other, taker, target) if is_equal else other.limit
+
+    if short.is_guess:
+        return Transfer(wanted, smallest, {})
+    rules: tuple[_Keeps, ...] = (unused, of_jobs)
+    limit, lowered = _highest(smallest, wanted, rules, neighbours, attainable)
+    # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
+    needed = max(step, first_step(math.ceil(short.demand)), short.reach // 2)
+    for applies, rule, most in ((short.is_held, of_lower_ranks, needed), (short.lasts, of_equals, step)):
+        if applies and limit < min(step, wanted):
+            rules += (rule,)
+            limit, lowered = _highest(smallest, min(most, wanted), rules, neighbours, attainable)
     return Transfer(wanted, smallest, lowered)
 
 
+def first_step(limit: int) -> int:
+    """The lowest limit that is worth a raise from this one."""
+    return rounded_up(CPU, limit + max(SMALLEST_CHANGE, math.ceil(WORTH * limit)))
+
+
 def next_limit(short: Shortage, factor: float) -> int:
-    """A queue skips the last small step. Just below a whole CPU it would drain slowly, but be hardly throttled."""
+    """A step ends at all that the threads can use. A queue skips the last small step, or it would drain slowly."""
     wanted = math.ceil(short.limit * factor)
-    reaches_whole_cpu = (
-        short.limit + SMALLEST_CHANGE <= WHOLE_CPU and wanted * (factor if short.has_queue else 1) > WHOLE_CPU
-    )
-    return WHOLE_CPU if reaches_whole_cpu else rounded_up(CPU, wanted)
+    reaches = short.limit + SMALLEST_CHANGE <= short.reach < wanted * (factor if short.has_queue else 1)
+    return short.reach if reaches else rounded_up(CPU, wanted)
+
+
+def claimant(service: Party, waiting_share: float) -> Party:
+    """A service with the rank that its waiting gives it. At priority -1, it outranks only background jobs."""
+    return service if waiting_share >= LONG_WAITING_SHARE else service._replace(priority=-1)
+
+
+def room(usable: int, used: float, calm_s: float) -> float:
+    """How much more the lower ranks may use, when a higher one last waited `calm_s` ago."""
+    return usable * (FULL_SHARE + RETURN_PER_S * calm_s) - used
+
+
+def relief(waiting: Party, excess: float, neighbours: Mapping[str, Party], used: Mapping[str, float]) -> Amounts:
+    """Rule 5: the lower limits with which the neighbours use `excess` less. Equals give the same share."""
+
+    def turn(key: str) -> tuple[bool, bool, int]:
+        return not neighbours[key].borrows, neighbours[key].role != "job", neighbours[key].priority
+
+    extra = {key: min(used[key], one.limit) - one.floor for key, one in neighbours.items() if _gives(one, waiting)}
+    lowered = {}
+    for _, equals in groupby(sorted((key for key in extra if extra[key] > 0), key=turn), turn):
+        keys = list(equals)
+        share = min(1.0, excess / (together := sum(extra[key] for key in keys)))
+        for key in keys if share > 0 else ():
+            kept = math.floor((1 - share) * extra[key])
+            lowered[key] = max(neighbours[key].floor, rounded_down(CPU, neighbours[key].floor + kept))
+        excess -= together
+    return {key: limit for key, limit in lowered.items() if is_worth(CPU, limit, neighbours[key].limit)}
+
+
+def _gives(other: Party, taker: Party) -> bool:
+    return taker.role == "service" and other.role is not None and other.rank < taker.rank
+
+
+def _even(other: Party, taker: Party, target: int) -> int:
+    """The neighbour's limit at which both have the same amount above their floors."""
+    return other.floor + target - taker.floor
 
 
 _Keeps = Callable[[Party, int], int]

@@ -49,6 +49,10 @@ class Member(TypedDict):
     """Set if a run was killed at its own memory limit, or has failed for lack of memory."""
     cpu_role: NotRequired[CpuRole]
     """Set if the watcher alone moves CPU between it and the other members that have a role."""
+    most_borrowed: NotRequired[int]
+    """Set for a background job that borrows. What the watcher has taken comes back up to this CPU limit."""
+    protected: NotRequired[bool]
+    """Set for a service for which the lower ranks give while it waits for processors."""
     restore_after_s: float | None
     """None: its memory limit does not step back."""
     priority: int
@@ -67,6 +71,8 @@ class Plan(TypedDict):
     """The memory within `grantable` that no automatic raise takes."""
     host_margin: int | None
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
+    usable_cpu: NotRequired[int]
+    """What the containers can really use together. It is set if a member is `protected`."""
     members: dict[str, Member]
     """By container id."""
 

@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import cache
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
-from components.node_agent.watcher.budget import WORTH, Budget
+from components.node_agent.watcher.budget import WORTH, Budget, rounded_down
 from components.node_agent.watcher.member_usage import MemberUsage
 from components.node_agent.watcher.plan import (
     CPU,
@@ -37,6 +37,8 @@ NO_PLAN: Final = Plan(ceiling={}, grantable={}, kept_for_host=0, host_margin=Non
 
 Keeps = Callable[[str], int | None]
 """Returns the lowest limit that a container can do with at this moment; None: it can give nothing."""
+Report = dict[str, Any]
+"""One change, as the fields of the message `InstantChange`."""
 
 
 class Change(NamedTuple):
@@ -113,8 +115,7 @@ class Pool:
                 return []
             budget, changes = self.budget(state, CPU, now).with_floors(key), list[Change]()
             budget = budget.having({key: _own_cpu(state, key, before, budget.held[key])})
-            floors = {one: low for one in budget.held if one != key and (low := self._floor(state, one, CPU, now))}
-            wanted, smallest, lowered = decide(budget, floors)
+            wanted, smallest, lowered = decide(budget, self._cpu_floors(state, key, now))
             for other, limit in lowered.items():
                 if done := self._write(state, Change(other, CPU, budget.held[other], limit), now):
                     budget, changes = budget.having({other: limit}), changes + done
@@ -124,6 +125,32 @@ class Pool:
                 room = budget.capacity.room(key, member["most"][CPU])
                 self.refusals.add(refusal_of(budget, key, room, before, wanted), before, now)
             return changes
+
+    def lower_cpu(self, taker: str, decide: Callable[[Amounts, Amounts], Amounts], now: float) -> list[Change]:
+        """Lower the neighbours that `decide` names. It gets the limits and floors of those that may be lowered."""
+        with self.locked() as state:
+            floors = self._cpu_floors(state, taker, now)
+            limits = {key: limit for key in floors if (limit := self.limit(key, CPU))}
+            lowered = (Change(key, CPU, limits[key], after) for key, after in decide(limits, floors).items())
+            return [done for change in lowered for done in self._write(state, change, now)]
+
+    def return_borrowed(self, key: str, more: float, least: float, now: float) -> list[Change]:
+        """Give a background job back up to `more` of what was taken from it. Less than `least` must be the rest.
+
+        Borrowed CPU takes no capacity.
+        """
+        with self.locked() as state:
+            note, member = self.note(state, key, CPU), self.plan["members"].get(key)
+            if not (note and member and (before := self.limit(key, CPU))) or is_claimed(state, key, now):
+                return []
+            lent = min(note["base"], member.get("most_borrowed", 0))
+            after = lent if before + more >= lent else rounded_down(CPU, before + math.floor(more))
+            is_due = before < after and (after == lent or more >= least)
+            return self._write(state, Change(key, CPU, before, after), now) if is_due else []
+
+    def _cpu_floors(self, state: State, taker: str, now: float) -> Amounts:
+        others = (key for key in self.plan["members"] if key != taker)
+        return {key: floor for key in others if (floor := self._floor(state, key, CPU, now))}
 
     def _refuse(self, state: State, budget: Budget, key: str, need: Need, keeps: Keeps, now: float) -> None:
         """Say what stops a memory peak. That is told early, so that the chain has time to free memory."""
@@ -261,6 +288,15 @@ class Pool:
             values[:] = [after]
             self.store.save(state)
         return [change]
+
+    def report(self, change: Change) -> Report:
+        """The fields that every change has."""
+        return {
+            "workload_id": self.plan["members"][change.container_id]["name"],
+            "runtime_id": change.container_id,
+            "before": {change.name: change.before},
+            "after": {change.name: change.after},
+        }
 
     # The plan.
 

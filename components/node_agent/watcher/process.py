@@ -20,9 +20,9 @@ from components.node_agent.watcher.brake_files import BrakeFiles
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles, oom_kills
 from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.plan import MEMORY, Member, Plan
-from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.pool import Pool, Report
 from components.node_agent.watcher.priority import raise_priority
-from components.node_agent.watcher.watcher import Report, Watcher
+from components.node_agent.watcher.watcher import Watcher
 
 HEARTBEAT_S: Final = 1.0
 HIGHEST_S: Final = 0.25

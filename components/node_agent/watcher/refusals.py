@@ -4,8 +4,8 @@ from collections.abc import Collection
 from typing import Final
 
 from components.node_agent.watcher.budget import Budget
-from components.node_agent.watcher.plan import CPU, MEMORY, Refusal
-from schemas._room import Room
+from components.node_agent.watcher.plan import CPU, MEMORY, Member, Refusal
+from schemas._room import Bound, Room
 
 REPEAT_S: Final = {MEMORY: 2.0, CPU: 5.0}
 """A container that keeps asking gets the same answer many times a second. It is reported again after this long."""
@@ -24,6 +24,21 @@ def refusal_of(budget: Budget, key: str, room: Room, limit: int, needed: int | N
         size=max(0, room.size),
         parent=room.parent,
         holders={budget.members[holder]["name"]: held for holder, held in holders.items()},
+    )
+
+
+def refusal_for_waiting(key: str, member: Member, limit: int, waiting: Member, usable: int) -> Refusal:
+    """The answer for a container that must leave the processors to a service which has waited for them."""
+    return Refusal(
+        workload_id=member["name"],
+        runtime_id=key,
+        limit=CPU,
+        attainable=limit,
+        needed=None,
+        bound=Bound.PROCESSORS,
+        size=usable,
+        parent=None,
+        holders={waiting["name"]: waiting["limits"].get(CPU, 0)},
     )
 
 

@@ -2,83 +2,24 @@
 
 import math
 from collections.abc import Callable, Iterator
-from functools import cache, partial
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
-from components.node_agent.watcher import cpu_rule
 from components.node_agent.watcher.activity import Activity, Siblings
 from components.node_agent.watcher.brake import Brake, Lever
-from components.node_agent.watcher.budget import Budget
-from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, PEAK_S, CpuMeter, Shortage, Usage
-from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, SHORTEST_PERIOD_S, MemoryRule
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Cgroup, Growth, Member, Need, Plan, Transfer
-from components.node_agent.watcher.pool import Change, Pool
+from components.node_agent.watcher.cpu_control import CpuControl, moves_cpu
+from components.node_agent.watcher.cpu_meter import PEAK_S
+from components.node_agent.watcher.memory_rule import SHORTEST_PERIOD_S
+from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan
+from components.node_agent.watcher.pool import Change, Pool, Report
+from components.node_agent.watcher.watched import Watched
 
-ENDED_RETRY_S: Final = 0.05
-"""A container whose files are gone is tried again after this long, because a restart brings them back."""
 REVIEW_S: Final = 0.5
 """How often the raises of all containers are reviewed, including those of the sleeping ones."""
 ROOM_EACH_S: Final = 0.005
 """Checking whether all limits still fit reads each of them. So it waits this long for each, or for a new plan."""
-BUSY_SHARE: Final = 0.5
-"""The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
 REREAD_AT_ONCE: Final = 12
 """After a new plan, each look reads this many sleeping containers. Reading 500 takes longer than a peak."""
-
-Report = dict[str, Any]
-"""One change, as the fields of the message `InstantChange`."""
-
-
-class _Watched:
-    """One run of a permitted container."""
-
-    def __init__(self, key: str, member: Member, cgroup: Cgroup) -> None:
-        self.key, self.member, self.cgroup = key, member, cgroup
-        self.activity = Activity(cgroup.cpu_time_us)
-        self.memory = MemoryRule(member["started_at"])
-        self.start_limits: set[int] = set()
-        """The plan's `start_limit` and `later_limit`, as far as they were applied."""
-        self.cpu = CpuMeter(member["place"]["period_us"] / 1e6, member["started_at"])
-        self.due_at = {MEMORY: 0.0, CPU: 0.0}
-        self.looked_at = -math.inf
-        self.is_outdated = True
-        """Whether its usage must be read even if its total is unchanged."""
-        self.brake: Brake | None = None
-
-    @property
-    def period_s(self) -> float:
-        is_raisable = self.memory.limit < self.member["most"].get(MEMORY, 0)
-        is_guarded = self.brake and self.brake.is_firm and not self.memory.grows
-        return self.memory.period_s if is_raisable and not is_guarded else LONGEST_PERIOD_S
-
-    @property
-    def follows_cpu(self) -> bool:
-        return CPU in self.member["most"] or CPU in self.member["least"]
-
-    @property
-    def next_look_at(self) -> float:
-        at = self.due_at[MEMORY] if MEMORY in self.member["most"] else math.inf
-        return min(at, self.due_at[CPU]) if self.follows_cpu else at
-
-    @property
-    def has_raise(self) -> bool:
-        return self.memory.limit > self.member["least"].get(MEMORY, math.inf)
-
-    def read_cpu_limit(self, now: float) -> int | None:
-        if limit := self.cgroup.limit(CPU):
-            self.cpu.observed_limit(limit, now)
-        return limit
-
-    def ended(self, name: str, now: float) -> None:
-        self.cgroup.close()
-        if self.brake:
-            self.brake.remove(now)
-        self.due_at[name] = now + ENDED_RETRY_S
-
-    def slept_until(self, moment: float) -> None:
-        if self.looked_at < moment:
-            self.memory.unchanged(moment)
-            self.cpu.unchanged(moment)
 
 
 class Watcher:
@@ -96,13 +37,14 @@ class Watcher:
         """By workload, the seconds for which its brake has held it since the caller last cleared this."""
         self.sets_brakes = open_lever is not None
         self._pool, self._open_lever = pool, open_lever
-        self._unsettled: dict[str, _Watched] = {}
+        self._cpu = CpuControl(pool)
+        self._unsettled: dict[str, Watched] = {}
         """The containers whose brakes may have to move. One stays here while it grows or is held."""
         self._plan: Plan | None = None
-        self._watched: dict[str, _Watched] = {}
-        self._by_activity: dict[Activity, _Watched] = {}
+        self._watched: dict[str, Watched] = {}
+        self._by_activity: dict[Activity, Watched] = {}
         self._groups: list[Siblings] = []
-        self._unread: list[_Watched] = []
+        self._unread: list[Watched] = []
         self._growth: dict[str, Growth] = {}
         self._looked_at = self._review_at = self._room_at = -math.inf
         self._rest_s: float | None = None
@@ -146,21 +88,23 @@ class Watcher:
         self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[Activity]]()
         self._watched, self._by_activity, self._rest_s = {}, {}, None
         self._review_at = self._room_at = -math.inf
+        follows_all = self._cpu.follow(self._plan, self._watched)
         for key, member in self._plan["members"].items():
             cgroup, known = self._pool.cgroups[key], before.get(key)
             is_same = known and known.cgroup is cgroup and known.member == member
             activity = known.activity if known and is_same else Activity(cgroup.cpu_time_us)
             groups.setdefault(cgroup.group, []).append(activity)
-            if member["most"] or member["least"]:
-                one = known if known and known.cgroup is cgroup else _Watched(key, member, cgroup)
+            if member["most"] or member["least"] or follows_all:
+                one = known if known and known.cgroup is cgroup else Watched(key, member, cgroup)
                 one.member, one.activity, one.due_at[MEMORY], one.is_outdated = member, activity, 0.0, True
+                one.follows_cpu = follows_all or moves_cpu(member)
                 self._watched[key] = self._by_activity[activity] = one
         self._assign_brakes(before, now)
         self._unread = sorted(self._watched.values(), key=lambda one: one.looked_at)
         parents = {one.cgroup.group: one.cgroup.group_cpu_time_us for one in self._watched.values()}
         self._groups = [Siblings(cpu_time_us, groups[name]) for name, cpu_time_us in parents.items()]
 
-    def _look_at(self, one: _Watched, now: float) -> Iterator[Report]:
+    def _look_at(self, one: Watched, now: float) -> Iterator[Report]:
         one.slept_until(self._looked_at)
         one.looked_at = now
         if MEMORY in one.member["most"] and now >= one.due_at[MEMORY]:
@@ -172,12 +116,9 @@ class Watcher:
                 yield from self._carry_over(one, now)
                 yield from self._raise_memory(one, need, now) if need else self._step_back(one, now)
         if one.follows_cpu and now >= one.due_at[CPU]:
-            try:
-                short = self._cpu_shortage(one, now)
-            except (OSError, ValueError):
-                one.ended(CPU, now)
-            else:
-                yield from self._raise_cpu(one, short, now) if short else ()
+            yield from self._cpu.look_at(one, now, self._looked_at)
+            if CPU in one.member["most"] and (peak := round(one.cpu.recent_usage(now, PEAK_S))):
+                self.cpu_peaks[one.key] = max(peak, self.cpu_peaks.get(one.key, 0))
 
     # The brakes.
 
@@ -195,7 +136,7 @@ class Watcher:
             if one.brake:
                 one.brake.remove(now)
 
-    def _assign_brakes(self, before: dict[str, _Watched], now: float) -> None:
+    def _assign_brakes(self, before: dict[str, Watched], now: float) -> None:
         for key, one in before.items():
             if one.brake and (self._watched.get(key) is not one or MEMORY not in one.member["most"]):
                 one.brake.remove(now)
@@ -206,14 +147,14 @@ class Watcher:
                 lever = self._open_lever(key, one.member)
                 one.brake = Brake(lever, one.member["started_at"]) if lever else None
 
-    def _check_brake(self, one: _Watched, total: float, now: float) -> None:
+    def _check_brake(self, one: Watched, total: float, now: float) -> None:
         if one.brake and one.brake.check(total, self._looked_at):
             # The time that it has rested or was held must not make its growth look slow.
             one.memory.unchanged(now - SHORTEST_PERIOD_S)
             one.is_outdated, one.due_at[MEMORY], self.due_at = True, 0.0, 0.0
             self._unsettle(one)
 
-    def _unsettle(self, one: _Watched) -> None:
+    def _unsettle(self, one: Watched) -> None:
         if one.brake:
             self._unsettled[one.key] = one
 
@@ -232,7 +173,7 @@ class Watcher:
 
     # Memory.
 
-    def _memory_need(self, one: _Watched, now: float) -> Need | None:
+    def _memory_need(self, one: Watched, now: float) -> Need | None:
         need, total = None, one.cgroup.memory_total()
         self._check_brake(one, total, now)
         if one.memory.may_have_grown(total) or one.is_outdated:
@@ -244,7 +185,7 @@ class Watcher:
         one.due_at[MEMORY] = now + one.period_s
         return need or (one.brake.waiting if one.brake else None)
 
-    def _read_memory(self, one: _Watched, now: float) -> None:
+    def _read_memory(self, one: Watched, now: float) -> None:
         limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY], one.period_s
         if growth := one.memory.add(self._pool.usage.memory(one.key, one.cgroup), limit, now):
             self._growth[one.key] = growth
@@ -264,7 +205,7 @@ class Watcher:
             return None
         return one.memory.keeps()
 
-    def _raise_memory(self, one: _Watched, need: Need, now: float) -> Iterator[Report]:
+    def _raise_memory(self, one: Watched, need: Need, now: float) -> Iterator[Report]:
         can_wait = bool(one.brake and one.brake.can_hold(now))
         changes = self._pool.give_memory(one.key, need, partial(self._keeps_memory, now), now, can_wait=can_wait)
         if one.brake:
@@ -275,7 +216,7 @@ class Watcher:
                 need.evidence if is_raise else {"for_workload": one.member["name"]}
             )
 
-    def _carry_over(self, one: _Watched, now: float) -> Iterator[Report]:
+    def _carry_over(self, one: Watched, now: float) -> Iterator[Report]:
         wanted, limit = one.member.get("start_limit"), one.memory.limit
         if limit < one.member.get("later_limit", 0) and 2 * one.memory.used >= limit:
             wanted = one.member["later_limit"]
@@ -289,7 +230,7 @@ class Watcher:
             for change in self._pool.step_back(one.key, limit, max(wanted, one.memory.keeps()), now):
                 yield self._memory_report(change, now)
 
-    def _step_back(self, one: _Watched, now: float) -> Iterator[Report]:
+    def _step_back(self, one: Watched, now: float) -> Iterator[Report]:
         member, limit = one.member, one.memory.limit
         if one.has_raise and (after_s := member["restore_after_s"]):
             lower = one.memory.step_back(member["least"][MEMORY], member["factor"], after_s)
@@ -297,9 +238,7 @@ class Watcher:
                 yield self._memory_report(change, now)
 
     def _review(self, now: float) -> Iterator[Report]:
-        used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
-        if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
-            self._pool.note_busy(now)
+        yield from self._cpu.review(now)
         if self.sets_brakes and not self._unread:  # a brake may be due, or erased, although its container sleeps
             self._unread = [one for one in self._watched.values() if one.brake and not one.brake.is_firm]
             for one in self._unread:
@@ -318,63 +257,4 @@ class Watcher:
         one.memory.set_limit(change.after, now)
         self._unsettle(one)
         one.due_at[MEMORY] = min(one.due_at[MEMORY], now + one.period_s)
-        return self._report(change) | {"used_memory": one.memory.reported_usage}
-
-    # CPU.
-
-    def _cpu_shortage(self, one: _Watched, now: float) -> Shortage | None:
-        read_limit = partial(one.read_cpu_limit, now)
-        limit = read_limit() if one.cpu.may_be_short(one.cgroup.cpu(), now, read_limit) else None
-        if CPU in one.member["most"] and (peak := round(one.cpu.recent_usage(now, PEAK_S))):
-            self.cpu_peaks[one.key] = max(peak, self.cpu_peaks.get(one.key, 0))
-        if one.cpu.is_run_queue_due(now):
-            has_extra = (read_limit() or 0) > one.member["least"].get(CPU, math.inf)
-            one.cpu.add_run_queue(one.cgroup.waited_us(now) if has_extra else None, now)
-        raisable = limit is not None and limit < one.member["most"].get(CPU, 0)
-        one.due_at[CPU] = now + (one.cpu.period_s if raisable else CPU_PERIOD_S)
-        return one.cpu.shortage(limit) if limit and raisable else None
-
-    def _raise_cpu(self, one: _Watched, short: Shortage, now: float) -> Iterator[Report]:
-        @cache
-        def usage(key: str) -> Usage | None:
-            if (other := self._watched.get(key)) is None:
-                return None
-            other.slept_until(self._looked_at)
-            return other.cpu.usage(now)
-
-        def decide(budget: Budget, floors: Amounts) -> Transfer:
-            def party(key: str, floor: int) -> cpu_rule.Party:
-                member = budget.members[key]
-                return cpu_rule.Party(
-                    budget.held[key], floor, member["priority"], member.get("cpu_role"), usage(key)
-                )
-
-            taker = party(one.key, one.member["least"].get(CPU, 0))._replace(limit=short.limit)
-            wanted = cpu_rule.next_limit(short, one.member["factor"])
-            return cpu_rule.transfer(
-                taker,
-                short,
-                budget.permitted(one.key, wanted),
-                {key: party(key, floor) for key, floor in floors.items() if floor < budget.held[key]},
-                lambda lowered: budget.having(lowered).attainable(one.key),
-            )
-
-        for change in self._pool.give_cpu(one.key, decide, now, has_queue=short.has_queue):
-            if change.container_id == one.key:
-                one.cpu.raised(short, change.after, now)
-                one.due_at[CPU] = now + one.cpu.period_s
-                yield self._report(change) | {"throttled_ms": short.throttled_ms}
-                continue
-            if donor := self._watched.get(change.container_id):
-                donor.cpu.changed_limit(change.after, now)
-            used = usage(change.container_id)
-            why = {"used_cpu": round(used.mean)} if used and used.mean < change.after else {"in_use": True}
-            yield self._report(change) | why | {"for_workload": one.member["name"]}
-
-    def _report(self, change: Change) -> Report:
-        return {
-            "workload_id": self._pool.plan["members"][change.container_id]["name"],
-            "runtime_id": change.container_id,
-            "before": {change.name: change.before},
-            "after": {change.name: change.after},
-        }
+        return self._pool.report(change) | {"used_memory": one.memory.reported_usage}

@@ -1,7 +1,7 @@
 """Background jobs first get the lowest weight, and then a CPU limit as high as the others leave idle. Pure.
 
-At the lowest weight, the kernel takes the CPU from a job as soon as anybody else wants it. So no service waits for
-this slow loop, whose only purpose is to keep the `reserved` share of the node free on average. ResourceManager
+This slow loop only keeps the `reserved` share of the node free on average. The lowest weight protects the
+services. Where that is not enough, the watcher lowers the job's limit, and also gives it back. ResourceManager
 checks that the weight really counts against the services. Until it agrees, the job is treated as an ordinary one.
 """
 
@@ -116,5 +116,7 @@ def _limit(plan: Plan, share: int, step: float, period_s: float) -> int:
     if job.stopped and job.reported:  # its next run starts with its own weight, so it must not borrow
         return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
     may_change = limit <= least or facts.now - facts.record.borrowed_at >= period_s
+    if (moved_at := facts.account(CPU_LIMIT).instant_at) and moved_at > facts.record.ended_at:
+        may_change = facts.now - moved_at >= tuning.BUSY_LOAN_PERIOD_S  # the watcher may not be done with it
     matters = share >= min(most, limit + step) or share <= min(limit, _use(job)) - step
     return min(most, max(least, share if may_change and matters else limit))

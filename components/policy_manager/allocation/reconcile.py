@@ -19,6 +19,7 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
 from components.policy_manager.rules.instant import memory_floor
 from components.policy_manager.rules.memory_by_chain import next_raises
+from components.policy_manager.rules.refusals import for_processors
 from schemas.enums import CauseType
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, ROOMS, SCALED
@@ -188,6 +189,8 @@ def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
     frees_capacity = workload.stopped and name in workload.reported.desired and name in ROOMS
     if not rises and state.actual is None and not frees_capacity:
         return None
+    if name == CPU_LIMIT and for_processors(plan.facts):
+        return min(plan.demands[name].limit, max(limit, baseline_in_mode(plan.facts, name)))
     return plan.demands[name].limit if rises else min(limit, plan.demands[name].limit)
 
 

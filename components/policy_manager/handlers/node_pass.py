@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from components.common._refusals import describe
 from components.common.component import Output
 from components.common.messaging.repeater import request_id
 from components.common.settings import MonitoringSettings
@@ -12,6 +13,7 @@ from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.preallocation import is_contended
 from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, next_moves, reconcile
+from components.policy_manager.allocation.weights import lowest_favoured
 from components.policy_manager.handlers import dependencies
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
@@ -23,10 +25,12 @@ from components.policy_manager.ownership.accounts import must_store
 from components.policy_manager.rules import (
     control_law,
     episodes,
+    giving_up,
     leak,
     memory_by_chain,
     memory_growth,
     preallocation,
+    refusals,
     spare,
     startup,
     starvation,
@@ -50,7 +54,7 @@ _RULES: Final = (
     startup.end_if_due,
     background.drop_need,
     preallocation.mark_accounts,
-    verdict.reconsider,
+    giving_up.reconsider,
     control_law.remember_peaks,
     control_law.next_need,
     memory_growth.end_trial,
@@ -69,16 +73,16 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     """
     dependencies.propagate(state, node, work)
     node.needs_early_return = memory_by_chain.needs_early_return(node, work.at)
-    weighted, kept = node.lowest_weighted(), state.standing.pop(node.name, {})
-    shared = (state.pauses, node.policy_at_risk, node.needs_early_return, weighted, weighted and weighted.priority)
+    favoured, kept = lowest_favoured(node), state.standing.pop(node.name, {})
+    shared = (state.pauses, node.policy_at_risk, node.needs_early_return, favoured, favoured and favoured.priority)
     kept = standing.unchanged(node, kept, shared) if informed else {}
-    involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], weighted, work)
+    involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], favoured, work)
     if (involved or kept) and informed:
         node.calibrate(work.at)
     node.use_of_others = background.use_of_others(node, involved, work.at)
     plans = reconcile(node, involved, work.at, informed=informed) if involved else []
     if kept and not standing.has_room(node, plans, work.at):
-        involved |= _update_involved(state, kept, weighted, work)
+        involved |= _update_involved(state, kept, favoured, work)
         in_order = {one: involved[one] for one in node.workloads.values() if one in involved}
         plans, kept = reconcile(node, in_order, work.at), {}
     node.contended_at |= {name: work.at for name in ROOMS if is_contended(node, name, plans, work.at)}
@@ -95,11 +99,11 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
 
 
 def _update_involved(
-    state: State, workloads: Collection[Workload], weighted: Workload | None, work: Work
+    state: State, workloads: Collection[Workload], favoured: Workload | None, work: Work
 ) -> dict[Workload, Facts]:
     """Apply the rules to each of these workloads that needs a plan, and return the facts of those.
 
-    `weighted` is the node's `lowest_weighted`.
+    `favoured` is the node's `lowest_favoured`.
     """
     involved = {}
     for workload in workloads:
@@ -107,10 +111,10 @@ def _update_involved(
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
         if workload.reported is None and workload.awaits_run(work.at):
             continue  # it holds no capacity, and its record may stay for months
-        outranks = weighted and workload.is_service and workload.priority > weighted.priority
+        outranks = favoured and workload.is_service and workload.priority > favoured.priority
         if workload.involved or workload.has_preallocation or workload.outgrown_mib or outranks:
             facts = _update_record(state, workload, work)
-            involved[workload] = replace(facts, outweighed_by=weighted.name) if weighted and outranks else facts
+            involved[workload] = replace(facts, outweighed_by=favoured.name) if favoured and outranks else facts
     return involved
 
 
@@ -270,6 +274,8 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
         reason = next(kind.shortage or reason for name, kind in ROOMS.items() if name in plan.lacks)
         reason = Reason.PARENT_LIMIT if plan.pod_is_full else reason
         outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())
+    elif withheld := refusals.for_processors(plan.facts):
+        outcome, reason, text = EventOutcome.REJECTED, Reason.INSUFFICIENT_CPU, describe(withheld)
     elif workload.refusals:
         refused = max(workload.refusals.values(), key=lambda refusal: refusal.retry_at)
         codes["shortage"] = refused.shortage

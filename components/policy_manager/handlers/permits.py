@@ -14,13 +14,27 @@ from components.policy_manager.rules import instant
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
 from schemas._capacity import usable
-from schemas.instant import PERMITTED_MAX, InstantBounds, NodePause, PermitRequest, PermitStatus, StartTerms
+from schemas.instant import (
+    PERMITTED_MAX,
+    InstantBounds,
+    NodePause,
+    PermitRequest,
+    PermitStatus,
+    Protection,
+    StartTerms,
+)
 from schemas.limits import ROOMS, Amount, Limits
+from schemas.units import MILLICORES_PER_CPU
 
 REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
 RENEW_S: Final = 2.0
 """How often the bounds of a workload with a plan are computed again, even without a new input."""
+WEIGHTS_PROTECT_UP_TO: Final = 2 * MILLICORES_PER_CPU
+"""On up to two processors, a CPU weight is enough to protect a service from a lower rank.
+
+On more, a waking thread may queue behind its siblings while a background job keeps another processor.
+"""
 
 
 def on_status(state: State, status: PermitStatus, _work: Work) -> None:
@@ -46,11 +60,27 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
-    request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts)
+    protection = _protection(node) if any(one.least_cpu for one in workloads) else None
+    request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts, protection=protection)
     if request != node.permit_request:
         node.permit_request = request
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0
     return repeat(state, node, now)
+
+
+def _protects(node: Node) -> bool:
+    return node.capacity is not None and node.capacity.total.cpu > WEIGHTS_PROTECT_UP_TO
+
+
+def _protection(node: Node) -> Protection | None:
+    """A pinned service is left out, because the usage of the whole node says nothing about its processors."""
+    if node.capacity is None or not _protects(node):
+        return None
+    pinned = node.pinned()
+    services = (one for one in node.workloads.values() if one.is_service and one.reported and not one.stopped)
+    ranked = sorted((-one.priority, one.name) for one in services if one not in pinned)
+    priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
+    return Protection(priorities=priorities, usable_cpu=usable(node.capacity).cpu) if priorities else None
 
 
 def _sharing_cpus(node: Node) -> set[Workload]:
@@ -168,6 +198,7 @@ def _bounds(
         by_growth=workload.watches_memory,
         shares_cpus=shares_cpus,
         second=second,
+        protects=_protects(node),
     )
     workload.permitted = Permitted(present, terms, bounds)
     return bounds

@@ -111,7 +111,7 @@ class Facts:
     default_weight: int = KERNEL_CPU_SHARES
     """The CPU shares of a container on this node whose weight nobody has set."""
     outweighed_by: str | None = None
-    """A workload of a lower priority whose CPU weight piriscale has raised. This service must not weigh less."""
+    """A workload of a lower priority that piriscale has raised. This service must not weigh less."""
     peer_needing_weight: Callable[[], str | None] = lambda: None
     """Another workload of the same priority that asks for more CPU weight, because it is kept waiting."""
 

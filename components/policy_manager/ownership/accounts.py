@@ -41,7 +41,7 @@ def valid_record(workload: Workload, now: float) -> Record:
     accounts = {name: _with_policy_baseline(workload, name, account) for name, account in accounts.items()}
     record = record if accounts == record.accounts else replace(record, accounts=accounts)
     in_force = {name: limit for name, limit in reported.instant.items() if limits.get(name) == limit}
-    return instant.follow(record, in_force, reported.at)
+    return instant.follow(record, in_force, reported.at, may_borrow=reported.state.cpu_baseline is not None)
 
 
 def must_store(workload: Workload, valid: Record) -> bool:

@@ -30,13 +30,21 @@ _LOWERED: Final = {
 
 
 def bounds(
-    facts: Facts, runtime_id: str, *, by_throttling: bool, by_growth: bool, shares_cpus: bool, second: bool
+    facts: Facts,
+    runtime_id: str,
+    *,
+    by_throttling: bool,
+    by_growth: bool,
+    shares_cpus: bool,
+    second: bool,
+    protects: bool,
 ) -> InstantBounds | None:
     """How far the agent may change a workload's limits by itself; None: not at all.
 
     `by_throttling`: its CPU is raised without an event. `by_growth`: its memory usage is watched.
     `shares_cpus`: another container is pinned to its CPUs, and only PolicyManager can divide those.
     `second`: it ranks as a job, because a service in its pod needs CPU.
+    `protects`: its node has so many processors that a background job must give back what it has borrowed.
     """
     policy = facts.policy
     if not policy.instant or policy.observe or facts.paused is not None or facts.episode.gave_up.spins:
@@ -47,21 +55,24 @@ def bounds(
         MEMORY_LIMIT: by_growth,
     }
     # The threads that were busy so far are no bound, because the next peak may start more of them.
-    unmeasured = replace(facts, usage=Usage())
+    unmeasured = replace(facts, usage=Usage(), refusal=lambda _name: None)
     most = {name: ceiling(unmeasured, name).limit for name in allowed if allowed[name] and name in facts.limits}
     most = {name: limit for name, limit in most.items() if limit > min(facts.limits[name], facts.baseline(name))}
     # A workload that only the chain raises, such as a job, takes part as soon as it may have something to give.
     moves_cpu = moves_cpu and (
         CPU_LIMIT in most or (policy.reclaim and facts.account(CPU_LIMIT).cause is not None)
     )
-    if not (most or moves_cpu):
+    cpu = CpuBounds(job=second or not facts.service) if moves_cpu else None
+    if lends := protects and facts.borrows and not shares_cpus:
+        cpu = CpuBounds(job=True, most_borrowed=ceiling(unmeasured, CPU_LIMIT).limit)
+    if not (most or cpu):
         return None
     return InstantBounds(
         workload_id=facts.name,
         runtime_id=runtime_id,
         most=Limits.model_validate(most),
-        least_cpu=baseline_in_mode(facts, CPU_LIMIT) if moves_cpu and policy.reclaim else None,
-        cpu=CpuBounds(job=second or not facts.service) if moves_cpu else None,
+        least_cpu=baseline_in_mode(facts, CPU_LIMIT) if lends or (cpu and policy.reclaim) else None,
+        cpu=cpu,
         factor=policy.factor,
         memory=_memory_bounds(facts) if MEMORY_LIMIT in most else None,
         priority=policy.priority,
@@ -103,11 +114,17 @@ def _may_move_cpu(facts: Facts) -> bool:
     return CPU_LIMIT in facts.limits and not barred
 
 
-def follow(record: Record, limits: Mapping[str, int], at: float) -> Record:
+def follow(record: Record, limits: Mapping[str, int], at: float, *, may_borrow: bool) -> Record:
     """The record after the agent has set these limits. `at` is when that became known."""
     for name, limit in limits.items():
         account = record.accounts.get(name)
         if account is None or KINDS[name].same(account.given, limit):
+            continue
+        if name == CPU_LIMIT and (account.borrowing or may_borrow) and limit >= account.baseline:
+            # The agent has only moved the job's loan, which is no need.
+            record = record.with_accounts(
+                cpu_limit=replace(account, given=limit, cause=CauseType.LEND, instant_at=at)
+            )
             continue
         rises, need = limit > account.given, account.need
         # The permit ends a moment after PolicyManager has given up. A raise in between is taken back too.

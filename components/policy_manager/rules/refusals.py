@@ -6,7 +6,7 @@ from components.common._refusals import describe
 from components.policy_manager.inputs.effect import limit_at_kill
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import MEMORY_LIMIT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules import control_law, memory_by_chain
 from components.policy_manager.rules.bottlenecks import Finding, memory_ran_out
@@ -29,7 +29,15 @@ def in_force(node: Node, workload: Workload, now: float, name: str) -> InstantRe
     )
     if (limit := workload.limits(now).get(name)) is None:  # after a start, a refusal can arrive before the state
         return None
-    return next((one for one in said if one.bound != Bound.MAXIMUM and limit <= one.attainable), None)
+    # While a higher rank waits for processors, the attainable limit moves with the node's usage.
+    holds = (one for one in said if limit <= one.attainable or one.bound == Bound.PROCESSORS)
+    return next((one for one in holds if one.bound != Bound.MAXIMUM), None)
+
+
+def for_processors(facts: Facts) -> InstantRefusal | None:
+    """Set while the watcher keeps a CPU limit down for a higher rank. It would take an action's raise back."""
+    refusal = facts.refusal(CPU_LIMIT)
+    return refusal if refusal and refusal.bound == Bound.PROCESSORS else None
 
 
 def can_free_memory(node: Node, grower: Workload, now: float) -> bool:

@@ -28,7 +28,6 @@ from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNT
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules import giving_up
 from components.policy_manager.rules.demand import ceiling
-from components.policy_manager.rules.giving_up import reconsider as reconsider  # noqa: PLC0414
 from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend

@@ -73,6 +73,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         workloads=tuple(filter(None, allowed)),
         owed=dict(islice(((name, one) for name, one in owed.items() if name in running), PERMITTED_MAX)) or None,
         starts=_start_terms(work, requested.request, refused),
+        protection=requested.request.protection,
         kept_for_host=kept_for_host(capacity).memory or None,
         host_margin=capacity.host_margin,
         held=largest(held),
@@ -155,6 +156,7 @@ def _allowed(
     if record.reason is Reason.CONTESTED or (record.policy is not None and record.policy.untouchable):
         return None
     barred = {*record.unlimited, *(record.policy.held if record.policy else ())}
+    may_move_cpu = "cpu_limit" in of_node and "cpu_limit" not in barred and not record.withheld
     if record.borrows_above is not None or record.withheld:
         barred.add("cpu_limit")
     wanted, maximum = asked.most.numbers, work.policy(record).max
@@ -172,7 +174,7 @@ def _allowed(
     cpu = (record.baselines or {}).get("cpu_limit")
     if asked.least_cpu and cpu and cpu.manual and cpu.value > asked.least_cpu:
         changes["least_cpu"] = cpu.value
-    if asked.cpu and ("cpu_limit" in barred or "cpu_limit" not in of_node):
+    if asked.cpu and not (may_move_cpu and (asked.cpu.most_borrowed is None) == (record.borrows_above is None)):
         changes |= {"cpu": None, "least_cpu": None}
     granted = asked.model_copy(update=changes) if changes else asked
     return granted if most or granted.cpu else None

@@ -36,7 +36,10 @@ def reason_of(change: InstantChange) -> str:
         return f"it used only {CPU.words(change.used_cpu)}"
     if change.throttled_ms == 0:
         return "it used up its quota, although it was throttled for less than 1 ms"
-    return "" if change.throttled_ms is None else f"it was throttled for {change.throttled_ms} ms"
+    if change.throttled_ms is not None:
+        return f"it was throttled for {change.throttled_ms} ms"
+    is_cpu_raise = (change.after.cpu_limit or 0) > (change.before.cpu_limit or 0)
+    return "it borrows again what it gave to a service" if is_cpu_raise else ""
 
 
 def as_status(change: InstantChange, now_ms: int) -> ScalingStatus:

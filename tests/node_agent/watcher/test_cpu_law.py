@@ -1,4 +1,4 @@
-"""The five rules of the CPU law, with the real watcher and pool."""
+"""The CPU law for a service that its limit holds back, with the real watcher and pool."""
 
 from random import Random
 
@@ -106,19 +106,17 @@ def test_unused_cpu_is_taken_before_that_of_a_job():
 
 
 @pytest.mark.parametrize("late_comer", ["high", "low"])
-def test_if_the_demands_do_not_fit_the_higher_priority_is_in_time_within_a_second(late_comer):
+def test_if_the_demands_do_not_fit_the_higher_priority_is_in_time_at_once(late_comer):
     node = Node(cpu=1000)
     services = {"high": serve(node, "high", priority=100), "low": serve(node, "low")}
     for name in sorted(services, key=lambda name: name == late_comer):
         node.run(2)
         services[name].load = 600
-    node.run(0.45)
-    assert not any(one.get("in_use") for one in node.reports)
-    node.run(0.55)
+    node.run(0.6)
     assert wait_ms(services["high"]) < 100
     node.run(2)
     assert rests(node)
-    assert node.limits(CPU) == pytest.approx({"high": 670, "low": 330}, abs=20)
+    assert node.limits(CPU) == pytest.approx({"high": 660, "low": 340}, abs=30)
 
 
 def test_the_lowest_priority_gives_first_and_keeps_its_baseline():
@@ -209,7 +207,7 @@ def test_demands_that_do_not_fit_rest_although_the_winners_load_wavers(seed):
         high.load = chance.randint(500, 620)
         node.run(0.5)
         limits.add(high.limits[CPU])
-    assert len(limits) <= 4
+    assert len(limits) <= 3
     high.load = 400
     node.run(3)
     assert high.limits[CPU] <= 490
@@ -257,3 +255,30 @@ def test_counters_that_begin_anew_after_a_restart_are_no_negative_usage():
         usage = meter.usage(now)
         assert usage is None or usage.mean == pytest.approx(400)
     assert usage is not None
+
+
+def collect_garbage(node, services, chance, seconds):
+    """Each has a burst every few seconds, which takes two threads 0.1 s without a limit."""
+    due = {one: node.now + chance.uniform(0, 4) for one in services}
+
+    def burst():
+        for one in (one for one in services if node.now >= due[one]):
+            one.queue_us, due[one] = one.queue_us + 200_000, node.now + chance.uniform(4, 12)
+
+    node.run(seconds, burst)
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_bursts_that_do_not_fit_together_come_to_rest_at_a_share_each_and_a_peak_still_gets_more(seed):
+    chance, node = Random(seed), Node(cpu=1800)
+    services = [serve(node, name, load=40) for name in "abc"]
+    for one in services:
+        one.threads = 2
+    collect_garbage(node, services, chance, 25)
+    node.reports = []
+    collect_garbage(node, services, chance, 25)
+    assert not node.reports
+    assert list(node.limits(CPU).values()) == pytest.approx([600] * 3, abs=70)
+    services[0].load = 1100
+    node.run(1)
+    assert services[0].limits[CPU] >= 1200

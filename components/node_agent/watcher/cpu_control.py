@@ -1,0 +1,196 @@
+"""Reads the CPU counters of the watched containers, and carries out the law of `cpu_rule.py`."""
+
+import math
+from collections.abc import Callable, Iterator, Mapping
+from functools import cache, partial
+from typing import Final
+
+from components.node_agent.watcher import cpu_rule
+from components.node_agent.watcher.budget import Budget, rounded_down
+from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, PEAK_S, SPENT_SHARE, WINDOW_S, Shortage, Usage
+from components.node_agent.watcher.cpu_rule import Party, Rank
+from components.node_agent.watcher.plan import CPU, Amounts, Member, Plan, Transfer
+from components.node_agent.watcher.pool import Change, Pool, Report
+from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
+from components.node_agent.watcher.refusals import refusal_for_waiting
+from components.node_agent.watcher.watched import Watched
+
+BUSY_SHARE: Final = 0.5
+"""The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
+RETURN_AFTER_S: Final = 0.5
+"""Nothing comes back for this long after the node was too full. Even a small raise brings a whole fresh quota."""
+RETURN_SHARE: Final = 0.05
+"""The background jobs together get back at least this share of the node at a time. Each change costs CPU."""
+FORGOTTEN_S: Final = 30.0
+"""This long after a service has waited, the lower ranks may fill the whole node again."""
+
+
+def moves_cpu(member: Member) -> bool:
+    """Whether the watcher may raise or lower its CPU limit."""
+    return CPU in member["most"] or CPU in member["least"]
+
+
+def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None = None) -> Party:
+    role = member.get("cpu_role", "service" if member.get("protected") else None)
+    return Party(limit, floor, member["priority"], role, usage, "most_borrowed" in member)
+
+
+class CpuControl:
+    """Its methods raise OSError if the pool cannot be used."""
+
+    def __init__(self, pool: Pool) -> None:
+        self._pool = pool
+        self._watched: Mapping[str, Watched] = {}
+        self._donors: list[tuple[Rank, str]] = []
+        """The containers that give to a service which waits, the lowest rank first."""
+        self._waited: dict[Rank, tuple[float, str]] = {}
+        """For each rank that has waited on a full node, when it last waited at all, and the id of that service."""
+        self._full_at = self._relieved_at = -math.inf
+
+    def follow(self, plan: Plan, watched: Mapping[str, Watched]) -> bool:
+        """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
+        self._watched, members = watched, plan["members"]
+        highest = max((_party(one).rank for one in members.values() if one.get("protected")), default=None)
+        ranks = ((_party(one).rank, key) for key, one in members.items() if CPU in one["least"])
+        self._donors = sorted(one for one in ranks if one[0] < highest) if highest else []
+        return bool(self._donors)
+
+    def look_at(self, one: Watched, now: float, looked_at: float) -> Iterator[Report]:
+        """Read a container, and help it if it is held back. Those that sleep have not run until `looked_at`."""
+        try:
+            short, waits = self._read(one, now)
+        except (OSError, ValueError):
+            one.ended(CPU, now)
+            return
+        if short:
+            yield from self._raise(one, short, now, looked_at)
+        if waits:
+            yield from self._relieve(one, now)
+
+    def review(self, now: float) -> Iterator[Report]:
+        """Give the background jobs back what is due, and let the agent know whether the node is busy."""
+        used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
+        if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
+            self._pool.note_busy(now)
+        self._waited = {rank: one for rank, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
+        jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
+        jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
+        least = RETURN_SHARE * self._usable / max(1, len(jobs))
+        for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
+            for change in self._pool.return_borrowed(one.key, more, least, now):
+                yield self._report(change, now)
+
+    def _read(self, one: Watched, now: float) -> tuple[Shortage | None, bool]:
+        """How its limit holds it back, and whether it waits for processors while a lower rank has CPU to give."""
+        meter, counters, most = one.cpu, one.cgroup.cpu(), one.member["most"].get(CPU, 0)
+        read_limit = cache(partial(one.read_cpu_limit, now))
+        is_suspect, ends_window = meter.may_be_short(counters, now, read_limit), meter.ends_window(now)
+        limit = read_limit() if is_suspect or ends_window else None
+        is_protected = now - meter.pressure.read_at >= PRESSURE_PERIOD_S and self._has_donor(one)
+        if is_protected or (limit and ends_window and limit > one.member["least"].get(CPU, math.inf)):
+            meter.pressure.add(one.cgroup.waited_us(now), counters.throttled_us, now)
+        short, period_s = None, CPU_PERIOD_S if moves_cpu(one.member) else PRESSURE_PERIOD_S
+        if limit and limit < most:
+            period_s = meter.period_s
+            short = meter.shortage(limit) if is_suspect else meter.guessed_shortage(limit, now)
+        one.due_at[CPU] = now + period_s
+        return short, is_protected and meter.pressure.share(now) >= cpu_rule.WAITING_SHARE
+
+    def _has_donor(self, one: Watched) -> bool:
+        if not one.member.get("protected"):
+            return False
+        own = _party(one.member).rank
+        lower = (self._watched[key] for rank, key in self._donors if rank < own)
+        return any(other.member["least"][CPU] < other.cpu.limit < math.inf for other in lower)
+
+    def _raise(self, one: Watched, short: Shortage, now: float, looked_at: float) -> Iterator[Report]:
+        @cache
+        def usage(key: str) -> Usage | None:
+            if (other := self._watched.get(key)) is None:
+                return None
+            other.slept_until(looked_at)
+            return other.cpu.usage(now)
+
+        def decide(budget: Budget, floors: Amounts) -> Transfer:
+            held = {key: budget.held[key] for key, floor in floors.items() if floor < budget.held[key]}
+            return cpu_rule.transfer(
+                taker,
+                short,
+                budget.permitted(one.key, wanted),
+                {key: _party(budget.members[key], held[key], floors[key], usage(key)) for key in held},
+                lambda lowered: budget.having(lowered).attainable(one.key),
+            )
+
+        taker = _party(one.member, short.limit, one.member["least"].get(CPU, 0))
+        wanted, (room, waiting) = cpu_rule.next_limit(short, one.member["factor"]), self._room(one, now)
+        if waiting:
+            allowed = max(taker.floor, rounded_down(CPU, short.limit + math.floor(room)))
+            if allowed < min(wanted, cpu_rule.first_step(short.limit)):
+                if short.has_queue:
+                    refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, self._usable)
+                    self._pool.refusals.add(refusal, short.limit, now)
+                return
+            wanted = min(wanted, allowed)
+        for change in self._pool.give_cpu(one.key, decide, now, has_queue=short.has_queue):
+            if change.container_id == one.key:
+                one.cpu.raised(short, change.after, now)
+                one.due_at[CPU] = now + one.cpu.period_s
+                yield self._pool.report(change) | {"throttled_ms": short.throttled_ms}
+                continue
+            used = usage(change.container_id)
+            why = {"used_cpu": round(used.mean)} if used and used.mean < change.after else {"in_use": True}
+            yield self._report(change, now) | why | {"for_workload": one.member["name"]}
+
+    def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
+        """Lower the others for a service that waits. The usage shows the effect of that only after `PEAK_S`."""
+        if now - self._relieved_at < PEAK_S:
+            return
+        taker = cpu_rule.claimant(_party(one.member), one.cpu.pressure.share(now))
+        used = self._usages(now, PEAK_S, lambda other: other is one)
+        excess = sum(used.values()) - cpu_rule.FULL_SHARE * self._usable
+        if excess > 0 or taker.rank in self._waited:
+            self._waited[taker.rank] = (now, one.key)
+        if excess <= 0:
+            return
+
+        def decide(limits: Amounts, floors: Amounts) -> Amounts:
+            members = self._pool.plan["members"]
+            others = {key: _party(members[key], limits[key], floors[key]) for key in limits.keys() & used.keys()}
+            return cpu_rule.relief(taker, excess, others, used)
+
+        self._full_at = now
+        for change in self._pool.lower_cpu(one.key, decide, now):
+            self._relieved_at = now
+            yield self._report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
+
+    def _room(self, one: Watched, now: float) -> tuple[float, Watched | None]:
+        """How much more a container may use, and the service of a higher rank whose waiting bounds that."""
+        own = _party(one.member).rank
+        at, key = max((waited for rank, waited in self._waited.items() if rank > own), default=(0.0, ""))
+        if (waiting := self._watched.get(key)) is None:
+            return math.inf, None
+        if now - self._full_at < RETURN_AFTER_S:
+            return 0, waiting
+        used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
+        for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
+            used[key] = min(used[key], self._watched[key].member["least"][CPU])
+        return cpu_rule.room(self._usable, sum(used.values()), now - at), waiting
+
+    def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
+        """A background job without a limit fills whatever the others leave, so it says nothing about the node."""
+        found = {}
+        for key, one in self._watched.items():
+            if one.member["counts_up_to"].get(CPU) != 0:
+                used = one.cpu.recent_usage(now, seconds)
+                unhindered = min(one.cpu.limit, one.cpu.pressure.unhindered(used, now)) if with_waiting(one) else 0
+                found[key] = max(used, unhindered)
+        return found
+
+    @property
+    def _usable(self) -> int:
+        return self._pool.plan.get("usable_cpu", 0)
+
+    def _report(self, change: Change, now: float) -> Report:
+        if changed := self._watched.get(change.container_id):
+            changed.cpu.changed_limit(change.after, now)
+        return self._pool.report(change)

@@ -1,0 +1,109 @@
+"""The whole chain around the watcher's law for services that wait for processors."""
+
+from contextlib import closing
+
+import pytest
+
+from schemas.enums import Reason
+from schemas.instant import InstantChange, Permit
+from schemas.limits import Limits
+from schemas.performance import PerfOutcome
+from schemas.scaling import ScalingControl
+from tests.integration.queues import QueueVehicle
+from tests.integration.test_background import add_job, allocated, release, weight
+
+
+def serve(car, name, cpu, load=0.0, threads=8, threshold_ms=None, **labels):
+    labels = {"class": "service", **labels}
+    return car.serve(name, cpu, labels, load=load, threads=threads, threshold_ms=threshold_ms, together=threads)
+
+
+@pytest.fixture
+def car(tmp_path):
+    modes = [{"mode": "parking", "workload": "xz", "class": "service"}]
+    with closing(QueueVehicle(processors=8, journal=tmp_path / "journal", policy=modes)) as car:
+        yield car
+
+
+def lower_job(car, **fields):
+    """Returns the service for which the job has given most of its loan."""
+    nav = serve(car, "nav", 6000, threads=16, **fields)
+    add_job(car, needs=8000, cpu=500)
+    car.until(lambda: car.cpu("xz") == 7200, 5)
+    nav.load = 4.5
+    car.until(lambda: car.cpu("xz") < 2500, 1)
+    car.wait(1)
+    return nav
+
+
+@pytest.mark.parametrize("threshold_ms", [None, 150])
+def test_a_job_gives_for_a_service_that_waits_and_gets_it_back_without_an_action(car, threshold_ms):
+    nav, began = lower_job(car, threshold_ms=threshold_ms), car.seconds
+    assert car.all(InstantChange, "xz")[0].for_workload == "nav" and car.cpu("nav") == 6000
+    car.wait(12)
+    assert car.cpu("xz") < 3000 and car.plan("xz").borrowed == pytest.approx(car.cpu("xz") - 500, abs=800)
+    nav.load = 0
+    car.until(lambda: car.cpu("xz") > 6000, 2)
+    car.wait(1)
+    assert not car.actions("xz", began) and (weight(car), allocated(car)) == (2, 6500)
+    assert car.plan("xz").baseline.cpu_limit == 500 and not car.plan("xz").extra.cpu
+
+
+@pytest.mark.parametrize(
+    "event",
+    [release, lambda car: car.restart_policy_manager(loses_journal=True), lambda car: car.enter(None)],
+    ids=["release", "lost journal", "nothing"],
+)
+def test_a_lowered_loan_never_becomes_a_baseline_and_ends_whole(car, event):
+    lower_job(car)
+    event(car)
+    car.wait(4)
+    assert car.plan("xz").baseline == Limits(cpu_limit=500, memory_limit=256, cpu_shares=1024)
+    car.enter("parking")
+    car.until(lambda: weight(car) >= 1024, 4)
+    assert car.cpu("xz") + car.cpu("nav") <= 7200
+
+
+def test_a_paused_job_is_left_alone(car):
+    nav = serve(car, "nav", 6000, threads=16)
+    add_job(car, needs=8000, cpu=500)
+    car.until(lambda: car.cpu("xz") == 7200, 5)
+    car.publish(ScalingControl(paused=True, workload="xz"))
+    car.wait(1)
+    nav.load = 4.5
+    car.wait(2)
+    assert car.cpu("xz") == 7200
+
+
+def test_on_two_processors_the_weight_is_enough():
+    with closing(QueueVehicle()) as car:
+        serve(car, "nav", 1500, load=1.3)
+        add_job(car)
+        car.wait(5)
+        assert not car.all(InstantChange, "xz") and not any(one.protection for one in car.all(Permit))
+
+
+def test_the_chain_does_not_raise_what_the_watcher_keeps_down_for_a_higher_priority(car):
+    low = serve(car, "low", 500, threshold_ms=150, priority="10", raise_on="throttling")
+    urgent = serve(car, "urgent", 4000, threads=24, priority="100")
+    car.wait(3)
+    low.load, urgent.load = 5.0, 3.2
+    car.wait(2)
+    began = car.seconds
+    car.wait(8)
+    assert car.cpu("low") < 2900
+    assert not any(one.target.cpu_limit for one in car.actions("low", began))
+    refused = [one.message for one in car.all(PerfOutcome, "low") if one.reason is Reason.INSUFFICIENT_CPU]
+    assert any("urgent, which has a higher priority, is short of processors" in text for text in refused)
+
+
+@pytest.mark.parametrize(("load", "shares"), [(0.7, 8192), (0.25, None)])
+def test_a_higher_priority_gets_its_weight_before_its_peak_once_the_node_is_getting_full(load, shares):
+    with closing(QueueVehicle()) as car:
+        serve(car, "urgent", 100, load=0.02, threads=1, priority="100")
+        lows = [serve(car, f"low-{number}", 100, threads=1, priority="10") for number in range(2)]
+        car.wait(3)
+        for low in lows:
+            low.load = load
+        car.wait(3)
+        assert car.cpu("low-0") > 100 and car.runtime.limits_of("urgent").cpu_shares == shares

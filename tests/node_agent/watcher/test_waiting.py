@@ -1,0 +1,192 @@
+"""The CPU law on many processors, where a service can be late although its limit is high enough."""
+
+from random import Random
+
+import pytest
+
+from components.node_agent.watcher.plan import CPU, MEMORY
+from tests.node_agent.watcher.node import FakeCgroup, Node
+
+USABLE, LOAN = 7200, 5700
+
+
+@pytest.fixture
+def node():
+    node = Node(cpu=USABLE, processors=8)
+    node.terms = {"usable_cpu": USABLE}
+    return node
+
+
+def serve(node, name, cpu, priority=50, **runs):
+    return node.add(name, cpu, runs=runs, cpu_role="service", priority=priority, protected=True)
+
+
+def lend(node, name="job", loan=LOAN, **fields):
+    bounds = {"most": {MEMORY: 256}, "least": {CPU: 500}, "counts_up_to": {CPU: 500}, "most_borrowed": USABLE}
+    return node.add_job(name, loan, **bounds | fields)
+
+
+def changes(node, name):
+    return [one for one in node.reports if one["workload_id"] == name]
+
+
+def play_wide(node, seed=0):
+    """Two peaks overlap. Returns both services."""
+    chance = Random(seed)
+    nav = serve(node, "nav", 2000, threads=6, frames_hz=30, load=1000, seed=seed)
+    media = serve(node, "media", 1000, threads=16, requests_hz=200, load=500, seed=seed)
+    for seconds, service, load in ((2, nav, 3400), (2, media, 1900), (4, nav, 1000), (2, media, 500)):
+        node.run(seconds)
+        service.load = load * chance.uniform(0.9, 1.05)
+    node.run(1)
+    return nav, media
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize(("jobs", "idle"), [(1, True), (1, False), (2, True)])
+def test_no_service_is_late_beside_background_jobs_and_they_get_the_rest(node, jobs, idle, seed):
+    lent = [lend(node, f"job-{number}", LOAN // jobs, idle=idle) for number in range(jobs)]
+    nav, media = play_wide(node, seed)
+    assert nav.late_s + media.late_s <= 0.5
+    assert sum(one.used_us for one in lent) / 11e6 >= 1.5
+    assert sum(one.limits[CPU] for one in lent) >= 4000
+    assert {one.get("for_workload") for one in changes(node, "job-0")} <= {"nav", "media", None}
+
+
+def test_the_weight_alone_does_not_protect_them(node):
+    lend(node, least={})
+    assert play_wide(node)[0].late_s > 3
+
+
+def test_what_a_job_gave_comes_back_gradually_and_no_further_than_its_loan(node):
+    job = lend(node)
+    nav = serve(node, "nav", 4500, threads=6, frames_hz=30, load=3400)
+    node.run(3)
+    assert job.limits[CPU] < 3200 and not changes(node, "nav")
+    nav.load, node.reports = 0, []
+    node.run(1.1)
+    assert job.limits[CPU] == LOAN
+    node.reports, nav.load, nav.frames_hz, nav.threads = [], 3400, 30, 6
+    node.run(1)
+    nav.load, nav.frames_hz, nav.threads, node.reports = 1800, 0, 2, []
+    node.run(25)
+    limits = [one["after"][CPU] for one in changes(node, "job")]
+    assert limits == sorted(limits) and len(limits) >= 3 and limits[0] < 4800 and limits[-1] == LOAN
+
+
+def test_a_loan_comes_back_only_up_to_a_lower_maximum(node):
+    job = lend(node)
+    nav = serve(node, "nav", 6000, threads=6, frames_hz=30, load=4500)
+    node.run(2)
+    node.members["job"]["most_borrowed"], nav.load = 3000, 0
+    node.install()
+    node.run(3)
+    assert job.limits[CPU] == 3000
+
+
+def test_a_service_that_waits_for_its_own_threads_makes_nobody_late_on_a_node_with_room(node):
+    web = serve(node, "web", 3000, priority=100, threads=24, frames_hz=30, load=2000)
+    low = serve(node, "low", 500, priority=10, threads=4, load=2500)
+    node.run(5)
+    assert web.pressure_us > 0.15 * 5e6
+    assert low.late_s < 0.5 and low.limits[CPU] >= 2750
+
+
+def test_a_throttled_service_does_not_count_as_waiting(node):
+    job = lend(node)
+    node.add("hung", 1000, runs={"threads": 2, "load": 2000}, most={MEMORY: 256}, protected=True)
+    node.run(3)
+    assert job.limits[CPU] >= 5000
+
+
+def test_a_service_without_any_permit_is_protected_too(node):
+    lend(node)
+    runs = {"threads": 6, "frames_hz": 30, "load": 3400}
+    nav = node.add("nav", 4500, permitted=False, runs=runs, protected=True)
+    node.run(5)
+    assert nav.late_s <= 0.5
+
+
+def test_the_usage_of_an_unwatched_neighbour_counts(node):
+    job = lend(node)
+    node.add("other", 2000, permitted=False, runs={"threads": 2, "load": 1900})
+    serve(node, "nav", 4500, threads=6, frames_hz=30, load=3400)
+    node.run(3)
+    assert job.limits[CPU] < 1300
+
+
+@pytest.mark.parametrize(("priority", "gives"), [(10, True), (100, False)])
+def test_only_lower_priorities_give_for_a_service_that_waits_and_they_learn_why(node, priority, gives):
+    others = [serve(node, f"other-{number}", 1500, priority, threads=8, load=4000) for number in range(2)]
+    for member in node.members.values():
+        member["least"] = {CPU: 200}
+    urgent = serve(node, "urgent", 4200, priority=100, threads=8, frames_hz=30, load=3600)
+    node.members["urgent"]["least"] = {CPU: 4200}
+    node.install()
+    refusals = []
+    node.run(3, lambda: refusals.extend(node.watcher._pool.refusals.take()))
+    assert (sum(one.limits[CPU] for one in others) < 2700) == gives
+    assert any(one["bound"] == "PROCESSORS" and "urgent" in one["holders"] for one in refusals) == gives
+    if gives:
+        urgent.load = 0
+        node.run(2)
+        assert sum(one.limits[CPU] for one in others) > 2700
+
+
+def test_an_urgent_service_gets_what_lower_priorities_use_at_once(node):
+    for number in range(2):
+        serve(node, f"low-{number}", 1000, priority=10, threads=4, frames_hz=30, load=3200)
+    urgent = serve(node, "urgent", 1000, priority=100, threads=6, frames_hz=30, load=300, shares=8192)
+    node.run(3)
+    urgent.load = 3200
+    node.run(4)
+    assert urgent.late_s <= 1
+
+
+def test_pressure_is_read_only_while_a_lower_rank_has_cpu_to_give(node, monkeypatch):
+    readings = []
+    monkeypatch.setattr(FakeCgroup, "waited_us", lambda self, _now: readings.append(self) or 0)
+    nav, job = serve(node, "nav", 2000, threads=6, frames_hz=30, load=1000), lend(node, loan=500)
+    node.run(2)
+    assert not readings
+    job.set_limit(CPU, 3000)
+    node.run(2)
+    assert readings.count(nav) >= 10
+
+
+def test_a_go_service_gets_what_it_needs_although_it_is_never_throttled(node):
+    go = serve(node, "go", 500, go=True, load=3200)
+    node.run(3)
+    assert go.limits[CPU] >= 3200 and go.threads >= 4
+
+
+def test_threads_that_cannot_use_a_further_step_get_it_once(node):
+    busy = serve(node, "busy", 2000, threads=2, load=3000)
+    node.run(3)
+    busy.set_limit(CPU, 2000)
+    node.run(3)
+    assert [one["after"][CPU] for one in node.reports] == [4000]
+
+
+def test_such_a_step_takes_nothing_from_a_neighbour(node):
+    node.add("idle", 5200, least={CPU: 200}, cpu_role="service")
+    serve(node, "busy", 2000, threads=2, load=3000)
+    node.run(3)
+    assert not node.reports
+
+
+@pytest.mark.parametrize("threads", [1, 2, 4])
+def test_threads_with_a_queue_just_below_all_that_they_can_use_get_that(node, threads):
+    web = serve(node, "web", 960 * threads, threads=threads, load=990 * threads)
+    node.run(2)
+    assert web.limits[CPU] >= 1000 * threads and web.late_s == 0
+
+
+def test_a_middle_priority_is_raised_at_the_cost_of_a_low_one_while_a_high_one_waits(node):
+    low = serve(node, "low", 500, priority=10, threads=8, load=6000)
+    middle = serve(node, "middle", 300, threads=2)
+    serve(node, "high", 4000, priority=100, threads=24, frames_hz=30, load=3000)
+    node.run(3)
+    middle.load = 900
+    node.run(2)
+    assert middle.limits[CPU] >= 900 and low.limits[CPU] < 2000
