@@ -25,7 +25,7 @@ from components.node_agent.runtime import Container, ContainerRuntimeError, NotR
 _log = logging.getLogger(__name__)
 
 RETRY_S: Final = 60.0
-"""After a failure, a container is left alone for this long. systemd before 252 refuses every mark."""
+"""After a failure, a run of a container is left alone for this long. systemd before 252 refuses every mark."""
 
 
 class IdleMarks:
@@ -42,7 +42,8 @@ class IdleMarks:
         self._kernel, self._units, self._pods = kernel, units, pods
         self._is_background, self._timeout_s = is_background, timeout_s
         self._updating: set[str] = set()
-        self._retry_at: dict[str, float] = {}
+        self._retry_at: dict[int, float] = {}
+        """By the run's first process."""
         self._lock = threading.Lock()
 
     @contextmanager
@@ -63,7 +64,7 @@ class IdleMarks:
             return
         with self._lock:
             self._retry_at = {key: at for key, at in self._retry_at.items() if at > time.monotonic()}
-            if container.id in self._updating or container.id in self._retry_at:
+            if container.id in self._updating or container.pid in self._retry_at:
                 return
             try:
                 # The kernel refuses a weight for an idle cgroup, so `podman update` would fail if the OCI runtime
@@ -76,7 +77,7 @@ class IdleMarks:
             except NotRunningError:
                 return
             except (OSError, ValueError, ContainerRuntimeError) as error:
-                self._retry_at[container.id] = time.monotonic() + RETRY_S
+                self._retry_at[container.pid] = time.monotonic() + RETRY_S
                 _log.debug("%s is not marked as idle: %s", container.name, error)
 
     def is_in_unit(self, container: Container) -> bool:

@@ -1,4 +1,4 @@
-"""Which units get the idle mark, and when. A real systemd is in tests/vm/test_background.py."""
+"""Which units get the idle mark, and when. A real systemd is in tests/vm/test_idle.py."""
 
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -16,7 +16,7 @@ from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.unit_files import SETTINGS, UNSET, as_line, parse
 from components.node_agent.runtime import RuntimeRefusedError
 from schemas.limits import Limits
-from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, V2_ALL, V2_FREE, V2_USE, unified
+from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, PID, V2_ALL, V2_FREE, V2_USE, unified
 
 POD_ID = "ab" * 32
 SCOPE, UNIT = f"machine.slice/libpod-{ID}.scope", "system.slice/app.service"
@@ -185,6 +185,16 @@ def test_an_old_systemd_is_rarely_asked_and_fails_no_update(start, leaf, monkeyp
     monkeypatch.setattr(idle.time, "monotonic", lambda: later)
     node.review()
     assert node.marked
+
+
+def test_a_failure_does_not_delay_the_mark_of_the_next_run(start):
+    node = start(CRUN)
+    node.knows_idle = False
+    node.update(LOWEST)
+    (node.root / f"proc/{PID}").rename(node.root / f"proc/{PID + 1}")
+    node.container, node.knows_idle = replace(node.container, pid=PID + 1), True
+    node.review()
+    assert node.marked == [SCOPE]
 
 
 def test_systemd_is_not_asked_if_the_kernel_has_no_mark(start):
