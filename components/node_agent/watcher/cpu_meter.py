@@ -170,7 +170,8 @@ class CpuMeter:
         if usage >= limit:  # only the fresh quota of its last raise has let it run
             self._note_held_back(now)
         self._reach = _reach((used_us - suspicion.used_us) / 1000 / max(now - suspicion.since, SUSPECT_PERIOD_S))
-        if self._reach > THREAD:  # threads that wait for processors show only in the sum of their throttled times
+        if self._reach > THREAD or limit >= THREAD:
+            # Several threads run. Those that wait for processors show only in the sum of their throttled times.
             self._reach = max(self._reach, _reach(limit + suspicion.throttled_ms / self._period_s))
         self._queued_at, is_held = now if has_queue else self._queued_at, self._held_at > self._raised_at
         return Shortage(
