@@ -7943,6 +7943,9 @@ components:
           minimum: 0
           type: number
           description: time to an event at this pace; less at the CPU limit
+        keeps_missing:
+          type: boolean
+          description: 'true: it has turned bad twice within the last minute'
       required:
       - metric
       - threshold

@@ -218,6 +218,7 @@ class Watched(Frozen):
     fresh: bool = Field(description="whether samples arrive")
     interval_s: Measure | None = Field(None, description="time between two samples; absent: not known yet")
     reaction_s: Measure | None = Field(None, description="time to an event at this pace; less at the CPU limit")
+    keeps_missing: bool | None = Field(None, description="true: it has turned bad twice within the last minute")
 
 
 class WatchedBy(StrEnum):

@@ -58,8 +58,8 @@ class _Kills:
 class _Facts(NamedTuple):
     """What a message is made of. Comparing it is much cheaper than making the message."""
 
-    watched: tuple[tuple[str, float, bool, bool, bool], ...]
-    """Metric, threshold, direction, whether samples arrive, whether the interval is known."""
+    watched: tuple[tuple[str, float, bool, bool, bool, bool], ...]
+    """Metric, threshold, direction, whether samples arrive, whether the interval is known, and repeated misses."""
     silent: tuple[str, ...]
     kills: _Kills | None
     watched_by: WatchedBy | None = None
@@ -227,9 +227,10 @@ def _starving(workload: Workload) -> bool:
     return workload.starving is not None and workload.starving.lasts
 
 
-def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool]:
+def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool, bool]:
     one = window.threshold
-    return one.metric, one.value, one.lower_is_worse, window.arrives(now), window.interval_s is not None
+    has_interval = window.interval_s is not None
+    return one.metric, one.value, one.lower_is_worse, window.arrives(now), has_interval, window.keeps_missing(now)
 
 
 def _silent(workload: Workload, now: float) -> tuple[str, ...]:
@@ -281,6 +282,7 @@ def _watched(window: Window, now: float) -> Watched:
         fresh=window.arrives(now),
         interval_s=interval_s,
         reaction_s=None if interval_s is None else round(window.needed * interval_s, 3),
+        keeps_missing=window.keeps_missing(now) or None,
     )
 
 

@@ -21,6 +21,8 @@ WITHIN_S: Final = 10.0
 
 Otherwise a frame rate that is capped at 30 could never recover from a threshold of 29.
 """
+MISSES_WITHIN_S: Final = 60.0
+"""A metric keeps missing its threshold if it has turned bad twice within this time."""
 
 
 class Window:
@@ -41,6 +43,8 @@ class Window:
         """Whether none of the last samples is over the threshold."""
         self.first_bad_at = NEVER
         """When the first bad sample of the latest series arrived."""
+        self._missed_at = (NEVER, NEVER)
+        """When the metric turned bad the last two times, also across changes of limits."""
         self.within_since = math.inf
         """Since when all samples are within the threshold, also across changes of limits."""
         self._within_count = 0
@@ -91,6 +95,8 @@ class Window:
         bad = lacks_margin and signed > self._bad and not already_reported
         if bad and not self._over_bits:
             self.first_bad_at = now
+        if bad and not self.bad:
+            self._missed_at = (self._missed_at[1], now)
         if lacks_margin and signed > self._bad:
             self._within_count, self.within_since = 0, math.inf
         else:
@@ -132,6 +138,10 @@ class Window:
     def worsened(self, before: float | None, value: float) -> bool:
         """Whether a value is clearly worse than an earlier one, if there was one."""
         return before is None or (value - before) * self._sign > WORSE_BY * abs(before)
+
+    def keeps_missing(self, now: float) -> bool:
+        """Whether the metric has lately turned bad again and again, however briefly."""
+        return now - self._missed_at[0] <= MISSES_WITHIN_S
 
     def fresh(self, now: float) -> bool:
         """Whether there are samples and the newest is not stale."""

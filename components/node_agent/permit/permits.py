@@ -259,6 +259,7 @@ class Permits:
             expired=self._expired and permit is self._permit,
             problem=self.problem and self.problem[:4096],
             refusals=self._refusals.all,
+            earlier_refusals=self._refusals.earlier or None,
             blocked=blocked[:REFUSALS_MAX] or None,
             more_blocked=len(blocked[REFUSALS_MAX:]) or None,
             brake=self._brake if can_brake else None,

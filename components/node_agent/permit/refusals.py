@@ -13,6 +13,8 @@ from schemas.limits import ROOMS, Amount
 
 KEPT_S: Final = 10.0
 """A refusal stays in the status for this long, unless the watcher repeats it."""
+EARLIER_S: Final = 50.0
+"""A refusal of CPU is then listed apart for this long, because bursts are often further apart than `KEPT_S`."""
 
 
 class RecentRefusals:
@@ -20,16 +22,22 @@ class RecentRefusals:
 
     def __init__(self) -> None:
         self._kept: dict[tuple[str, str], tuple[float, InstantRefusal]] = {}
+        self._earlier: dict[tuple[str, str], tuple[float, InstantRefusal]] = {}
 
     @property
     def due_at(self) -> float:
         """When `expire` must be called."""
-        return next((until for until, _ in self._kept.values()), math.inf)
+        return min((until for until, _ in (*self._kept.values(), *self._earlier.values())), default=math.inf)
 
     @property
     def all(self) -> tuple[InstantRefusal, ...]:
         """The oldest first."""
         return tuple(refusal for _, refusal in self._kept.values())
+
+    @property
+    def earlier(self) -> tuple[InstantRefusal, ...]:
+        """The refusals of CPU that have lately left `all`."""
+        return tuple(refusal for _, refusal in self._earlier.values())
 
     def has(self, container_id: str, name: str) -> bool:
         """Whether the watcher has lately refused to raise this limit."""
@@ -39,12 +47,16 @@ class RecentRefusals:
         """Keep a refusal. Each was published at once, so the oldest can make room for it."""
         key = (refusal["runtime_id"], refusal["limit"])
         self._kept.pop(key, None)
+        self._earlier.pop(key, None)
         said = InstantRefusal.model_validate({**refusal, "ts": epoch_ms})
         self._kept[key] = (now + KEPT_S, with_all_holders(said, permit) if permit else said)
         self._kept = dict(list(self._kept.items())[-REFUSALS_MAX:])
 
     def expire(self, now: float) -> None:
         """Forget the old ones."""
+        ended = [(key, one) for key, one in self._kept.items() if now >= one[0] and key[1] == CPU]
+        earlier = self._earlier | {key: (until + EARLIER_S, refusal) for key, (until, refusal) in ended}
+        self._earlier = {key: one for key, one in list(earlier.items())[-REFUSALS_MAX:] if now < one[0]}
         self._kept = {key: one for key, one in self._kept.items() if now < one[0]}
 
 

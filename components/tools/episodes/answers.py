@@ -18,11 +18,13 @@ from components.tools.episodes.explanation import (
 from components.tools.episodes.peaks import describe_peak, lines_of_peak
 from components.tools.episodes.present import Answer, is_seen, notes_on_limits, present_answer
 from components.tools.episodes.remedies import against_leak, remedy_for
+from components.tools.overview.bursts import CrowdedBursts, crowded_bursts
 from components.tools.overview.heaps import HeapCrash
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import describe_restarts
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import listed
+from schemas.diagnosis import Bottleneck
 from schemas.wording import for_people
 
 
@@ -31,7 +33,22 @@ def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_
     found = _of_cause(key, facts, cause, overview, now_ms)
     if overview and (loop := overview.measures.restarts_of(key)):
         found.add_line("restarts", describe_restarts(loop))
+    if overview and (crowded := crowded_bursts(overview, key)):
+        _add_bursts(found, crowded)
     return found
+
+
+def _add_bursts(found: Answer, crowded: CrowdedBursts) -> None:
+    """Their remedy comes first, unless the answer is about another matter."""
+    if not crowded.setting or (found.remedy and found.cause != Bottleneck.NODE_FULL):
+        found.add_line("bursts", str(crowded))
+        return
+    found.add_line("bursts", crowded.cause)
+    if not (found.remedy and found.remedy.paste.startswith("overcommit")):
+        found.remedy = Remedy(crowded.advice, crowded.setting)
+        place = found.lines.index(("bursts", crowded.cause)) + 1
+        others = (("or" if label == "you can" else label, text) for label, text in found.lines[place:])
+        found.lines[place:] = [*advise(found.remedy), *others]
 
 
 def _of_cause(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:

@@ -21,6 +21,7 @@ from components.tools.episodes.kernel import (
 )
 from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
 from components.tools.episodes.tracker import Tracker
+from components.tools.overview.bursts import crowded_bursts
 from components.tools.overview.conditions import RESTARTS, condition_of, describe_silent_sources, remarks_on
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
@@ -159,7 +160,8 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
         remedy = SILENT_SOURCE if silence else NO_SAMPLES
         lines = [thresholds, cause, *notes, *advise(remedy)]
         return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
-    return Answer(key, f"{who} is in time", [thresholds, *notes])
+    but = ", except in its bursts" * bool(crowded_bursts(overview, key))
+    return Answer(key, f"{who} is in time{but}", [thresholds, *notes])
 
 
 def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from components.common import _refusals
 from components.common.labels import LABEL_OF
+from components.tools.overview.bursts import crowded_bursts
 from components.tools.overview.newest import Key
 from components.tools.overview.other_limits import reached_limits
 from components.tools.overview.overview import Overview
@@ -44,6 +45,8 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
     if (loop := overview.measures.restarts_of(key)) and not loop.exit_code and overview.is_service(key):
         yield Note(describe_restarts(loop), "a service keeps ending without an error")
+    if crowded := crowded_bursts(overview, key):
+        yield Note(str(crowded), "the limits that their bursts need do not fit together")
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
     yield from on_memory_usage(overview, key)
