@@ -29,6 +29,7 @@ class Background:
         self._system = system
         self._rng = Random(f"background {system.world.seed}")
         self.plays = not system.staged and self._rng.random() < 0.4
+        self.jobs = {JOB} if self.plays else set()
 
     def plan(self, until):
         if self.plays:
@@ -69,9 +70,9 @@ class Background:
         """Those whose limit is not allocated whole, though what was reported does not show that they yield."""
         records = ledger.workloads.data.values()
         for job in (one for one in records if one.borrows_above is not None):
-            others = (one for one in records if one.node == job.node and one.running and one is not job)
+            others = (one for one in records if one.node == job.node and one.running and one.name not in self.jobs)
             seen = self._yields((job.actual, job.cpu_place), [(one.actual, one.cpu_place) for one in others])
-            if not (self.plays and job.name == JOB and seen):
+            if not (job.name in self.jobs and seen):
                 yield f"{job.key} borrows with {job.actual} at {job.cpu_place}"
 
     def unrest(self):

@@ -22,6 +22,12 @@ def _name_in(permit, truth):
     return next((one.workload_id for one in permit.workloads if one.runtime_id == truth.id), truth.name)
 
 
+def _most(bounds, name):
+    """What the watcher has taken from a borrowing job may come back, although the job has no maximum."""
+    borrowed = name == "cpu_limit" and bounds.cpu and bounds.cpu.most_borrowed
+    return bounds.most.number(name) or borrowed or 0
+
+
 class Instant:
     """Sees each write of a watcher, and judges it and what follows from it. Raises Violation."""
 
@@ -45,7 +51,7 @@ class Instant:
         """The watcher is about to write a limit."""
         before, bounds = truth.limits.number(name), self._permits.bounds(kernel, truth)
         text = f"{truth.id}: {name} from {before} to {value}, permitted: {bounds}"
-        if value > before and all(value > (one.most.number(name) or 0) for one in bounds):
+        if value > before and all(value > _most(one, name) for one in bounds):
             raise Violation(PERMITTED, text)
         floors = (one.least_cpu if name == "cpu_limit" else one.memory and one.memory.floor for one in bounds)
         if value < before and all(value < (floor or before) for floor in floors):

@@ -29,7 +29,7 @@ from components.node_agent.watcher.throttling import Throttling
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.node import UpdateRequest
 from schemas.units import BYTES_PER_MIB
-from tests.fixtures.cpu import PERIOD_US, USUAL_SHARES, Cpu
+from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Cpu
 from tests.simulation.cgroups import INNER, Cgroups, Layout
 from tests.simulation.pods import Pod
 from tests.simulation.processes import Process
@@ -169,8 +169,11 @@ class Kernel(ContainerRuntime):
         before = {}
         for truth in self.containers_by_name.values():
             if truth.running and (one := truth.program):
-                one.cpu_limit, one.shares = truth.limits.cpu_limit, truth.limits.cpu_shares or USUAL_SHARES
                 before[truth] = one, one.used_us, one.periods, one.throttled_us, round(one.pressure_us)
+                if one.cpu_limit != truth.limits.cpu_limit:
+                    one.refill()
+                one.cpu_limit, one.shares = truth.limits.cpu_limit, truth.limits.cpu_shares or USUAL_SHARES
+                one.idle = self.layout is Layout.CRUN and one.shares == LOWEST_SHARES  # as the adapter marks it
         self.cpu.run([one for one, *_ in before.values()], step_us)
         for truth, (one, used_us, *_) in before.items():
             self.meter(truth)
@@ -178,7 +181,8 @@ class Kernel(ContainerRuntime):
         self.world.run(self.world.now + step_us / 1e6)
         for truth, (one, _, periods, throttled_us, pressure_us) in before.items():
             truth.pressure_us += round(one.pressure_us) - pressure_us
-            if seconds := (one.periods - periods) * PERIOD_US / 1e6:
+            if one.periods > periods or one.throttled_us > throttled_us:
+                seconds = (one.periods - periods) * PERIOD_US / 1e6
                 truth.periods.count(self.world.now, seconds, round(one.throttled_us - throttled_us))
 
     def change_by_hand(self, name: str, changes: Limits) -> None:

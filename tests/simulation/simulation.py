@@ -6,10 +6,11 @@ import logging
 import shutil
 import tempfile
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from types import ModuleType, SimpleNamespace
-from typing import Final
+from typing import Any, Final
 
 from components.common.shell import dispatch, outbox, status
 from components.node_agent import meters
@@ -19,6 +20,7 @@ from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches
 from tests.simulation.bus import once
 from tests.simulation.faults import Faults
+from tests.simulation.promise import SharedNode, has_promise
 from tests.simulation.rest import unrest
 from tests.simulation.scenes import scene_of
 from tests.simulation.scenes.stage import Scene, Stage
@@ -54,15 +56,23 @@ class Result:
 def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Result:
     """Run one seed. A bug of the simulation itself raises; a violated invariant is in the result."""
     logging.getLogger("components").setLevel(logging.CRITICAL + 1)
+    scene = scene_of(seed)
+    usual = partial(System, staged=scene.drift if scene else (), instant=bool(scene and scene.instant))
+    result = _history(World(seed, listener=listener), usual, partial(_run, scene=scene))
+    if result.violation is None and has_promise(seed):
+        second = _history(World(seed, listener=listener), SharedNode, SharedNode.check_promise)
+        return replace(second, steps=result.steps + second.steps, actions=result.actions)
+    return result
+
+
+def _history(world: World, build: Callable[[World, Path], Any], play: Callable[[Any], None]) -> Result:
     shared = Path("/dev/shm")  # noqa: S108 - a directory in memory, of which each run makes a private one
     directory = Path(tempfile.mkdtemp(prefix="piriscale-sim-", dir=shared if shared.is_dir() else None))
-    world = World(seed, listener=listener)
     _prepare()
     violation = None
-    scene = scene_of(seed)
-    system = System(world, directory, scene.drift if scene else (), instant=bool(scene and scene.instant))
+    system = build(world, directory)
     try:
-        _run(system, scene)
+        play(system)
     except Violation as found:
         violation = str(found)
         world.note("VIOLATION {}", violation)
@@ -70,7 +80,7 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
         system.close()
         shutil.rmtree(directory, ignore_errors=True)
     steps, actions = system.monitor.checked, len(system.requester.asked)
-    return Result(seed, violation, tuple(world.history), steps, actions)
+    return Result(world.seed, violation, tuple(world.history), steps, actions)
 
 
 def _prepare() -> None:

@@ -90,14 +90,15 @@ class System:
         self.peaks = Peaks(self, staged=instant)
         self.services = Services(self)
         self.policies = Policies(self)
-        self.settings = self.settings.model_copy(update=self.policies.settings())
+        self.has_monitoring = self.services.plays
+        self.settings = self.settings.model_copy(update=self._configure())
         for number in range(1, 2 if staged else rng.randint(2, 3)):
             self._add_node(f"n{number}")
         self.resource_managers = [self._process("resource_manager", self.central, self._build_resource_manager)]
         self.action_controllers = [self._process("action_controller", self.central, self._build_action_controller)]
         self.policy_managers = [self._process("policy_manager", self.central, self._build_policy_manager)]
         self.monitoring_servers = []
-        if self.services.plays:
+        if self.has_monitoring:
             self.monitoring_servers.append(
                 self._process("monitoring_server", self.central, self._build_monitoring)
             )
@@ -256,7 +257,10 @@ class System:
 
         vars(database)["transaction"] = guarded
 
-    def _add_node(self, node: str) -> None:
+    def _configure(self) -> dict[str, Any]:
+        return self.policies.settings()
+
+    def _draw_total(self) -> Amount:
         rng = self.world.rng
         total = Amount(cpu=rng.choice((4000, 6000, 8000)), memory=rng.choice((4096, 8192)))
         if self.staged:
@@ -265,9 +269,10 @@ class System:
             total = Amount(cpu=SMALL_CPU, memory=total.memory)  # else nobody would be short of it
         if self.peaks.is_tight and not self.staged:
             total = Amount(cpu=total.cpu, memory=SMALL_MEMORY)
-        agent = self.services.agent_settings(node)
-        kernel = Kernel(self.world, node, total, agent.settle_s, agent.call_timeout_s, self.monitor)
-        self.kernels[node] = kernel
+        return total
+
+    def _draw_containers(self, kernel: Kernel) -> None:
+        rng = self.world.rng
         for number in range(1, 3 if self.staged else rng.randint(2, 4)):
             born_with = Limits(cpu_limit=rng.choice((500, 1000)), memory_limit=rng.choice((256, 512)))
             if self.staged:
@@ -277,6 +282,16 @@ class System:
             if self.background.plays:
                 born_with = born_with.merged(Limits(cpu_shares=USUAL))
             kernel.create(f"w{number}", "image-a", born_with, Amount(cpu=rng.choice((100, 300)), memory=100))
+
+    def _node_use(self, node: str) -> NodeMetrics:
+        return NodeMetrics(node=node, cpu_usage=0, cpu_count=1, used_memory=0, total_memory=1)
+
+    def _add_node(self, node: str) -> None:
+        total = self._draw_total()
+        agent = self.services.agent_settings(node)
+        kernel = Kernel(self.world, node, total, agent.settle_s, agent.call_timeout_s, self.monitor)
+        self.kernels[node] = kernel
+        self._draw_containers(kernel)
         store = MemoryStore()
         (self.directory / node).mkdir()
         watcher = self.peaks.add_watcher(kernel)
@@ -292,7 +307,7 @@ class System:
             kernel.events = lambda: self._event(process)
             process.on_death = died
             kernel.listed = None
-            kernel.throttling = defaultdict(Throttling) if self.services.plays else None
+            kernel.throttling = defaultdict(Throttling) if self.has_monitoring else None
             settings = self.settings.model_copy(update={"node_agent": agent.model_copy(update={"node": node})})
             boot_id = store.next_boot(process.now().epoch_ms // 1000)
             return NodeAgent(
@@ -300,7 +315,7 @@ class System:
                 kernel,
                 store,
                 boot_id,
-                node_use=_idle,
+                node_use=self._node_use,
                 clock=lambda: process.now().monotonic,
                 pool=watcher.pool_for_agent(),
                 permit_store=PermitStore(self.directory / node),
@@ -344,10 +359,6 @@ class System:
     def _new_id(self) -> int:
         self._ids += 1
         return self._ids
-
-
-def _idle(node: str) -> NodeMetrics:
-    return NodeMetrics(node=node, cpu_usage=0, cpu_count=1, used_memory=0, total_memory=1)
 
 
 def _present(processes: list[Process]) -> Process:

@@ -1,0 +1,160 @@
+"""Invariant 39: what one container is given makes no service of a higher rank later than fixed limits would.
+
+The check has a history of its own, without faults, on a drawn node of 1 to 12 processors.
+"""
+
+import math
+from random import Random
+from typing import NamedTuple
+
+from components.common.settings import PolicySettings
+from schemas.limits import Amount, Limits
+from schemas.metrics import NodeMetrics
+from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Cpu, Group
+from tests.simulation.processes import TICK_S
+from tests.simulation.system import System
+from tests.simulation.world import Violation
+
+PROMISE = "39 (no service is late because of what a lower rank was given)"
+REACTION_S = 2.0
+"""For so much longer than under fixed limits, a service may be late. It includes working off the queue."""
+HEADROOM = 1.25
+"""A fixed limit that is meant for a peak is this multiple of it."""
+CALM_S, PEAKS_S, PEAK_S = 12, 8, 4
+"""In the first of these times the jobs begin to borrow. All peaks are within the second."""
+STEP_US = 10_000
+JOB_RANK, GREEDY_RANK = -1, 5
+"""Greedy services need much of the node all the time, so they hold their raises when the peaks come."""
+
+
+class Drawn(NamedTuple):
+    """A container. Its rank is its priority, unless it is a background job."""
+
+    rank: int
+    limit: int
+    program: dict
+    peak: int = 0
+    peak_at: float = math.inf
+
+    def load(self, seconds):
+        return self.peak if 0 <= seconds - self.peak_at < PEAK_S else self.program["load"]
+
+
+def has_promise(seed):
+    """Whether a seed has this second history. The scenes of the even seeds are short."""
+    return seed % 4 == 0
+
+
+def _draw(rng, processors):
+    def cpu(low, high):
+        return max(50, round(processors * rng.uniform(low, high) * 100) * 10)
+
+    drawn = {}
+    for number in range(rng.randint(1, 3)):
+        limit, peak = cpu(0.08, 0.16), cpu(0.15, 0.55)
+        threads = rng.randint(math.ceil(peak / 700), processors)
+        kind = rng.choice(({"frames_hz": 30}, {"frames_hz": 50}, {"requests_hz": 200, "threads": 2 * threads}, {}))
+        program = {"load": limit // 3, "threads": threads} | kind
+        drawn[f"s{number}"] = Drawn(
+            rng.choice((10, 50, 100)), limit, program, peak, rng.uniform(0, PEAKS_S - PEAK_S)
+        )
+    for number in range(rng.choice((0, 0, 1, 2))):
+        program = {"load": cpu(0.4, 1), "threads": processors, "go": rng.random() < 0.3}
+        drawn[f"greedy{number}"] = Drawn(GREEDY_RANK, cpu(0.04, 0.08), program)
+    for number in range(rng.choice((0, 1, 1, 2)) or len(drawn) == 1):
+        threads = rng.choice((processors, 2 * processors, rng.randint(1, processors)))
+        program = {"load": 1000 * threads, "threads": threads, "is_job": True}
+        drawn[f"job{number}"] = Drawn(JOB_RANK, cpu(0.04, 0.08), program)
+    for one in drawn.values():
+        one.program.update(seed=rng.getrandbits(16), phase_us=STEP_US * rng.randrange(PERIOD_US // STEP_US))
+    return drawn
+
+
+class SharedNode(System):
+    """One node with services of several threads and priorities, and with background jobs."""
+
+    def __init__(self, world, directory):
+        rng = Random(f"promise {world.seed}")
+        self._processors = rng.randint(1, 12)
+        self._drawn = _draw(rng, self._processors)
+        self._told = (0.0, 0.0)
+        """When the node's usage was last measured, and its CPU time by then."""
+        super().__init__(world, directory, ("enforce",), instant=True)
+        self.background.jobs = {name for name, one in self._drawn.items() if one.rank == JOB_RANK}
+
+    def _configure(self):
+        def policy(name, rank):
+            own = {"class": "background"} if rank == JOB_RANK else {"class": "service", "priority": rank}
+            return PolicySettings(workload=name, **own)
+
+        self.has_monitoring = True
+        agent = self.settings.node_agent.model_copy(update={"metrics_interval_s": 1})
+        return {"node_agent": agent, "policy": tuple(policy(name, one.rank) for name, one in self._drawn.items())}
+
+    def _draw_total(self):
+        return Amount(cpu=1000 * self._processors, memory=8192)
+
+    def _draw_containers(self, kernel):
+        for name, one in self._drawn.items():
+            limits = Limits(cpu_limit=one.limit, memory_limit=512, cpu_shares=USUAL_SHARES)
+            kernel.create(name, "image-a", limits, Amount(cpu=0, memory=100)).program = Group(**one.program)
+
+    def _node_use(self, node):
+        cpu, (at_us, busy_us) = self.kernels[node].cpu, self._told
+        self._told = cpu.now_us, cpu.busy_us
+        percent = min(100, 100 * (cpu.busy_us - busy_us) / max(1, cpu.now_us - at_us) / cpu.processors)
+        return NodeMetrics(node=node, cpu_usage=percent, cpu_count=cpu.processors, used_memory=0, total_memory=1)
+
+    def check_promise(self):
+        """Play the peaks. Raises Violation."""
+        kernel, watcher = self.kernels["n1"], self.peaks.watchers["n1"]
+        programs = {name: truth.program for name, truth in kernel.containers_by_name.items()}
+        self.world.note("SCENE on {} processors: {}", self._processors, self._drawn)
+        self.agents["n1"].idle_tick_s = TICK_S
+        self.start()
+        for step_us in self._steps(programs):
+            kernel.run_programs(step_us)
+            watcher.look()
+        ranks = sorted({one.rank for one in self._drawn.values()})
+        for rank in (one for one in ranks[1:] if one > GREEDY_RANK):
+            for name, fixed_s in self._late_with_fixed_limits(rank).items():
+                self.world.note(
+                    "{} was late for {} s; with fixed limits, {} s", name, programs[name].late_s, fixed_s
+                )
+                if programs[name].late_s > fixed_s + REACTION_S:
+                    text = (
+                        f"{name} was late for {programs[name].late_s:.2f} s, and {fixed_s:.2f} s with fixed limits"
+                    )
+                    raise Violation(PROMISE, f"{text}, on {self._processors} processors: {self._drawn}")
+
+    def _steps(self, programs):
+        """Set the loads, and yield the length of each step. Lateness counts from the last calm second on."""
+        for _ in range((CALM_S - 1) * 1_000_000 // PERIOD_US):
+            yield PERIOD_US
+        for one in programs.values():
+            one.late_s = 0.0
+        for at_us in range(-1_000_000, PEAKS_S * 1_000_000, STEP_US):
+            for name, one in programs.items():
+                one.load = self._drawn[name].load(at_us / 1e6)
+            yield STEP_US
+
+    def _late_with_fixed_limits(self, rank):
+        """For how long each service of a rank is late, if the lower ranks keep their own limits.
+
+        The other limits are meant for the peaks. If they do not fit the node, nothing is promised.
+        """
+        programs = {
+            name: Group(
+                cpu_limit=max(one.limit, round(HEADROOM * one.peak) * (one.rank >= rank)),
+                shares=LOWEST_SHARES if one.rank == JOB_RANK else USUAL_SHARES,
+                **one.program,
+            )
+            for name, one in self._drawn.items()
+        }
+        total, cpu = self.kernels["n1"].total, Cpu(self._processors)
+        grantable = total.less(self.settings.resource_manager.reserved.of(total)).cpu
+        if sum(one.cpu_limit for one in programs.values()) > grantable:
+            return {}
+        for step_us in self._steps(programs):
+            cpu.run(programs.values(), step_us)
+        return {name: one.late_s for name, one in programs.items() if self._drawn[name].rank == rank}
