@@ -84,10 +84,11 @@ class CpuControl:
         """How its limit holds it back, and whether it waits for processors while a lower rank has CPU to give."""
         meter, counters, most = one.cpu, one.cgroup.cpu(), one.member["most"].get(CPU, 0)
         read_limit = cache(partial(one.read_cpu_limit, now))
-        is_suspect, ends_window = meter.may_be_short(counters, now, read_limit), meter.ends_window(now)
+        floor = one.member["least"].get(CPU, math.inf)
+        is_suspect, ends_window = meter.may_be_short(counters, now, read_limit), meter.ends_window(now, floor)
         limit = read_limit() if is_suspect or ends_window else None
         is_protected = now - meter.pressure.read_at >= PRESSURE_PERIOD_S and self._has_donor(one)
-        if is_protected or (limit and ends_window and limit > one.member["least"].get(CPU, math.inf)):
+        if is_protected or (limit and ends_window and limit > floor):
             meter.pressure.add(one.cgroup.waited_us(now), counters.throttled_us, now)
         short, period_s = None, CPU_PERIOD_S if moves_cpu(one.member) else PRESSURE_PERIOD_S
         if limit and limit < most:

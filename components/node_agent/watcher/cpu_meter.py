@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import WORTH
+from components.node_agent.watcher.bursts import Bursts
 from components.node_agent.watcher.plan import CpuCounters
 from components.node_agent.watcher.pressure import Pressure
 
@@ -30,12 +31,8 @@ PEAK_S: Final = 0.2
 """A sample's `cpu_peak` is the highest mean over this time."""
 USUAL_WINDOWS: Final = 10
 """The usual usage is the median of this many windows. A neighbour that keeps asking would find every short dip."""
-BURSTS_S: Final = 60.0
-"""A container's busiest period is remembered for this long."""
 QUEUE_PERIODS: Final = 2.5
 """A container that is short twice within this many periods has a queue."""
-LASTS_S: Final = 0.5
-"""By then, a container whose limit is enough has usually worked off the queue that grew before its raise."""
 THREAD: Final = 1000
 """What one running thread uses."""
 TICK_ERROR: Final = 0.25
@@ -56,8 +53,8 @@ class Shortage(NamedTuple):
     """Its mean within `WINDOW_S`. Each raise brings a fresh quota, so a queue takes this beyond the limit."""
     is_held: bool = False
     """Whether this very limit has held it back. After a raise, it may only have used most of the new quota."""
-    lasts: bool = False
-    """Whether it has been held back for `LASTS_S`, and still is."""
+    held_s: float = 0.0
+    """For how long it has been held back, if it `is_held`."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
@@ -70,10 +67,7 @@ class Usage(NamedTuple):
     busiest: float
     """Its busiest period within `WINDOW_S`."""
     busiest_of_minute: float
-    sustained_of_minute: float
-    """Its highest usual usage within `BURSTS_S`. A burst does not show in this."""
-    had_queue: bool
-    """Within `BURSTS_S`."""
+    has_only_bursts: bool
     was_held_back: bool
     """Whether its limit had really held it back before its last raise."""
 
@@ -94,20 +88,6 @@ class _Reading(NamedTuple):
     """The usage in the period that ended with this reading."""
 
 
-class _Highest:
-    """The highest value within `BURSTS_S`."""
-
-    def __init__(self) -> None:
-        self._value, self._at = 0.0, -math.inf
-
-    def add(self, value: float, now: float) -> None:
-        if value >= self.at(now):
-            self._value, self._at = value, now
-
-    def at(self, now: float) -> float:
-        return self._value if now - self._at <= BURSTS_S else 0.0
-
-
 class CpuMeter:
     """Follows the CPU counters of one container. `period_s` is the kernel's period for its limit."""
 
@@ -121,7 +101,7 @@ class CpuMeter:
         self._reach = THREAD
         self._guessed_from: float | None = None
         """The limit before a raise that was a guess, until the container has used that raise."""
-        self._busiest, self._sustained = _Highest(), _Highest()
+        self._bursts = Bursts()
         self._windows: deque[float] = deque(maxlen=USUAL_WINDOWS)
         self._window_start = (-math.inf, 0)
         """When the present window began, and the CPU time by then."""
@@ -182,7 +162,7 @@ class CpuMeter:
             self._reach,
             demand=self._mean(WINDOW_S),
             is_held=is_held,
-            lasts=is_held and self._held_at - self._held_since >= LASTS_S,
+            held_s=self._held_at - self._held_since if is_held else 0.0,
         )
 
     def guessed_shortage(self, limit: int, now: float) -> Shortage | None:
@@ -221,7 +201,7 @@ class CpuMeter:
             at, counters, _ = self._readings[-1]
             self._suspicion = _Suspicion(now + self._period_s, at, counters.used_us, throttled_ms)
 
-    def ends_window(self, now: float) -> bool:
+    def ends_window(self, now: float, floor: float) -> bool:
         """Whether `WINDOW_S` have passed since it last said so. It then notes the usage of that time."""
         (at, used_before_us), used_us = self._window_start, self._readings[-1].counters.used_us
         if now - at < WINDOW_S:
@@ -229,7 +209,9 @@ class CpuMeter:
         self._window_start, used = (now, used_us), (used_us - used_before_us) / 1000 / (now - at)
         if now - self._raised_at > WINDOW_S:
             self._windows.append(used)
-            self._sustained.add(sorted(self._windows)[len(self._windows) // 2], now)
+        self._bursts.add_window(WINDOW_S if used > floor or self._queued_at > at else 0.0, now)
+        if now - at > 2 * WINDOW_S:  # it has slept, and nobody looked at it meanwhile
+            self._bursts.add_window(0.0, now)
         if self._guessed_from and used > self._guessed_from * (1 + WORTH):
             self._guessed_from = None
         return True
@@ -247,8 +229,7 @@ class CpuMeter:
         mean = self._mean(WINDOW_S)
         same_load = sorted(one for one in self._windows if mean / 2 < one < 2 * mean) or [mean]
         mean = max(self.pressure.unhindered(mean, now), same_load[len(same_load) // 2])
-        of_minute = (self._busiest.at(now), self._sustained.at(now), now - self._queued_at <= BURSTS_S)
-        return Usage(mean, busiest, *of_minute, self._was_held_back)
+        return Usage(mean, busiest, self._bursts.busiest(now), self._bursts.recur(now), self._was_held_back)
 
     def _is_held_back(self, throttled_us: int, limit: int) -> bool:
         """The throttled time is a sum over the processors.
@@ -274,7 +255,7 @@ class CpuMeter:
             readings.popleft()
         if moved:
             readings[-1] = _Reading(now, counters, self._mean(self._period_s))
-            self._busiest.add(readings[-1].period, now)
+            self._bursts.add_period(readings[-1].period, now)
 
     def _mean(self, seconds: float) -> float:
         """The usage in the last `seconds`. Between two readings, it is taken to be even."""

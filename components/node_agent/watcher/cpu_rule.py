@@ -7,7 +7,8 @@ node that is nearly full. `cpu_meter.py` finds that out. The permit has each con
    whole limit gets nothing but free CPU.
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
-   recent period. The time that it waits for a processor counts as usage.
+   recent period. The time that it waits for a processor counts as usage. Against a burst, it keeps the room for its
+   own bursts, up to an even share.
 3. Then the lower ranks give what they use, at once and down to their baselines: first the jobs, and then the
    services of a lower priority. The winner gives back only when another tenth is unused, or every dip in its usage
    would move both limits.
@@ -26,6 +27,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_down, rounded_up
+from components.node_agent.watcher.bursts import LONGEST_BURST_S
 from components.node_agent.watcher.cpu_meter import Shortage, Usage
 from components.node_agent.watcher.plan import CPU, Amounts, CpuRole, Transfer
 
@@ -33,6 +35,8 @@ SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
 BURST_MARGIN: Final = 2.0
 """Against a mere burst, a neighbour keeps this multiple of its own largest one. With less, they would trade."""
+LASTS_S: Final = 0.5
+"""By then, a container whose limit is enough has usually worked off the queue that grew before its raise."""
 WAITING_SHARE: Final = 0.15
 """Background jobs give when a service waits for this share of its time. Its own threads cause a third of that."""
 LONG_WAITING_SHARE: Final = 0.25
@@ -74,15 +78,15 @@ def transfer(
     taker: Party, short: Shortage, wanted: int, neighbours: Mapping[str, Party], attainable: Attainable
 ) -> Transfer:
     """Apply the law for a container that its limit holds back."""
-    step = first_step(taker.limit)
-    smallest = min(wanted, taker.limit + SMALLEST_CHANGE if short.lasts else step)
+    step, lasts = first_step(taker.limit), short.held_s >= LASTS_S
+    smallest = min(wanted, taker.limit + SMALLEST_CHANGE if lasts else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
             return other.limit
-        # A neighbour that has needed its raise only for bursts would take it back with its next one.
-        only_bursts = other.usage.had_queue and other.usage.sustained_of_minute <= other.floor
-        is_burst = not short.has_queue or (only_bursts and other.rank >= taker.rank and not short.lasts)
+        # A neighbour with recurring bursts would take its raise back with the next one, so both would be late.
+        takes_back = other.usage.has_only_bursts and other.rank >= taker.rank
+        is_burst = not short.has_queue or (takes_back and short.held_s < LONGEST_BURST_S)
         bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
         slack = max(WORTH * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
@@ -105,7 +109,7 @@ def transfer(
     limit, lowered = _highest(smallest, wanted, rules, neighbours, attainable)
     # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
     needed = max(step, first_step(math.ceil(short.demand)), short.reach // 2)
-    for applies, rule, most in ((short.is_held, of_lower_ranks, needed), (short.lasts, of_equals, step)):
+    for applies, rule, most in ((short.is_held, of_lower_ranks, needed), (lasts, of_equals, step)):
         if applies and limit < min(step, wanted):
             rules += (rule,)
             limit, lowered = _highest(smallest, min(most, wanted), rules, neighbours, attainable)

@@ -16,6 +16,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, Record
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import baseline_in_mode
+from components.policy_manager.rules.refusals import in_force
 from schemas.enums import CauseType
 
 
@@ -40,6 +41,8 @@ class Watch(Enum):
     NONE = auto()
     MOVING = auto()
     """It does, and some service of the node is short, or was moved within the last seconds."""
+    REFUSING = auto()
+    """It has just refused a raise, so it has taken all that these services can give to each other."""
     CALM = auto()
 
 
@@ -49,7 +52,8 @@ def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Work
     others = set(involved) - raised
     lowest = min((one.priority for one in others if _only_chain_lowers(node, one)), default=math.inf)
     is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
-    watch = Watch.MOVING if is_moving else Watch.CALM
+    is_refusing = any(one.record.search and in_force(node, one, now, CPU_LIMIT) for one in raised)
+    watch = Watch.REFUSING if is_refusing else Watch.MOVING if is_moving else Watch.CALM
     return {one: watch for one in raised if one.record.search is None or one.priority < lowest}
 
 
@@ -87,8 +91,8 @@ def left_to_watcher(facts: Facts, claim: Claim, watch: Watch) -> Claim:
     return replace(
         claim,
         watched=True,
-        use=limit if facts.cpu_short else min(limit, round(used * tuning.MARGIN)),
-        bare_use=math.ceil(used),
+        use=limit if facts.cpu_short or watch is Watch.REFUSING else min(limit, round(used * tuning.MARGIN)),
+        bare_use=limit if watch is Watch.REFUSING else math.ceil(used),
         busy=round(used * tuning.BUSY_MARGIN),
         search=claim.search if claim.search > facts.limits[CPU_LIMIT] else 0,
         need=limit if is_moving else claim.need,

@@ -268,17 +268,17 @@ def collect_garbage(node, services, chance, seconds):
     node.run(seconds, burst)
 
 
-@pytest.mark.parametrize("seed", range(2))
-def test_bursts_that_do_not_fit_together_come_to_rest_at_a_share_each_and_a_peak_still_gets_more(seed):
-    chance, node = Random(seed), Node(cpu=1800)
-    services = [serve(node, name, load=40) for name in "abc"]
+@pytest.mark.parametrize(("seed", "size", "load"), [(0, 1800, 40), (1, 1800, 0), (2, 900, 30)])
+def test_bursts_that_do_not_fit_together_come_to_rest_at_a_share_each_and_a_peak_still_gets_more(seed, size, load):
+    chance, node = Random(seed), Node(cpu=size)
+    services = [serve(node, name, load=load) for name in "abc"]
     for one in services:
         one.threads = 2
-    collect_garbage(node, services, chance, 25)
+    collect_garbage(node, services, chance, 45)
     node.reports = []
     collect_garbage(node, services, chance, 25)
     assert not node.reports
-    assert list(node.limits(CPU).values()) == pytest.approx([600] * 3, abs=70)
-    services[0].load = 1100
-    node.run(1)
-    assert services[0].limits[CPU] >= 1200
+    assert list(node.limits(CPU).values()) == pytest.approx([size / 3] * 3, rel=0.12)
+    services[0].load = size - 450
+    node.run(3)
+    assert services[0].limits[CPU] >= size - 450
