@@ -7,8 +7,8 @@ node that is nearly full. `cpu_meter.py` finds that out. The permit has each con
    whole limit gets nothing but free CPU.
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
-   recent period. The time that it waits for a processor counts as usage. Against a burst, it keeps the room for its
-   own bursts, up to an even share.
+   recent period. The time that it waits for a processor counts as usage. Against a burst, it keeps the room for
+   its own bursts, up to an even share.
 3. Then the lower ranks give what they use, at once and down to their baselines: first the jobs, and then the
    services of a lower priority. The winner gives back only when another tenth is unused, or every dip in its usage
    would move both limits.
