@@ -50,6 +50,13 @@ RULES = {
         "math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))",
         "other.floor",
     ),
+    "waiting-is-relieved": Rule(
+        "the lower ranks give nothing to a service that only waits for processors",
+        "node_agent/watcher/cpu_control.py",
+        "look_at",
+        "if waits:",
+        "if False:",
+    ),
     "owners-revision": Rule(
         "an account outlives the baseline that it was made for",
         "policy_manager/ownership/accounts.py",
