@@ -129,7 +129,7 @@ class WorkloadDemand(Message):
     not_preallocated: Text | None = Field(None, description="why its limits stay below that target")
     outgrown_memory: Count | None = Field(
         None,
-        description="the memory limit that it was created with, MiB, if its usage has levelled off above that",
+        description="the memory limit that it was created with, MiB, if its usage has stayed above that",
     )
     leak: Leak | None = Field(None, description="its likely memory leak; `attention` has the same in words")
     rising: Rising | None = Field(

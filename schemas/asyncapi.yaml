@@ -8104,7 +8104,7 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
-          description: the memory limit that it was created with, MiB, if its usage has levelled off above that
+          description: the memory limit that it was created with, MiB, if its usage has stayed above that
         leak:
           description: its likely memory leak; `attention` has the same in words
           allOf:
