@@ -18,8 +18,8 @@ OUTWEIGHED: Final = 10
 """A container whose weight is lower by this factor gives up a processor as soon as a thread is put there."""
 FULL_SHARE: Final = 0.95
 """Processors count as full from this usage on. An outweighed job still gets a little of them."""
-SIBLINGS_PERCENT: Final = 8.0
-"""Where no count shows whether its threads ever sleep, they may wait for each other for this much of the time."""
+QUEUEING_PERCENT: Final = 17.0
+"""Waiting beside jobs counts from this percentage on. Below it, the service's threads also wait without them."""
 
 
 class Waiting(NamedTuple):
@@ -93,7 +93,7 @@ def _queueing_percent(use: ContainerUse) -> float:
     """The pressure of a service with several threads, unless they still finish their work and sleep."""
     if use.busy_threads == 0 or (use.usage.cpu <= MILLICORES_PER_CPU and (use.busy_threads or 0) <= 1):
         return 0.0
-    return (use.cpu_pressure_percent or 0.0) - (SIBLINGS_PERCENT if use.busy_threads is None else 0)
+    return use.cpu_pressure_percent or 0.0
 
 
 def kept_waiting_percent(use: ContainerUse, rivals: Rivals, least_percent: float) -> float:
@@ -101,7 +101,7 @@ def kept_waiting_percent(use: ContainerUse, rivals: Rivals, least_percent: float
     waits = rivals(use)
     if waits.by_weight >= least_waiting_percent(use, least_percent):
         return round(waits.by_weight, 2)
-    return round(waits.at_any_weight, 2) if waits.at_any_weight >= least_percent else 0.0
+    return round(waits.at_any_weight, 2) if waits.at_any_weight >= max(least_percent, QUEUEING_PERCENT) else 0.0
 
 
 def weight_of(use: ContainerUse) -> int:

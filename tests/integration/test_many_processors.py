@@ -6,11 +6,13 @@ import pytest
 
 from schemas.enums import Reason
 from schemas.instant import InstantChange, Permit
-from schemas.limits import Limits
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingControl
 from tests.integration.queues import QueueVehicle
 from tests.integration.test_background import add_job, allocated, release, weight
+from tests.integration.vehicle import NODE
 
 
 def serve(car, name, cpu, load=0.0, threads=8, threshold_ms=None, **labels):
@@ -107,3 +109,12 @@ def test_a_higher_priority_gets_its_weight_before_its_peak_once_the_node_is_gett
             low.load = load
         car.wait(3)
         assert car.cpu("low-0") > 100 and car.runtime.limits_of("urgent").cpu_shares == shares
+
+
+def test_a_short_sample_above_a_limit_does_not_keep_the_loan_small(car):
+    serve(car, "nav", 2000)
+    add_job(car, needs=8000, cpu=500)
+    burst = ContainerUse(workload_id="nav", usage=Amount(cpu=6000), limits=Limits(cpu_limit=2000))
+    for _ in car.run(1):
+        car.publish(ContainerMetrics(node=NODE, containers=(burst,)))
+    assert car.cpu("xz") >= 5200

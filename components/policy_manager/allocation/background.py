@@ -90,7 +90,11 @@ def loans(node: Node, plans: Iterable[Plan], now: float) -> dict[Plan, Demand]:
 
 
 def _use(workload: Workload) -> int:
-    return workload.used.cpu if workload.used and workload.reported and not workload.stopped else 0
+    """A short sample of a burst can exceed the limit. As the first value of the mean, it would count for long."""
+    if not (workload.sample and workload.reported) or workload.stopped:
+        return 0
+    used = workload.sample.usage.cpu
+    return min(used, workload.sample.limits.cpu_limit or used)
 
 
 def _bounds(facts: Facts) -> tuple[int, int]:

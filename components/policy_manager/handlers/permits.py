@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from components.common.measurement._threads import FEW_PROCESSORS
 from components.policy_manager.allocation import displacement
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
@@ -30,11 +31,6 @@ REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
 RENEW_S: Final = 2.0
 """How often the bounds of a workload with a plan are computed again, even without a new input."""
-WEIGHTS_PROTECT_UP_TO: Final = 2 * MILLICORES_PER_CPU
-"""On up to two processors, a CPU weight is enough to protect a service from a lower rank.
-
-On more, a waking thread may queue behind its siblings while a background job keeps another processor.
-"""
 
 
 def on_status(state: State, status: PermitStatus, _work: Work) -> None:
@@ -69,7 +65,7 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
 
 
 def _protects(node: Node) -> bool:
-    return node.capacity is not None and node.capacity.total.cpu > WEIGHTS_PROTECT_UP_TO
+    return node.capacity is not None and node.capacity.total.cpu > FEW_PROCESSORS * MILLICORES_PER_CPU
 
 
 def _protection(node: Node) -> Protection | None:
