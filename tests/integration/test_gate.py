@@ -342,17 +342,15 @@ def test_a_raise_that_leaves_the_course_as_it_was_is_taken_back(queues, first_ms
     assert vehicle.cpu("app") == 200, vehicle.history()
 
 
-def test_a_hang_that_only_waits_for_a_processor_loses_its_raise_too(queues):
-    (vehicle, app), waited = watching(queues, latency_ms=3000), [0]
-    app.load = 3
-
-    def measure(_cpus):
-        waited[0] += 1000
-        vehicle.runtime.host_load = 1.7 * (vehicle.cpu("app") > 200)
-        return {"latency_ms": min(waited[0], 5000)}
-
-    report(vehicle, 80, measure)
-    assert (vehicle.cpu("app"), set(verdicts(vehicle, "app"))) == (200, {RaiseVerdict.DID_NOT_HELP})
+def test_a_hang_on_a_busy_node_loses_its_raise_too(queues):
+    vehicle = queues()
+    app = vehicle.serve("app", load=0.04, cost_s=0.02)
+    vehicle.wait(4)
+    app.load, vehicle.latency["app"] = 3, 5000
+    vehicle.until(lambda: vehicle.cpu("app") > 200, 4)
+    vehicle.runtime.host_load = 1.85
+    vehicle.until(lambda: vehicle.cpu("app") == 200, 75)
+    assert set(verdicts(vehicle, "app")) == {RaiseVerdict.DID_NOT_HELP}
 
 
 def test_a_slow_sender_keeps_its_episode_until_a_window_of_new_samples_has_come(node):

@@ -147,7 +147,7 @@ PAIRS = [
     ),
     Pair(
         "polling",
-        Scene(a_service_that_is_short_of_cpu, {"episodes": 1, "enough": True}),
+        Scene(a_service_that_is_short_of_cpu, {"episodes": 1, "enough": True}, wrong_in=("0.7.0",)),
         Scene(a_poller_that_is_late_once, "at most one step", wrong_in=("0.9.0",)),
         Scene(a_poller_whose_probe_answers_after_its_start, "at most one step", wrong_in=("0.9.0",)),
     ),
