@@ -302,6 +302,14 @@ def test_a_raise_after_which_a_long_mean_stops_falling_stays(queues, best_fps):
     assert set(verdicts(vehicle, "app")) == {RaiseVerdict.HELPED}
 
 
+def test_a_rate_that_drops_by_itself_and_stays_there_was_not_helped_by_more_weight(queues):
+    (vehicle, app), rates = watching(queues, fps_min=25), iter([30] * 8 + [26, 22, 18, 14])
+    app.load, vehicle.runtime.host_load = 0.05, 1.93
+    report(vehicle, 65, lambda _cpus: {"fps": next(rates, 10)})
+    assert vehicle.changes("app", "cpu_shares") and not vehicle.changes("app")
+    assert set(verdicts(vehicle, "app")) == {RaiseVerdict.DID_NOT_HELP}
+
+
 def test_a_raise_that_only_slows_the_growth_of_a_queue_returns_and_stays(queues):
     (vehicle, app), queue = watching(queues, above={"queue": 100}), [200_000.0]
     app.load = 3
