@@ -45,6 +45,10 @@ def has_borrowed(owner, name):
     return any(action in line and "outcome=COMPLETED" in line for action in asked for line in lines)
 
 
+def await_idle_marks(owner, *cgroups):
+    owner.until("; ".join(f"test $(cat /sys/fs/cgroup/{cgroup}/cpu.idle) -eq 1" for cgroup in cgroups))
+
+
 def shares(owner):
     """Each one's part of the CPU time that the three get while all are busy."""
     only_busy(owner, *QUADLETS)
@@ -70,6 +74,7 @@ def test_without_piriscale_the_jobs_take_half_of_the_processor(owner):
 def test_a_job_borrows_what_is_idle(owner):
     owner.start_piriscale()
     owner.eventually(lambda: owner.kernel("cpu.weight"), {"navigation": 100, "free-job": 1, "capped-job": 1})
+    await_idle_marks(owner, "system.slice/free-job.service", "system.slice/capped-job.service")
     only_busy(owner, "capped-job")
     # On the one emulated processor, the test's own commands can starve the job. So the loan need not last.
     owner.eventually(lambda: {"borrowed": has_borrowed(owner, "capped-job")}, {"borrowed": True})

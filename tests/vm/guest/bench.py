@@ -52,13 +52,13 @@ def resource_limits(cpu: int | None = None, memory: int | None = None) -> dict[s
 class Bench:
     """One Podman service, with our own update procedure on it."""
 
-    def __init__(self, url: str, cli: Callable[..., str], image: str) -> None:
+    def __init__(self, url: str, cli: Callable[..., str], image: str, **runtime: Any) -> None:
         """`cli` runs Podman's command line on the same storage; `image` holds /bin/busybox, and needs no more."""
         self.url = url
         self.cli = cli
         self.image = image
         self._api = podman.PodmanClient(base_url=url, timeout=CALL_TIMEOUT_S).api
-        self.runtime = PodmanRuntime(url, CALL_TIMEOUT_S)
+        self.runtime = PodmanRuntime(url, CALL_TIMEOUT_S, **runtime)
         self.procedure = UpdateProcedure(
             self.runtime, MemoryStore(), itertools.count(1).__next__, margin_mib=MARGIN_MIB, clock=time.monotonic
         )
