@@ -118,3 +118,13 @@ def test_a_short_sample_above_a_limit_does_not_keep_the_loan_small(car):
     for _ in car.run(1):
         car.publish(ContainerMetrics(node=NODE, containers=(burst,)))
     assert car.cpu("xz") >= 5200
+
+
+def test_no_service_is_lowered_for_what_an_overtaken_action_still_holds(car):
+    serve(car, "nav", 2000, load=3.4, threads=6)
+    serve(car, "media", 1000, load=1.9, threads=6)
+    car.wait(5)
+    capacity, began = car.retained[f"resources/capacity/{NODE}"], car.seconds
+    for _ in car.run(2):
+        car.publish(capacity.model_copy(update={"allocated": capacity.allocated + Amount(cpu=2500)}))
+    assert not car.actions("nav", began) and not car.actions("media", began)

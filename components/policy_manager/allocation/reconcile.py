@@ -308,6 +308,9 @@ def _shortfall(
     # If no container has just started, the capacity goes to the containers without a limit.
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
     unnamed = max(0, node.permitted_holds(name) - holds.size)
+    if name == CPU_LIMIT and node.instant:
+        # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
+        unnamed += max(0, node.unexplained.get(name, 0))
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),
