@@ -108,8 +108,9 @@ def transfer(
     rules: tuple[_Keeps, ...] = (unused, of_jobs)
     limit, lowered = _highest(smallest, wanted, rules, neighbours, attainable)
     # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
-    needed = max(step, first_step(math.ceil(short.demand)), short.reach // 2)
-    for applies, rule, most in ((short.is_held, of_lower_ranks, needed), (lasts, of_equals, step)):
+    is_large = 2 * taker.limit <= short.reach
+    needed = wanted if is_large else max(step, first_step(math.ceil(short.demand)))
+    for applies, rule, most in ((is_large or short.is_held, of_lower_ranks, needed), (lasts, of_equals, step)):
         if applies and limit < min(step, wanted):
             rules += (rule,)
             limit, lowered = _highest(smallest, min(most, wanted), rules, neighbours, attainable)
