@@ -6382,9 +6382,15 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
+        pressure_percent:
+          description: the lower ranks give from this CPU pressure on; background jobs give earlier
+          exclusiveMinimum: 0
+          maximum: 100
+          type: number
       required:
       - priorities
       - usable_cpu
+      - pressure_percent
       type: object
     PullpiriPolicy:
       description: A Policy by which Pullpiri removes a package when the CPU usage of its node exceeds a threshold.

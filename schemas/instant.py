@@ -41,6 +41,9 @@ class Protection(Frozen):
 
     priorities: dict[Name, Count] = Field(max_length=PERMITTED_MAX, description="each service with its priority")
     usable_cpu: Count = Field(description="the millicores that the node's containers can really use together")
+    pressure_percent: float = Field(
+        gt=0, le=100, description="the lower ranks give from this CPU pressure on; background jobs give earlier"
+    )
 
 
 class InstantBounds(Frozen):

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from schemas.enums import Reason
-from schemas.instant import InstantChange, Permit
+from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfOutcome
@@ -82,7 +82,7 @@ def test_on_two_processors_the_weight_is_enough():
         serve(car, "nav", 1500, load=1.3)
         add_job(car)
         car.wait(5)
-        assert not car.all(InstantChange, "xz") and not any(one.protection for one in car.all(Permit))
+        assert not car.all(InstantChange, "xz")
 
 
 def test_the_chain_does_not_raise_what_the_watcher_keeps_down_for_a_higher_priority(car):

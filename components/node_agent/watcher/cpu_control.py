@@ -146,7 +146,8 @@ class CpuControl:
         """Lower the others for a service that waits. The usage shows the effect of that only after `PEAK_S`."""
         if now - self._relieved_at < PEAK_S:
             return
-        taker = cpu_rule.claimant(_party(one.member), one.cpu.pressure.share(now))
+        waits_long = one.cpu.pressure.share(now) >= self._pool.plan.get("long_waiting_share", 1)
+        taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
         used = self._usages(now, PEAK_S, lambda other: other is one)
         excess = sum(used.values()) - cpu_rule.FULL_SHARE * self._usable
         if excess > 0 or taker.rank in self._waited:

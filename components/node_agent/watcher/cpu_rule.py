@@ -39,8 +39,6 @@ LASTS_S: Final = 0.5
 """By then, a container whose limit is enough has usually worked off the queue that grew before its raise."""
 WAITING_SHARE: Final = 0.15
 """Background jobs give when a service waits for this share of its time. Its own threads cause a third of that."""
-LONG_WAITING_SHARE: Final = 0.25
-"""The other lower ranks give from this share on. They need what they use, and a calm service can wait a little."""
 FULL_SHARE: Final = 0.85
 """A node is nearly full when its containers use this share of what they may use.
 
@@ -129,9 +127,9 @@ def next_limit(short: Shortage, factor: float) -> int:
     return short.reach if reaches else rounded_up(CPU, wanted)
 
 
-def claimant(service: Party, waiting_share: float) -> Party:
+def claimant(service: Party, *, waits_long: bool) -> Party:
     """A service with the rank that its waiting gives it. At priority -1, it outranks only background jobs."""
-    return service if waiting_share >= LONG_WAITING_SHARE else service._replace(priority=-1)
+    return service if waits_long else service._replace(priority=-1)
 
 
 def room(usable: int, used: float, calm_s: float) -> float:

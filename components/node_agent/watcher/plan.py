@@ -72,7 +72,9 @@ class Plan(TypedDict):
     host_margin: int | None
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
     usable_cpu: NotRequired[int]
-    """What the containers can really use together. It is set if a member is `protected`."""
+    """What the containers can really use together. It is set if a member is `protected`, and so is the next."""
+    long_waiting_share: NotRequired[float]
+    """When such a member waits for this share of its time, all lower ranks give, and not only background jobs."""
     members: dict[str, Member]
     """By container id."""
 

@@ -11,21 +11,31 @@ from components.policy_manager.inputs.workload import Workload
 from schemas._capacity import usable
 
 FILLING_SHARE: Final = 0.5
-"""A node is getting full when its containers use this share of its CPU, without the background jobs."""
+"""The services above a priority get their weights when it and the lower ones use this share of the node's CPU.
+
+The usage of the higher ones does not count. The action would then come in their peak, and only delay them.
+"""
 
 
 def lowest_favoured(node: Node) -> Workload | None:
     """The workload of the lowest priority that piriscale has given an advantage over the services above it.
 
-    That is a raised weight, or a CPU raise of the watcher that it uses on a node that is getting full.
+    That is a raised weight, or a CPU raise of the watcher with which the lower priorities fill the node.
     """
-    favoured = list(filter(None, [node.lowest_weighted()]))
-    raised = [one for one in node.workloads.values() if _uses_raise(one) and node.moves_cpu(one)]
-    if raised and node.capacity is not None:
-        running = (one for one in node.workloads.values() if not (one.stopped or one.policy.background))
-        if sum(one.used.cpu for one in running if one.used) >= FILLING_SHARE * usable(node.capacity).cpu:
-            favoured += raised
-    return min(favoured, key=lambda one: one.priority, default=None)
+    return min(filter(None, (node.lowest_weighted(), _filling(node))), key=lambda one: one.priority, default=None)
+
+
+def _filling(node: Node) -> Workload | None:
+    raised = {one.priority: one for one in node.workloads.values() if _uses_raise(one) and node.moves_cpu(one)}
+    if not raised or node.capacity is None:
+        return None
+    running = (one for one in node.workloads.values() if not (one.stopped or one.policy.background))
+    used = [(one.priority, one.used.cpu) for one in running if one.used]
+    enough = FILLING_SHARE * usable(node.capacity).cpu
+    filling = (
+        level for level in sorted(raised) if sum(cpu for priority, cpu in used if priority <= level) >= enough
+    )
+    return next(map(raised.get, filling), None)
 
 
 def _uses_raise(workload: Workload) -> bool:

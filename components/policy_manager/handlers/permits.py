@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from components.common.measurement._threads import FEW_PROCESSORS
+from components.common.measurement.signs import STARVED_PERCENT
 from components.policy_manager.allocation import displacement
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
@@ -31,6 +32,11 @@ REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
 RENEW_S: Final = 2.0
 """How often the bounds of a workload with a plan are computed again, even without a new input."""
+WAITING_PERCENT: Final = 25.0
+"""On many processors, lower priorities give when a service waits for this much of the time.
+
+A calm one can wait a little. On few processors all busy services wait for each other, so one must be starved.
+"""
 
 
 def on_status(state: State, status: PermitStatus, _work: Work) -> None:
@@ -64,19 +70,24 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     return repeat(state, node, now)
 
 
-def _protects(node: Node) -> bool:
+def _has_many_processors(node: Node) -> bool:
     return node.capacity is not None and node.capacity.total.cpu > FEW_PROCESSORS * MILLICORES_PER_CPU
 
 
 def _protection(node: Node) -> Protection | None:
     """A pinned service is left out, because the usage of the whole node says nothing about its processors."""
-    if node.capacity is None or not _protects(node):
+    if node.capacity is None:
         return None
     pinned = node.pinned()
     services = (one for one in node.workloads.values() if one.is_service and one.reported and not one.stopped)
     ranked = sorted((-one.priority, one.name) for one in services if one not in pinned)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
-    return Protection(priorities=priorities, usable_cpu=usable(node.capacity).cpu) if priorities else None
+    pressure_percent = WAITING_PERCENT if _has_many_processors(node) else STARVED_PERCENT
+    if not priorities:
+        return None
+    return Protection(
+        priorities=priorities, usable_cpu=usable(node.capacity).cpu, pressure_percent=pressure_percent
+    )
 
 
 def _sharing_cpus(node: Node) -> set[Workload]:
@@ -194,7 +205,7 @@ def _bounds(
         by_growth=workload.watches_memory,
         shares_cpus=shares_cpus,
         second=second,
-        protects=_protects(node),
+        is_wide=_has_many_processors(node),
     )
     workload.permitted = Permitted(present, terms, bounds)
     return bounds

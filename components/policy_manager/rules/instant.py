@@ -37,14 +37,14 @@ def bounds(
     by_growth: bool,
     shares_cpus: bool,
     second: bool,
-    protects: bool,
+    is_wide: bool,
 ) -> InstantBounds | None:
     """How far the agent may change a workload's limits by itself; None: not at all.
 
     `by_throttling`: its CPU is raised without an event. `by_growth`: its memory usage is watched.
     `shares_cpus`: another container is pinned to its CPUs, and only PolicyManager can divide those.
     `second`: it ranks as a job, because a service in its pod needs CPU.
-    `protects`: its node has so many processors that a background job must give back what it has borrowed.
+    `is_wide`: its node has so many processors that a background job must give back what it has borrowed.
     """
     policy = facts.policy
     if not policy.instant or policy.observe or facts.paused is not None or facts.episode.gave_up.spins:
@@ -63,7 +63,7 @@ def bounds(
         CPU_LIMIT in most or (policy.reclaim and facts.account(CPU_LIMIT).cause is not None)
     )
     cpu = CpuBounds(job=second or not facts.service) if moves_cpu else None
-    if lends := protects and facts.borrows and not shares_cpus:
+    if lends := is_wide and facts.borrows and not shares_cpus:
         cpu = CpuBounds(job=True, most_borrowed=ceiling(unmeasured, CPU_LIMIT).limit)
     if not (most or cpu):
         return None

@@ -13,7 +13,7 @@ USABLE, LOAN = 7200, 5700
 @pytest.fixture
 def node():
     node = Node(cpu=USABLE, processors=8)
-    node.terms = {"usable_cpu": USABLE}
+    node.terms = {"usable_cpu": USABLE, "long_waiting_share": 0.25}
     return node
 
 
