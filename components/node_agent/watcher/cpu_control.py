@@ -179,13 +179,14 @@ class CpuControl:
         return cpu_rule.room(self._usable, sum(used.values()), now - at), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
-        """A background job without a limit fills whatever the others leave, so it says nothing about the node."""
+        """A job that only its weight holds back fills whatever the others leave, so only its baseline counts."""
         found = {}
         for key, one in self._watched.items():
-            if one.member["counts_up_to"].get(CPU) != 0:
-                used = one.cpu.recent_usage(now, seconds)
-                unhindered = min(one.cpu.limit, one.cpu.pressure.unhindered(used, now)) if with_waiting(one) else 0
-                found[key] = max(used, unhindered)
+            used = one.cpu.recent_usage(now, seconds)
+            if "most_borrowed" not in one.member:
+                used = min(used, one.member["counts_up_to"].get(CPU, used))
+            unhindered = min(one.cpu.limit, one.cpu.pressure.unhindered(used, now)) if with_waiting(one) else 0
+            found[key] = max(used, unhindered)
         return found
 
     @property
