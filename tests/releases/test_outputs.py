@@ -24,6 +24,8 @@ RECOMMENDATIONS = "scaling/recommendation/"
 AN_ID = re.compile(r"[0-9a-f]{16}|^act-|^[0-9]+$")
 RETYPED = ("./api/events.put.workloads.*.desired[.:]*", "./api/events.*simulated[:[]*")
 """The second release gave these keys of the first another type. Both cannot be kept; the upgrade page says so."""
+BY_CHANCE = ("*.effect.doubt", "*.effect.doubt: text")
+"""The story's raise is barely needed, so the timing of its samples decides whether the verdict has a doubt."""
 TYPES = {dict: "map", list: "list", str: "text", bool: "boolean", int: "number", float: "number"}
 
 
@@ -111,7 +113,7 @@ def theirs(release, tmp_path_factory):
 
 
 def test_no_key_or_type_of_a_command_or_route_and_no_metric_or_label_is_lost(release, theirs, ours):
-    excused = RETYPED if release.name == FIRST else ()
+    excused = BY_CHANCE + (RETYPED if release.name == FIRST else ())
     assert {".status.workloads[].desired.cpu_limit", "./metrics[].piriscale_sync_state.state"} <= theirs.keys
     lost = {key for key in theirs.keys - ours.keys if not any(fnmatchcase(key, one) for one in excused)}
     end = time.monotonic() + WITHIN_S

@@ -395,6 +395,16 @@ ALLOWED = [
         )
         for release in ("0.7.0", "0.8.0")
     ),
+    *(
+        changed_default(
+            release,
+            "A service gets its CPU weight while lower priorities fill the node, so it has a desired state.",
+            "instant = false",
+            {("page", "watched, in time", "SYNCHRONIZED, in time")},
+            lambda one: one.has("priority=100") and one.has("on a full node"),
+        )
+        for release in ("0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0")
+    ),
 ]
 
 
