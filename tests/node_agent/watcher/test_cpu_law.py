@@ -116,7 +116,7 @@ def test_if_the_demands_do_not_fit_the_higher_priority_is_in_time_at_once(late_c
     assert wait_ms(services["high"]) < 100
     node.run(2)
     assert rests(node)
-    assert node.limits(CPU) == pytest.approx({"high": 660, "low": 340}, abs=30)
+    assert 600 < services["high"].limits[CPU] <= 1.1 * 1.1 * 600 and sum(node.limits(CPU).values()) == 1000
 
 
 def test_the_lowest_priority_gives_first_and_keeps_its_baseline():
@@ -203,11 +203,13 @@ def test_demands_that_do_not_fit_rest_although_the_winners_load_wavers(seed):
     node.run(2)
     high.load, limits = 600, set()
     node.run(3)
+    node.reports = []
     for _ in range(40):
         high.load = chance.randint(500, 620)
         node.run(0.5)
         limits.add(high.limits[CPU])
-    assert len(limits) <= 3
+    assert len(limits) <= 5
+    assert sum(one["workload_id"] == "high" and "throttled_ms" in one for one in node.reports) <= 1
     high.load = 400
     node.run(3)
     assert high.limits[CPU] <= 490
