@@ -102,7 +102,9 @@ class Owed:
         """Whether it has not been owed a raise for a while. Raises Violation."""
         application, now = self._application, self._system.world.now
         is_late = self._on_throttling or now - application.bad_at[0] < LATE_S + application.sender.interval_s
-        if not (is_late and now - application.held_at < HELD_S and self.has_room()):
+        # Its last outage can outlast the other faults, and a service whose gate is shut needs an action.
+        can_act = self._system.action_controller.alive
+        if not (is_late and can_act and now - application.held_at < HELD_S and self.has_room()):
             self._since = math.inf
             return now - self._owed_at > 3 + 2 * application.sender.gap_s
         limit = application.truth.limits.cpu_limit

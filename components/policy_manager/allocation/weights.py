@@ -6,7 +6,7 @@ A weight takes an action, so one that is asked for in a peak comes too late for 
 from typing import Final
 
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from schemas._capacity import usable
 
@@ -29,13 +29,19 @@ def _filling(node: Node) -> Workload | None:
     raised = {one.priority: one for one in node.workloads.values() if _uses_raise(one) and node.moves_cpu(one)}
     if not raised or node.capacity is None:
         return None
-    running = (one for one in node.workloads.values() if not (one.stopped or one.policy.background))
+    running = [one for one in node.workloads.values() if not (one.stopped or one.policy.background)]
     used = [(one.priority, one.used.cpu) for one in running if one.used]
-    enough = FILLING_SHARE * usable(node.capacity).cpu
+    # Without this hysteresis, a usage near the bound would take the weights back and give them again each minute.
+    enough = FILLING_SHARE * usable(node.capacity).cpu / (2 if any(map(_has_more_weight, running)) else 1)
     filling = (
         level for level in sorted(raised) if sum(cpu for priority, cpu in used if priority <= level) >= enough
     )
     return next(map(raised.get, filling), None)
+
+
+def _has_more_weight(workload: Workload) -> bool:
+    account = workload.record.accounts.get(WEIGHT)
+    return account is not None and account.given > account.baseline
 
 
 def _uses_raise(workload: Workload) -> bool:

@@ -62,7 +62,7 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
-    protection = _protection(node) if any(one.least_cpu for one in workloads) else None
+    protection = _protection(node, [one for one in workloads if one.least_cpu])
     request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts, protection=protection)
     if request != node.permit_request:
         node.permit_request = request
@@ -74,7 +74,7 @@ def _has_many_processors(node: Node) -> bool:
     return node.capacity is not None and node.capacity.total.cpu > FEW_PROCESSORS * MILLICORES_PER_CPU
 
 
-def _protection(node: Node) -> Protection | None:
+def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | None:
     """A pinned service is left out, because the usage of the whole node says nothing about its processors."""
     if node.capacity is None:
         return None
@@ -83,7 +83,12 @@ def _protection(node: Node) -> Protection | None:
     ranked = sorted((-one.priority, one.name) for one in services if one not in pinned)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
     pressure_percent = WAITING_PERCENT if _has_many_processors(node) else STARVED_PERCENT
-    if not priorities:
+    if not _has_many_processors(node):  # a service's weight is enough against jobs there
+        donors = [one for one in donors if one.cpu and not one.cpu.job]
+        priorities = {
+            name: it for name, it in priorities.items() if any((one.priority or 0) < it for one in donors)
+        }
+    if not (donors and priorities):
         return None
     return Protection(
         priorities=priorities, usable_cpu=usable(node.capacity).cpu, pressure_percent=pressure_percent
