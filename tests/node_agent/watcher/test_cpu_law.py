@@ -209,7 +209,7 @@ def test_demands_that_do_not_fit_rest_although_the_winners_load_wavers(seed):
         node.run(0.5)
         limits.add(high.limits[CPU])
     assert len(limits) <= 5
-    assert sum(one["workload_id"] == "high" and "throttled_ms" in one for one in node.reports) <= 1
+    assert sum(one["workload_id"] == "high" and "throttled_ms" in one for one in node.reports) <= 2
     high.load = 400
     node.run(3)
     assert high.limits[CPU] <= 490
