@@ -64,6 +64,24 @@ groups:
             {{ with printf `piriscale_actual_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unlimited{{ end }} of memory.
           runbook: components/docs/observing.md#alerts
 
+      - alert: PiriscaleWorkloadAtBound
+        expr: >-
+          piriscale_workload_at_bound == 1
+          and on (vehicle, node, workload) piriscale_workload_degraded == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.workload }} on {{ $labels.node }} is degraded at a bound other than its `max`"
+          description: >-
+            For more than 2 minutes {{ $labels.workload }} on {{ $labels.node }} has been degraded. Its CPU usage is
+            {{ with printf `piriscale_usage_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | printf "%.2f" }} cores{{ else }}unknown{{ end }}.
+            {{ if eq $labels.bound "weight" }}It waits for a processor with the highest CPU weight of its priority. Limit the load beside it, or raise its priority.
+            {{- else if eq $labels.bound "hardware" }}It has all that its node or cpuset can give. Give it more hardware or less work.
+            {{- else if eq $labels.bound "threads" }}All of its threads are busy. Give it more workers or less work.
+            {{- else }}It is a background job, and gets only the CPU that others leave idle. If somebody waits for it, make it a service.{{ end }}
+          runbook: components/docs/observing.md#alerts
+
       # Only for workloads that measure themselves: a background job may want more for ever.
       - alert: PiriscaleDemandUnmet
         expr: >-

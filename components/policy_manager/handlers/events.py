@@ -38,7 +38,7 @@ def on_event(state: State, event: PerfEvent, work: Work) -> None:
     decision = _decide(state, workload, event, work.at)
     if workload is not None:
         work.edit(workload, decision.record)
-        workload.at_maximum = decision.reason is Reason.AT_MAXIMUM
+        workload.bounds_reached = decision.bounds
         workload.event = event
     if decision.record.pending_event_id == event.event_id:
         work.change.events.append(event)

@@ -105,7 +105,8 @@ class Workload:
     """Since when it has used more memory than it was created with; None: it does not."""
     outgrown_mib: int | None = None
     """The memory limit that it was created with, if its steady usage is above that."""
-    at_maximum: bool = False
+    bounds_reached: frozenset[str] = frozenset()
+    """The kinds of ceilings that left its newest performance event without a raise."""
     event: PerfEvent | None = None
     """The workload's newest performance event."""
     caller: "Workload | None" = None

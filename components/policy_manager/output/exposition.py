@@ -10,6 +10,7 @@ from components.common.messaging.pauses import Pause
 from components.common.metrics import counter, durations, from_zero, gauges, totals
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
+from components.policy_manager.rules.demand import Bound
 from schemas.enums import Reason
 from schemas.limits import ROOMS
 from schemas.performance import PerfEffect
@@ -79,9 +80,7 @@ def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metr
     """Gauges of what is so now."""
     workloads = [one for node in nodes.values() for one in node.workloads.values()]
     running = [one for one in workloads if one.reported and one.reported.state.actual is not None]
-    text = "1 for a workload whose latest degradation found it at the maximum of its policy"
-    at_maximum = (((one.node, one.name), 1) for one in running if one.at_maximum and one.record.episode)
-    yield gauges("piriscale_workload_at_maximum", text, _WORKLOAD, at_maximum)
+    yield from _bounds_reached([one for one in running if one.record.episode])
     text = "1 for a workload with a likely leak, or a limit that is refused again and again"
     troubled = (
         ((node.name, name), 1) for node in nodes.values() for name, one in node.demands.items() if one.attention
@@ -99,6 +98,16 @@ def present(nodes: Mapping[str, Node], pauses: Iterable[Pause]) -> Iterator[Metr
     text = "Actions of the policies that have not ended"
     yield GaugeMetricFamily("piriscale_policy_open_actions", text, sum(len(one.actions) for one in workloads))
     yield from _parts_of_limits(nodes, running)
+
+
+def _bounds_reached(degraded: list[Workload]) -> Iterator[Metric]:
+    """Why degraded workloads get no more. Raising `max` helps only against that one bound."""
+    text = "1 for a workload whose latest degradation found it at the maximum of its policy"
+    at_maximum = (((one.node, one.name), 1) for one in degraded if Bound.MAX in one.bounds_reached)
+    yield gauges("piriscale_workload_at_maximum", text, _WORKLOAD, at_maximum)
+    text = "1 for each other bound at which its latest degradation found a workload"
+    others = (((one.node, one.name, bound), 1) for one in degraded for bound in one.bounds_reached - {Bound.MAX})
+    yield gauges("piriscale_workload_at_bound", text, (*_WORKLOAD, "bound"), others)
 
 
 def _leaks(nodes: Mapping[str, Node]) -> Iterator[Metric]:

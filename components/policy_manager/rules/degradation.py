@@ -25,7 +25,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
 from components.policy_manager.rules import control_law, episodes, memory_growth, refusals, verdict
 from components.policy_manager.rules.bottlenecks import Finding, findings, memory_ran_out
-from components.policy_manager.rules.demand import BORROWS, baseline_in_mode, ceiling
+from components.policy_manager.rules.demand import BORROWS, Bound, baseline_in_mode, ceiling
 from schemas.enums import Reason
 from schemas.limits import KINDS
 from schemas.performance import PerfEvent
@@ -41,6 +41,8 @@ class Decision(NamedTuple):
     record: Record
     reason: Reason | None = None
     message: str = ""
+    bounds: frozenset[Bound] = frozenset()
+    """With AT_MAXIMUM: what keeps the limits that are short from rising."""
 
 
 def gate_is_open(facts: Facts, *, by_throttling: bool) -> bool:
@@ -104,10 +106,11 @@ def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Dec
     left = _left_to_others(facts, event, {name: found[name] for name in short})
     raisable = [name for name in short if name not in left and facts.limits[name] < ceiling(facts, name).limit]
     if not raisable and (MEMORY_LIMIT in left or len(left) == len(short)):
-        return Decision(record, *left.get(MEMORY_LIMIT) or left[CPU_LIMIT])
+        return left.get(MEMORY_LIMIT) or left[CPU_LIMIT]
     if not raisable:
-        text = "; ".join(f"{found[name].text}; {ceiling(facts, name).why}" for name in short if name not in left)
-        return Decision(record, Reason.AT_MAXIMUM, text)
+        reached = {name: ceiling(facts, name) for name in short if name not in left}
+        text = "; ".join(f"{found[name].text}; {most.why}" for name, most in reached.items())
+        return Decision(record, Reason.AT_MAXIMUM, text, frozenset(most.bound for most in reached.values()))
 
     # The workload asks for more of the others, which opens the gate. The reconciler makes the action.
     for name in raisable:
@@ -132,20 +135,22 @@ def _is_lending(facts: Facts) -> bool:
     )
 
 
-def _left_to_others(
-    facts: Facts, event: PerfEvent, short: Mapping[str, Finding]
-) -> dict[str, tuple[Reason | None, str]]:
+def _left_to_others(facts: Facts, event: PerfEvent, short: Mapping[str, Finding]) -> dict[str, Decision]:
     """Of the limits that are short, those that something else sets, each with the outcome that says so."""
-    left: dict[str, tuple[Reason | None, str]] = {}
+    record, left = facts.record, {}
     if CPU_LIMIT in short and facts.boosted:
-        left[CPU_LIMIT] = Reason.COOLDOWN, "it has just started, and has more for a while"
+        left[CPU_LIMIT] = Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
     elif CPU_LIMIT in short and facts.has_loan:
-        left[CPU_LIMIT] = Reason.AT_MAXIMUM, BORROWS
+        most = ceiling(facts, CPU_LIMIT)
+        bound = most.bound if facts.limits[CPU_LIMIT] >= most.limit else Bound.IDLE_CPU
+        left[CPU_LIMIT] = Decision(record, Reason.AT_MAXIMUM, BORROWS, frozenset({bound}))
     elif CPU_LIMIT in short and facts.node_moves_cpu and _is_left_to_watcher(facts, event):
-        left[CPU_LIMIT] = Reason.COOLDOWN, f"{short[CPU_LIMIT].text}; its agent is moving that limit"
+        left[CPU_LIMIT] = Decision(
+            record, Reason.COOLDOWN, f"{short[CPU_LIMIT].text}; its agent is moving that limit"
+        )
     can_grow = MEMORY_LIMIT in short and facts.limits[MEMORY_LIMIT] < ceiling(facts, MEMORY_LIMIT).limit
     if can_grow and (why := refusals.why_no_action(facts, event, short[MEMORY_LIMIT])):
-        left[MEMORY_LIMIT] = None, why
+        left[MEMORY_LIMIT] = Decision(record, None, why)
     return left
 
 

@@ -1,6 +1,7 @@
 """A workload's demand: the limit that it should have now if no other workload needed the capacity. Pure."""
 
 import math
+from enum import StrEnum
 from typing import Final, NamedTuple
 
 from components.common._starts import default_memory_max
@@ -26,12 +27,31 @@ class Demand(NamedTuple):
     why: str
 
 
+class Bound(StrEnum):
+    """The kinds of ceilings, by their remedy. Prometheus has these words in a label."""
+
+    MAX = "max"
+    WEIGHT = "weight"
+    HARDWARE = "hardware"
+    THREADS = "threads"
+    IDLE_CPU = "idle_cpu"
+    """A background job gets only the CPU that others leave idle."""
+
+
+_BOTTLENECKS: Final = {Bound.HARDWARE: Bottleneck.HARDWARE, Bound.THREADS: Bottleneck.THREADS}
+
+
 class Ceiling(NamedTuple):
     """The highest limit that automatic scaling may set, and the reason for that bound."""
 
     limit: int
     why: str
-    bottleneck: Bottleneck = Bottleneck.MAXIMUM
+    bound: Bound = Bound.MAX
+
+    @property
+    def bottleneck(self) -> Bottleneck:
+        """The diagnosis for a workload that has reached it."""
+        return _BOTTLENECKS.get(self.bound, Bottleneck.MAXIMUM)
 
 
 def demand(facts: Facts, name: str) -> Demand:
@@ -180,7 +200,8 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
     bounds = [Ceiling(LARGEST_QUANTITY, "")]
     if name == WEIGHT:
         weight = weight_for(policy.priority, policy.max_shares, facts.default_weight)
-        return Ceiling(max(weight, baseline), f"the maximum weight for priority {policy.priority} is {weight}")
+        why = f"the maximum weight for priority {policy.priority} is {weight}"
+        return Ceiling(max(weight, baseline), why, Bound.WEIGHT)
     if (most := policy.max.number(name)) is not None:
         untouched = policy.mode is None and limit == baseline
         bounds.append(Ceiling(max(most, baseline) if untouched else most, f"its maximum is {show(most)}"))
@@ -189,9 +210,9 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         bounds.append(Ceiling(max(most, limit), why))
     if name in facts.possible:
         most, why = facts.possible[name]
-        bounds.append(Ceiling(max(most, baseline), why, Bottleneck.HARDWARE))
+        bounds.append(Ceiling(max(most, baseline), why, Bound.HARDWARE))
     if name == CPU_LIMIT and facts.starved and not facts.service:
-        bounds.append(Ceiling(baseline, "it is a background job on a busy node"))
+        bounds.append(Ceiling(baseline, "it is a background job on a busy node", Bound.IDLE_CPU))
     if name == CPU_LIMIT and facts.held_for:
         boost = policy.startup.cpu if policy.startup and facts.boosted else 0
         most = max(baseline, policy.min.cpu_limit or 0, boost)
@@ -202,7 +223,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         # A remembered peak proves that the program can use more, even if its start has a single thread.
         least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
         least = max(least, limit) if limit > most and _may_need_more_than(facts, threads) else least
-        bounds.append(Ceiling(max(most, least), why, Bottleneck.THREADS))
+        bounds.append(Ceiling(max(most, least), why, Bound.THREADS))
     return min(bounds, key=lambda bound: bound.limit)
 
 

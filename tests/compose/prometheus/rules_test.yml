@@ -101,6 +101,46 @@ tests:
                 cores and 256MiB of unlimited of memory.
               runbook: components/docs/observing.md#alerts
 
+  - name: degraded at another bound, which has its own remedy
+    interval: 30s
+    input_series:
+      - series: 'piriscale_workload_at_bound{node="hpc-1",workload="nav",bound="weight"}'
+        values: 1x20
+      - series: 'piriscale_workload_at_bound{node="hpc-1",workload="maps",bound="threads"}'
+        values: 1x20
+      - series: 'piriscale_workload_at_bound{node="hpc-1",workload="radio",bound="hardware"}'
+        values: 1x20
+      - series: 'piriscale_workload_degraded{node="hpc-1",workload="nav"}'
+        values: 1x20
+      - series: 'piriscale_workload_degraded{node="hpc-1",workload="maps"}'
+        values: 1x20
+      - series: 'piriscale_workload_degraded{node="hpc-1",workload="radio"}'
+        values: 0x20
+      - series: 'piriscale_usage_cpu_cores{node="hpc-1",workload="maps"}'
+        values: 0.996x20
+    alert_rule_test:
+      - alertname: PiriscaleWorkloadAtMaximum
+        eval_time: 3m
+      - alertname: PiriscaleWorkloadAtBound
+        eval_time: 1m
+      - alertname: PiriscaleWorkloadAtBound
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav, bound: weight}
+            exp_annotations:
+              summary: nav on hpc-1 is degraded at a bound other than its `max`
+              description: >-
+                For more than 2 minutes nav on hpc-1 has been degraded. Its CPU usage is unknown. It waits for a
+                processor with the highest CPU weight of its priority. Limit the load beside it, or raise its priority.
+              runbook: components/docs/observing.md#alerts
+          - exp_labels: {severity: warning, node: hpc-1, workload: maps, bound: threads}
+            exp_annotations:
+              summary: maps on hpc-1 is degraded at a bound other than its `max`
+              description: >-
+                For more than 2 minutes maps on hpc-1 has been degraded. Its CPU usage is 1.00 cores. All of its
+                threads are busy. Give it more workers or less work.
+              runbook: components/docs/observing.md#alerts
+
   - name: an agent that stays away, one that is back soon, and one that is there
     interval: 30s
     input_series:

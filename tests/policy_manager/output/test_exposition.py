@@ -6,6 +6,7 @@ from components.common.settings import PolicySettings
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Limits
+from schemas.metrics import Strain
 from schemas.resources import ResourceState
 from tests.policy_manager.driver import IDLE, LIMITS, PolicyDriver, degraded, recovered, state
 
@@ -42,6 +43,30 @@ def test_a_workload_that_is_degraded_for_another_reason_is_not_at_its_maximum(tm
     driver = held_at_maximum(tmp_path)
     driver.deliver(degraded("e-2", usage=IDLE))
     assert at_maximum(driver) == set()
+
+
+def other_bounds(driver) -> list[str]:
+    samples = [sample for family in driver.component.samples() for sample in family.samples]
+    return [sample.labels["bound"] for sample in samples if sample.name == "piriscale_workload_at_bound"]
+
+
+def test_a_weight_at_its_bound_is_not_the_maximum_of_the_policy(tmp_path: Path):
+    driver = PolicyDriver(tmp_path, PolicySettings(max_shares=1024))
+    driver.deliver(state(actual=(limits := LIMITS.model_copy(update={"cpu_shares": 1024}))))
+    waits = degraded("e-1", usage=IDLE, limits=limits, strain=Strain(cpu_pressure_percent=60))
+    assert driver.outcome(waits).reason is Reason.AT_MAXIMUM
+    assert (at_maximum(driver), other_bounds(driver)) == (set(), ["weight"])
+    driver.deliver(recovered("e-2"))
+    assert other_bounds(driver) == []
+
+
+def test_a_full_cpuset_is_not_the_maximum_of_the_policy_but_a_max_is(tmp_path: Path):
+    driver = PolicyDriver(tmp_path, PolicySettings())
+    driver.deliver(state(actual=LIMITS.model_copy(update={"cpuset_cpus": "0"})))
+    assert driver.outcome(degraded("e-1")).reason is Reason.AT_MAXIMUM
+    assert (at_maximum(driver), other_bounds(driver)) == (set(), ["hardware"])
+    (folder := tmp_path / "capped").mkdir()
+    assert other_bounds(held_at_maximum(folder)) == []
 
 
 def test_a_workload_that_may_grow_again_is_not_at_its_maximum(tmp_path: Path):
