@@ -54,7 +54,7 @@ def test_a_raise_is_allocated_even_if_unused_and_borrowed_cpu_is_the_reverse():
         "camera 0.2",
         "indexer 0.4",
         "indexer borrows 6",
-        "others 0.6",
+        "outside containers 0.6",
         "idle 0.8",
     ]
     assert sum(one.amount for one in allocated) == sum(one.amount for one in used) == 8000

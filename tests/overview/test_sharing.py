@@ -91,6 +91,18 @@ def test_a_node_is_one_stack_that_adds_up_to_all_it_has():
     ]
 
 
+def test_holds_and_containers_without_a_limit_have_names_of_their_own():
+    parts = {"held_for_absent": Amount(cpu=700), "unlimited_usage": Amount(cpu=200)}
+    seen = picture([capacity(NODE, Amount(cpu=2000)).model_copy(update=parts), holds("a", 1000)])
+
+    others = [one for one in stacks_of(seen)[NODE]["cpu_limit"] if one.kind == "other"]
+    assert [(one.text, one.detail) for one in others] == [
+        ("others 0.1", None),
+        ("containers without a limit 0.2", "unlimited"),
+        ("held for absent containers 0.7", "held"),
+    ]
+
+
 def test_members_of_a_pod_do_not_stack_higher_than_what_is_allocated():
     seen = picture([capacity(NODE, Amount(cpu=1000)), holds("a", 3000), holds("b", 1000)])
 

@@ -10,7 +10,7 @@ from components.tools.overview.words import dotted, listed, natural
 from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
 from schemas.kinds import Kind
-from schemas.limits import CPU, KINDS, ROOMS, Limits
+from schemas.limits import CPU, KINDS, ROOMS, Amount, Limits
 from schemas.metrics import NodeMetrics
 from schemas.resources import NodeCapacity
 from schemas.wording import describe, describe_actual, for_people
@@ -59,6 +59,8 @@ class Slice:
     amount: int
     """Millicores or MiB."""
     text: str
+    detail: Literal["held", "unlimited", "outside"] | None = None
+    """Which of the "other" slices it is; None: further workloads, and actions under way."""
 
 
 def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
@@ -109,11 +111,11 @@ def _summary(demand: WorkloadDemand, actual: Limits | None) -> str:
 
 def _change(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
     """Such as "raised to 2"; empty: the limit is at its baseline, apart from preallocation and borrowing."""
-    kind, baseline, held = KINDS[name], demand.baseline.number(name), actual.number(name) if actual else None
+    kind, baseline, limit = KINDS[name], demand.baseline.number(name), actual.number(name) if actual else None
     if baseline is not None and (extra := kind.room(demand.extra)):
         return f"raised to {kind.plain(baseline + extra)}"
-    lowered = baseline is not None and held is not None and kind.exceeds(baseline, held)
-    return f"lowered to {kind.plain(held)}" if lowered else ""
+    lowered = baseline is not None and limit is not None and kind.exceeds(baseline, limit)
+    return f"lowered to {kind.plain(limit)}" if lowered else ""
 
 
 def _brief(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
@@ -129,7 +131,7 @@ def _brief(name: str, demand: WorkloadDemand, actual: Limits | None) -> str:
     return ", ".join((f"baseline {kind.words(baseline)}", *parts)) if parts else ""
 
 
-class _Held(NamedTuple):
+class _Parts(NamedTuple):
     """The parts of a limit in force that are allocated."""
 
     own: int
@@ -139,22 +141,22 @@ class _Held(NamedTuple):
 
 def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """The slices of each node, for each kind in `ROOMS`. They add up to what the node has, with its overcommit."""
-    held = {name: _held(overview, name) for name in ROOMS}
+    parts = {name: _parts(overview, name) for name in ROOMS}
     return {
-        node: {name: _stack(kind, capacity, held[name][node]) for name, kind in ROOMS.items()}
+        node: {name: _stack(kind, capacity, parts[name][node]) for name, kind in ROOMS.items()}
         for node, capacity in overview.nodes.items()
     }
 
 
 def cpu_stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """Each node's CPU twice: as it is allocated, and as it is used, with what is borrowed."""
-    held = _held(overview, "cpu_limit")
+    parts = _parts(overview, "cpu_limit")
     uses: defaultdict[str, dict[str, int]] = defaultdict(dict)
     for node, name in overview.workloads:
         if use := overview.measures.uses.get((node, name)):
             uses[node][name] = use.usage.cpu
     return {
-        node: {"allocated": _stack(CPU, capacity, held[node]), "used": _used(overview, node, uses[node])}
+        node: {"allocated": _stack(CPU, capacity, parts[node]), "used": _used(overview, node, uses[node])}
         for node, capacity in overview.nodes.items()
     }
 
@@ -171,10 +173,12 @@ def _used(overview: Overview, node: str, uses: dict[str, int]) -> list[Slice]:
             Slice("borrowed", name, use - own, f"{name} borrows {CPU.plain(use - own)}"),
         ]
     named = sum(one.amount for one in slices)
-    other = max(0, busy_millicores(load) - named)
-    idle = max(0, load.cpu_count * 1000 - named - other)
+    unnamed = max(0, busy_millicores(load) - named)
+    other = min(unnamed, sum(uses.values()) - named)
+    idle = max(0, load.cpu_count * 1000 - named - unnamed)
     slices += [
         Slice("other", None, other, f"others {CPU.plain(other)}"),
+        Slice("other", None, unnamed - other, f"outside containers {CPU.plain(unnamed - other)}", "outside"),
         Slice("free", None, idle, f"idle {CPU.plain(idle)}"),
     ]
     return [one for one in slices if one.amount]
@@ -185,10 +189,10 @@ def busy_millicores(load: NodeMetrics) -> int:
     return round(min(load.cpu_usage, 100) * load.cpu_count) * 10
 
 
-def _held(overview: Overview, name: str) -> defaultdict[str, dict[str, _Held]]:
+def _parts(overview: Overview, name: str) -> defaultdict[str, dict[str, _Parts]]:
     """By node and workload."""
     kind = ROOMS[name]
-    held: defaultdict[str, dict[str, _Held]] = defaultdict(dict)
+    parts: defaultdict[str, dict[str, _Parts]] = defaultdict(dict)
     for key, state in overview.workloads.items():
         if limit := state.actual and state.actual.number(name):
             demand = overview.demands.get(key)
@@ -196,28 +200,34 @@ def _held(overview: Overview, name: str) -> defaultdict[str, dict[str, _Held]]:
                 limit = min(limit, demand.baseline.number(name) or limit)
             ahead = min(limit, kind.room(demand.preallocated)) if demand and demand.preallocated else 0
             extra = min(limit - ahead, kind.room(demand.extra)) if demand else 0
-            held[state.node][state.workload_id] = _Held(limit - ahead - extra, extra, preallocated=ahead)
-    return held
+            parts[state.node][state.workload_id] = _Parts(limit - ahead - extra, extra, preallocated=ahead)
+    return parts
 
 
-def _stack(kind: Kind, node: NodeCapacity, held: dict[str, _Held]) -> list[Slice]:
+def _stack(kind: Kind, node: NodeCapacity, parts: dict[str, _Parts]) -> list[Slice]:
     allocated, reserved, free = map(kind.room, (node.allocated, node.reserved, left(node)))
     for_host = kind.room(node.available) - free
     reserved += for_host
-    shown = sorted(held, key=lambda name: (held[name].own == sum(held[name]), -held[name].own, name))[:STACKED_MAX]
-    limits = sum(sum(held[name]) for name in shown)
+    shown = sorted(parts, key=lambda name: (parts[name].own == sum(parts[name]), -parts[name].own, name))
+    del shown[STACKED_MAX:]
+    limits = sum(sum(parts[name]) for name in shown)
     counted = min(1.0, allocated / (limits or 1))  # a pod's members count as the pod's limit at most
     slices = []
     for name in sorted(shown, key=natural):
-        own, extra, ahead = held[name]
+        own, extra, ahead = parts[name]
         slices += [
             Slice("own", name, round(own * counted), f"{name} {kind.plain(own)}"),
             Slice("extra", name, round(extra * counted), f"{name} +{kind.plain(extra)}"),
             Slice("preallocated", name, round(ahead * counted), f"{name} preallocated {kind.plain(ahead)}"),
         ]
-    other = max(0, allocated - limits)  # smaller workloads, those without a limit, and reservations
+    other = max(0, allocated - limits)
+    held = min(other, kind.room(node.held_for_absent or Amount()))
+    unlimited = min(other - held, kind.room(node.unlimited_usage or Amount()))
+    other -= held + unlimited
     slices += [
         Slice("other", None, other, f"others {kind.plain(other)}"),
+        Slice("other", None, unlimited, f"containers without a limit {kind.plain(unlimited)}", "unlimited"),
+        Slice("other", None, held, f"held for absent containers {kind.plain(held)}", "held"),
         Slice("reserved", None, reserved, f"reserved {'for the host ' if for_host else ''}{kind.plain(reserved)}"),
         Slice("free", None, free, f"free {kind.plain(free)}"),
     ]

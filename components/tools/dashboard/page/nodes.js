@@ -51,7 +51,7 @@ function update(made, row) {
 
 function fill(track, slices, label) {
   const whole = slices.reduce((sum, slice) => sum + slice.amount, 0);
-  keyed(track, slices, (slice) => `${slice.kind} ${slice.workload}`, makeSlice, (one, slice) => {
+  keyed(track, slices, (slice) => `${slice.kind} ${slice.workload} ${slice.detail}`, makeSlice, (one, slice) => {
     one.element.style.width = `${(100 * slice.amount) / whole}%`;
     set(one.element, 'title', titleOf(slice));
     setText(one.text, slice.text);
@@ -78,5 +78,5 @@ function namesOf(slices) {
 
 function makeSlice(slice) {
   const text = h('span');
-  return { text, element: h('span', { class: `part ${slice.kind}` }, text) };
+  return { text, element: h('span', { class: `part ${slice.kind} ${slice.detail ?? ''}` }, text) };
 }
