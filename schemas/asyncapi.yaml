@@ -8202,6 +8202,10 @@ components:
           maxLength: 4096
           type: string
           description: 'what a person should do about it; absent: nothing'
+        silence:
+          maxLength: 4096
+          type: string
+          description: 'why a metric gets no samples, and what to do; absent: not known'
         watched_by:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string

@@ -258,6 +258,9 @@ class WorkloadHealth(Message):
     )
     oom_ids: tuple[Id, ...] | None = Field(None, description="the oom_id of the newest reports that were counted")
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")
+    silence: Text | None = Field(
+        None, description="why a metric gets no samples, and what to do; absent: not known"
+    )
     watched_by: Name | None = Field(
         None, description="what judges it without a metric: kernel (a service), use, or caller; absent: nothing"
     )

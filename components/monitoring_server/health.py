@@ -11,6 +11,7 @@ from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, WORKLOADS_OF_NODE_MAX, Fleet
 from components.monitoring_server.lasting import GREEDY_S
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
+from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
@@ -65,6 +66,8 @@ class _Facts(NamedTuple):
     watched_by: WatchedBy | None = None
     starving: bool = False
     takes_all: bool = False
+    silence: str = ""
+    """Why a metric gets no samples. Unusable messages are a reason before the metric counts as `silent`."""
 
 
 class _Published(NamedTuple):
@@ -77,8 +80,9 @@ class _Published(NamedTuple):
 class Health:
     """Publishes a workload's health when it changes, which is seldom."""
 
-    def __init__(self, fleet: Fleet) -> None:
+    def __init__(self, fleet: Fleet, unmatched: Unmatched) -> None:
         self._fleet = fleet
+        self._unmatched = unmatched
         self._kills: dict[Key, _Kills] = {}
         self.kill_totals: dict[Key, int] = {}
         """For Prometheus. A total outlives its container while the kills need attention: a kill often ends it."""
@@ -213,7 +217,15 @@ class Health:
             watched_by=watched_by,
             starving=watched_by is not WatchedBy.CALLER and _starving(workload),
             takes_all=bool(workload.greedy and workload.greedy.lasts),
+            silence=self._why_silent(workload, silent, now),
         )
+
+    def _why_silent(self, workload: Workload, silent: tuple[str, ...], now: float) -> str:
+        topic = f"metrics/{workload.node}/app/{workload.name}"
+        missing = dict.fromkeys(one.threshold.metric for one in workload.app_windows if not one.arrives(now))
+        if missing and (fault := self._unmatched.fault_on(topic)):
+            return f"its threshold on {', '.join(missing)} gets no samples, because {fault}"
+        return _of_silence(workload, silent, topic) if silent else ""
 
     def _watched_by(self, workload: Workload) -> WatchedBy | None:
         if workload.rules.kernel_judges:
@@ -253,7 +265,7 @@ def _message(
 ) -> WorkloadHealth:
     kills = facts.kills
     needs = [_of_kills(kills, workload)] if kills else []
-    needs += [_of_silence(workload, facts.silent)] if workload and facts.silent else []
+    needs += [facts.silence] if facts.silent else []
     needs += [_TAKES_ALL] if facts.takes_all else []
     return WorkloadHealth(
         node=key[0],
@@ -267,6 +279,7 @@ def _message(
         kills=(kills.each or None) if kills else None,
         oom_ids=(kills.ids or None) if kills else None,
         attention="; ".join(needs)[:2048] or None,
+        silence=facts.silence[:2048] or None,
         watched_by=facts.watched_by,
         starving=facts.starving or None,
         takes_all=facts.takes_all or None,
@@ -303,8 +316,7 @@ def _of_kills(kills: _Kills, workload: Workload | None) -> str:
     return f"{killed}{size and f' at a limit{size}'}: {remedy} ({doubt})"
 
 
-def _of_silence(workload: Workload, metrics: tuple[str, ...]) -> str:
-    topic = f"metrics/{workload.node}/app/{workload.name}"
+def _of_silence(workload: Workload, metrics: tuple[str, ...], topic: str) -> str:
     names = ", ".join(metrics)
     if any(window.threshold.metric in metrics and window.arrived_at != NEVER for window in workload.app_windows):
         return f"its samples of {names} have stopped: unless it is idle, check what publishes on {topic}"

@@ -83,7 +83,7 @@ class MonitoringServer(Component):
         self._events: dict[str, Workload] = {}
         """The workload of each event that has no outcome yet, by event id."""
         self._open = OpenEpisodes()
-        self._health = Health(self.fleet)
+        self._health = Health(self.fleet, self._unmatched)
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
         self._order = itertools.count()
         self._sweep_at = 0.0

@@ -42,6 +42,7 @@ class _Fault(NamedTuple):
     text: str
     text_set_at: float
     seen_at: float
+    loses_samples: bool
 
 
 class Unmatched:
@@ -68,7 +69,9 @@ class Unmatched:
         if not message.measured:
             self._report(topic, f" measures nothing: {_fields(message.unread)}", now)
         elif agents is not None and message.node not in agents:
-            self._report(topic, f" names a node that has no agent: {_near(message.node, agents)}", now)
+            self._report(
+                topic, f" names a node that has no agent: {_near(message.node, agents)}", now, loses_samples=False
+            )
         elif dropped := message.dropped:
             self._report(topic, f": {'; '.join(dropped)}", now)
         elif topic in self._senders and now - self._senders[topic].seen_at >= MENDED_S:
@@ -80,7 +83,7 @@ class Unmatched:
             topic = item.topic if item.topic.isprintable() else ascii(item.topic)
             self._report(topic[: TEXT_LENGTH_MAX // 2], f" is dropped: {item.text}", now)
 
-    def _report(self, topic: str, why: str, now: float) -> None:
+    def _report(self, topic: str, why: str, now: float, *, loses_samples: bool = True) -> None:
         """Record a fault.
 
         Its text changes at most every 10 s, as each change is published. A cause is logged once.
@@ -91,13 +94,18 @@ class Unmatched:
             self._senders[topic] = known._replace(seen_at=now)
         elif known is not None or len(self._senders) < SENDERS_MAX:
             text = f"{topic}{why}"[:TEXT_LENGTH_MAX]
-            self._senders[topic] = _Fault(text, now, now)
+            self._senders[topic] = _Fault(text, now, now, loses_samples)
             cause = (topic, re.sub(r"\d+", "", why[:TEXT_LENGTH_MAX]))
             if cause not in self._logged:
                 _log.warning("%s", text)
                 self._logged[cause] = None
                 if len(self._logged) > LOGGED_MAX:
                     del self._logged[next(iter(self._logged))]
+
+    def fault_on(self, topic: str) -> str:
+        """Why samples on a topic, or on one below it, are lost; empty: none are."""
+        faults = (one for its, one in self._senders.items() if f"{its}/".startswith(f"{topic}/"))
+        return next((one.text for one in faults if one.loses_samples), "")
 
     def compare(self, snapshot: NodeSnapshot, measured: Mapping[str, Workload]) -> None:
         """Compare the names of a node's containers, stopped ones too, with the names measured there."""

@@ -88,7 +88,7 @@ def test_every_bottleneck_has_a_remedy_from_the_broker_alone():
     ("messages", "cause", "words"),
     [
         ([], "NO_THRESHOLD", "has no threshold"),
-        ([health(fresh=False)], "NO_SAMPLES", "sends no samples of latency_ms"),
+        ([health(fresh=False)], "NO_SAMPLES", "has no samples of latency_ms"),
         ([health()], None, "is in time"),
         ([health(), component(Role.MONITORING_SERVER, state=ConnectionState.LOST)], None, "does not run"),
         ([health(), component(Role.NODE_AGENT, NODE, ConnectionState.LOST)], None, "node lost"),
@@ -246,4 +246,4 @@ def test_needs_finds_the_one_raise_that_did_not_help(drive):
 
 def test_an_open_episode_that_nobody_measures_does_not_grow():
     found = answer(WEB, picture([*well(NODE), workload("web"), health(fresh=False), OPEN]), None)
-    assert (found.episode.late_ms, found.lines[0]) == (0, ("now", "sends no samples of latency_ms"))
+    assert (found.episode.late_ms, found.lines[0]) == (0, ("now", "has no samples of latency_ms"))

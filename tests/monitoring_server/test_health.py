@@ -4,7 +4,7 @@ import pytest
 
 from components.common.settings import ThresholdSettings
 from components.monitoring_server.health import KILLS_SHOWN_S
-from schemas.codec import Cleared
+from schemas.codec import Cleared, decode
 from schemas.enums import EventOutcome
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
@@ -59,6 +59,25 @@ def test_a_threshold_that_gets_no_samples_needs_attention_until_it_does(monitor)
 def test_it_does_not_say_that_nothing_arrives_when_other_metrics_do(monitor):
     run(monitor, 32, 1, fps=30, values={"latency": 4})
     assert "has only latency, fps" in monitor.health.attention
+
+
+@pytest.mark.parametrize(
+    ("payload", "reason"), [(b'{"latency_ms": "slow"}', "is dropped"), (b'{"latncy": 5}', "measures nothing")]
+)
+def test_it_gives_the_reason_when_messages_arrive_but_cannot_be_read(monitor, payload, reason):
+    monitor.handle(decode("metrics/hpc-1/app/nav", payload))
+    run(monitor, 5)
+    assert f"because metrics/hpc-1/app/nav {reason}" in monitor.health.silence
+    run(monitor, 30)
+    assert reason in monitor.health.attention and "publish them" not in monitor.health.attention
+    run(monitor, 3, 1, latency_ms=20)
+    assert (monitor.health.silence, monitor.health.attention) == (None, None)
+
+
+def test_the_faults_of_a_workload_with_a_longer_name_are_no_reason(monitor):
+    monitor.handle(decode("metrics/hpc-1/app/nav-2", b"slow"))
+    run(monitor, 32)
+    assert "publish them" in monitor.health.silence
 
 
 def test_a_stopped_container_owes_no_samples(monitor):

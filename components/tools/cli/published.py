@@ -4,15 +4,17 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 from components.common.messaging.aliases import Aliases
+from schemas.codec import Malformed
 from schemas.metrics import AppMetrics, AppValue
 from schemas.performance import WorkloadHealth
 from schemas.sources import SourceStatus
-from schemas.topics import Role
+from schemas.topics import Role, lookup
 
 LISTEN_S: Final = 1.5
 """Samples are not retained. A slower sender is known only from MonitoringServer's report on its threshold."""
 HEARD_MAX: Final = 10_000
 KIND: Final = "application"
+_NO_SAMPLES: Final = "no samples arrive; publish them here, or add a source"
 
 Key = tuple[str, str, str]
 """A node, a workload, and a metric."""
@@ -31,6 +33,13 @@ class Published:
         """Take any message. The samples of metrics_adapter are left out, since it reports its sources itself."""
         if isinstance(message, WorkloadHealth):
             self._health.append(message)
+        if (
+            isinstance(message, Malformed)
+            and (found := lookup(topic))
+            and found[0].message in (AppMetrics, AppValue)
+        ):
+            key = (found[1]["node"], found[1]["workload_id"], found[1].get("metric", ""))
+            self._keep(key, topic, error=f"it is dropped: {message.text}"[:600])
         sample = message.metrics if isinstance(message, AppValue) else message
         if not isinstance(sample, AppMetrics) or (sample.source or "").startswith(Role.METRICS_ADAPTER):
             return
@@ -38,12 +47,14 @@ class Published:
         errors += ["it is ignored, because it is retained; publish without that flag"] if retained else []
         measures: Mapping[str, float | None] = sample.measures or {"": None}
         for metric, value in measures.items():
-            key = (sample.node, sample.workload_id, metric)
-            if key not in self._heard and len(self._heard) >= HEARD_MAX:
-                self.left_out += 1
-                continue
             at, error = None if retained else at_ms, "; ".join(errors)[:600] or None
-            self._heard[key] = _status(key, topic, value=value, at=at, error=error)
+            self._keep((sample.node, sample.workload_id, metric), topic, value=value, at=at, error=error)
+
+    def _keep(self, key: Key, topic: str, **more: object) -> None:
+        if key in self._heard or len(self._heard) < HEARD_MAX:
+            self._heard[key] = _status(key, topic, **more)
+        else:
+            self.left_out += 1
 
     def statuses(self, aliases: Mapping[str, Aliases], sourced: Collection[Key]) -> list[tuple[str, SourceStatus]]:
         """Each metric with its node. `aliases` are by node, and `sourced` has the metrics that sources give."""
@@ -64,7 +75,7 @@ class Published:
                 sides = (other for other in health.watched if other.metric == one.metric)
                 note = "late " + " or ".join(f"{'below' if x.below else 'above'} {x.threshold:g}" for x in sides)
                 note += f"; a sample every {round(one.interval_s, 2):g} s" if one.fresh and one.interval_s else ""
-                silent = {} if one.fresh else {"error": "no samples arrive; publish them here, or add a source"}
+                silent = {} if one.fresh else {"error": (health.silence or _NO_SAMPLES)[:600]}
                 yield (health.node, health.workload_id, one.metric), {"note": note, **silent}
 
 

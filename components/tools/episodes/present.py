@@ -157,9 +157,11 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     if silent := [one.metric for one in watched if not one.fresh]:
         silence = describe_silent_sources(overview, key, now_ms)
         cause = ("cause", f"{silence or 'no samples'}, so piriscale cannot see whether it is late")
+        if not silence and (reason := overview.health[key].silence):
+            notes.insert(0, ("note", reason))
         remedy = SILENT_SOURCE if silence else NO_SAMPLES
         lines = [thresholds, cause, *notes, *advise(remedy)]
-        return Answer(key, f"{who} sends no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
+        return Answer(key, f"{who} has no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
     but = ", except in its bursts" * bool(crowded_bursts(overview, key))
     return Answer(key, f"{who} is in time{but}", [thresholds, *notes])
 

@@ -7,6 +7,8 @@ import pytest
 
 from components.common.settings import load_settings
 from components.common.settings.sources import DEFAULT_PORTS
+from schemas.enums import ConnectionState
+from schemas.operations import ComponentStatus
 from schemas.performance import Watched, WorkloadHealth
 from schemas.sources import NodeSources, SourceStatus
 from tests.cli.system import NODE, configuration, retained, until
@@ -92,12 +94,18 @@ def test_what_applications_publish_is_shown_with_its_threshold_and_so_is_a_thres
         health("camera", "fps", below=True, fresh=True, interval_s=0.2),
         health("slow", "queue", fresh=True, interval_s=120),
         health("silent", "latency_ms", fresh=False),
+        health("rare", "latency_ms", fresh=False).model_copy(update={"silence": "its messages are dropped"}),
+        ComponentStatus(
+            component="monitoring_server", instance="a", state=ConnectionState.READY, misread="no nva"
+        ),
         health("web", "latency_ms", fresh=True),
         NodeSources(node=NODE, sources=[probe]),
     )
     samples = {
         "camera/fps": b"24",
         "nav": b'{"latency_ms": 450, "values": {"queue": 12}}',
+        "broken": b'{"latency_ms": "slow"}',
+        "broken/fps": b"many",
         "typo": b'{"latency": 5}',
         "web": b'{"latency_ms": 3, "source": "metrics_adapter/hpc-1"}',
     }
@@ -129,7 +137,13 @@ def test_what_applications_publish_is_shown_with_its_threshold_and_so_is_a_thres
         ("silent", "latency_ms"): (None, "late above 25", True),
         ("slow", "queue"): (None, "late above 25; a sample every 120 s", False),
         ("typo", ""): (None, None, True),
+        ("broken", ""): (None, None, True),
+        ("broken", "fps"): (None, None, True),
+        ("rare", "latency_ms"): (None, "late above 25", True),
     }
+    assert found["broken", ""]["error"].startswith("it is dropped: ") and "no nva" in body["warnings"]
+    assert found["rare", "latency_ms"]["error"] == "its messages are dropped"
+    assert found["silent", "latency_ms"]["error"].startswith("no samples arrive")
     assert "450" in table and f"metrics/{NODE}/app/nav" in table and "camera" not in table
 
 

@@ -71,7 +71,7 @@ def sources(
     heads = ("NODE", "WORKLOAD", "METRIC", "VALUE", "AGE", "READS", "KIND", "ADDRESS", "REMARK")
     show_table(screen, "", heads, [_row(*row) for row in (*rows, *published)], none=_NONE)
     for warning in warnings:
-        screen.print(warning, style="yellow")
+        screen.print(printable(warning), style="yellow")
 
 
 def _listed(rows: list[tuple[str, SourceStatus]]) -> list[dict[str, Any]]:
@@ -85,7 +85,11 @@ class _Nodes:
         self._published = published
         self._reports = {one.node: one for one in messages if isinstance(one, NodeSources)}
         self._snapshots = {one.node: one for one in messages if isinstance(one, NodeSnapshot)}
-        statuses = (one for one in messages if isinstance(one, ComponentStatus))
+        statuses = {
+            (one.component, one.instance): one for one in messages if isinstance(one, ComponentStatus)
+        }.values()
+        servers = (one for one in statuses if one.component == Role.MONITORING_SERVER and not away(one))
+        self._misread = [one.misread for one in servers if one.misread]
         adapters = {one.instance: one for one in statuses if one.component == Role.METRICS_ADAPTER}
         self._running = {node: status for node, status in adapters.items() if not away(status)}
 
@@ -124,6 +128,7 @@ class _Nodes:
 
     def warnings(self, only: str | None) -> Iterator[str]:
         """Why the list may not be whole."""
+        yield from self._misread
         if more := self._published.left_out:
             yield f"{more} samples of further metrics are not listed"
         for node in sorted(self._snapshots.keys() | self._reports.keys()):
