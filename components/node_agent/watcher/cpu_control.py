@@ -64,7 +64,7 @@ class CpuControl:
             return
         if short:
             yield from self._raise(one, short, now, looked_at)
-        if waits:
+        if waits or (one.cpu.catches_up(now) and self._has_donor(one)):
             yield from self._relieve(one, now)
 
     def review(self, now: float) -> Iterator[Report]:
@@ -143,7 +143,7 @@ class CpuControl:
             yield self._report(change, now) | why | {"for_workload": one.member["name"]}
 
     def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
-        """Lower the others for a service that waits. The usage shows the effect of that only after `PEAK_S`."""
+        """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
         if now - self._relieved_at < PEAK_S:
             return
         waits_long = one.cpu.pressure.share(now) >= self._pool.plan.get("long_waiting_share", 1)
@@ -182,7 +182,7 @@ class CpuControl:
         """A job that only its weight holds back fills whatever the others leave, so only its baseline counts."""
         found = {}
         for key, one in self._watched.items():
-            used = one.cpu.recent_usage(now, seconds)
+            used = one.cpu.limit if one.cpu.catches_up(now) else one.cpu.recent_usage(now, seconds)
             if "most_borrowed" not in one.member:
                 used = min(used, one.member["counts_up_to"].get(CPU, used))
             unhindered = min(one.cpu.limit, one.cpu.pressure.unhindered(used, now)) if with_waiting(one) else 0

@@ -96,6 +96,8 @@ class CpuMeter:
         self._readings: deque[_Reading] = deque()
         self._held_since = self._held_at = self._raised_at = self._short_at = self._queued_at = -math.inf
         self._suspicion: _Suspicion | None = None
+        self._granted_at = -math.inf
+        """When anybody last raised its limit, unless that was a guess."""
         self.limit = math.inf
         """As it was last read or written."""
         self._reach = THREAD
@@ -180,6 +182,7 @@ class CpuMeter:
         before, self.limit = self.limit, limit
         if limit > before:
             self.changed_limit(limit, now)
+            self._granted_at = now
             self._follow_raise(self._suspicion.throttled_ms if self._suspicion else None, now)
 
     def changed_limit(self, limit: int, now: float) -> None:
@@ -191,7 +194,10 @@ class CpuMeter:
         """Note the watcher's own raise."""
         self.changed_limit(limit, now)
         self._raised_at, self._was_held_back = now, short.is_held
-        self._guessed_from = short.limit if short.is_guess else self._guessed_from
+        if short.is_guess:
+            self._guessed_from = short.limit
+        else:
+            self._granted_at = now
         self._follow_raise(None if short.is_guess else short.throttled_ms, now)
 
     def _follow_raise(self, throttled_ms: int | None, now: float) -> None:
@@ -200,6 +206,10 @@ class CpuMeter:
         if throttled_ms is not None and self.limit * (1 + WORTH) <= self._reach:
             at, counters, _ = self._readings[-1]
             self._suspicion = _Suspicion(now + self._period_s, at, counters.used_us, throttled_ms)
+
+    def catches_up(self, now: float) -> bool:
+        """Whether it was raised a moment ago, so that its usage does not show yet what its queue needs."""
+        return now - self._granted_at < WINDOW_S
 
     def ends_window(self, now: float, floor: float) -> bool:
         """Whether `WINDOW_S` have passed since it last said so. It then notes the usage of that time."""

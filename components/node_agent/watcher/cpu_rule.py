@@ -14,7 +14,8 @@ node that is nearly full. `cpu_meter.py` finds that out. The permit has each con
    would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
 5. A service that only waits gets no higher limit. The lower ranks give all the same, background jobs first, until
-   some processors are idle. What they gave comes back gradually.
+   some processors are idle. The background jobs also give for a raise, since they have borrowed the CPU that
+   counts as free. What they gave comes back gradually.
 6. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.

@@ -205,3 +205,17 @@ def test_on_two_processors_a_lower_priority_gives_to_a_starved_service_and_gets_
     urgent.load, urgent.queue_us = 0, 0
     node.run(1.5)
     assert low.limits[CPU] >= 700
+
+
+@pytest.mark.parametrize("by_watcher", [True, False])
+def test_a_job_gives_what_a_raise_grants_before_the_service_has_to_wait_for_it(node, by_watcher):
+    job = lend(node, idle=True)
+    runs = {"threads": 4, "load": 3900}
+    nav = node.add("nav", 1000, permitted=by_watcher, runs=runs, cpu_role="service", protected=True)
+    nav.waited_us = lambda _now: 0
+    if not by_watcher:
+        node.run(1)
+        assert job.limits[CPU] == LOAN
+        nav.set_limit(CPU, 4000)
+    node.run(0.4)
+    assert job.limits[CPU] + nav.limits[CPU] <= USABLE
