@@ -62,6 +62,8 @@ def test_a_job_that_is_capped_on_purpose_gets_a_note_and_needs_no_attention(labe
         ("watched", {"watched_by": "use"}),
         ("protected", {"labels": {"enabled": False}, "watched_by": "use"}),
         ("not scaled", {"server": "0.3.0"}),
+        ("not scaled", {"server": "0.1.0"}),
+        ("unwatched", {"server": "0.10.0"}),
     ],
 )
 def test_the_word_for_a_container_that_was_never_scaled(word, how):

@@ -6,6 +6,7 @@ from dataclasses import replace
 from statistics import median
 from typing import NamedTuple
 
+from components.tools.overview.words import natural
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.results import Run, Setup
 from tests.bench.drive.scenarios import SCENARIOS
@@ -118,8 +119,8 @@ def report_of(runs: Iterable[Run]) -> Report:
     for run in runs:
         groups[run.setup, run.contender][run.seed] = run
     values = {group: _by_measure(seeds.values()) for group, seeds in groups.items()}
-    for (setup, contender), seeds in sorted(groups.items()):
-        name = f"{setup}, {contender}"
+    for setup, contender in sorted(groups, key=lambda group: (group[0], natural(group[1]))):
+        seeds, name = groups[setup, contender], f"{setup}, {contender}"
         for measure, own in values[setup, contender].items():
             what = f"{measure.service} {measure.what}".strip()
             figure = Figure(f"{name}: {what}", median(own), measure.unit, worst=(min if what == XZ else max)(own))

@@ -32,6 +32,9 @@ def findings(*, manager="9.0.0", status=None, **labels):
     ("case", "words"),
     [
         ({"manager": "0.4.0"}, "these releases have none: policy_manager 0.4.0 → upgrade them"),
+        ({"manager": "0.1.0"}, "these releases have none: policy_manager 0.1.0 → upgrade them"),
+        ({"manager": "0.10.0"}, "node/hpc-1/permit → write the access rules again"),
+        ({"manager": "0.11.0"}, "node/hpc-1/permit → write the access rules again"),
         ({}, "node/hpc-1/permit → write the access rules again"),
         ({"status": {"boot_id": 1}}, "hpc-1 has no permit"),
         ({"status": {"unwatched": {"app": "its cgroup is read-only"}}}, "app: its cgroup is read-only"),
