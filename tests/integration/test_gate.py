@@ -380,3 +380,32 @@ def test_no_permit_goes_below_a_baseline_that_was_just_set_by_hand(queues):
     vehicle.scale("app", cpu_limit=700)
     vehicle.wait(1)
     assert [one.least_cpu for one in vehicle.retained[f"node/{NODE}/permit/status"].workloads] == [700]
+
+
+def peaks_in_turn(vehicle):
+    """`nav` has had the whole node for its queue when `media` becomes late. Returns when that peak began."""
+    nav = vehicle.serve("nav", 2000, load=1.0, threads=6, together=6, threshold_ms=100)
+    media = vehicle.serve("media", 1000, load=0.5, threads=16, threshold_ms=100)
+    vehicle.wait(4)
+    nav.load = 4.2
+    vehicle.until(lambda: vehicle.cpu("nav") >= 5500, 4)
+    vehicle.wait(0.7)
+    media.load, began = 1.9, vehicle.seconds
+    vehicle.until(lambda: vehicle.cpu("media") >= 2000, 3)
+    vehicle.wait(1)
+    return began
+
+
+def test_the_watcher_alone_lowers_a_watched_service_for_a_first_raise(queues):
+    vehicle = queues(8)
+    began = peaks_in_turn(vehicle)
+    assert not [one for one in vehicle.actions("nav", began) if one.target.cpu_limit], vehicle.history()
+    vehicle.until(lambda: verdicts(vehicle, "media") == [RaiseVerdict.HELPED], 5)
+
+
+@pytest.mark.parametrize("policy", [{"instant": False}, {"patience": 3}])
+def test_the_chain_lowers_it_at_once_for_a_service_that_the_watcher_may_not_raise(queues, policy):
+    vehicle = queues(8, policy=[{"workload": "media", **policy}])
+    began = peaks_in_turn(vehicle)
+    lowers, raises = (vehicle.actions(name, began)[0] for name in ("nav", "media"))
+    assert (lowers.cause.for_workload, lowers.ts) == ("media", raises.ts)

@@ -10,7 +10,7 @@ from components.policy_manager.allocation.claims import claim, comes_second, is_
 from components.policy_manager.allocation.holds import Holds, holds_on, lowered
 from components.policy_manager.allocation.plan import Move, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
-from components.policy_manager.allocation.watched_cpu import Watch, waits_for_calm, watches
+from components.policy_manager.allocation.watched_cpu import Watch, awaits_watcher, waits_for_calm, watches
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
@@ -40,6 +40,8 @@ class _Shortfall(NamedTuple):
     """The workload that gets the freed capacity."""
     for_lender: bool
     """Whether a lender needs its baseline back."""
+    is_left_to_watcher: bool
+    """Whether the watcher is about to make all the increases that wait."""
 
 
 class _Gain(NamedTuple):
@@ -316,6 +318,7 @@ def _shortfall(
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),
         gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else None if by_usage else node.newest,
         for_lender=any(plan.facts.account(name).lent_to for plan in rising),
+        is_left_to_watcher=bool(rising) and not waiting and all(awaits_watcher(plan.facts) for plan in rising),
     )
 
 
@@ -324,6 +327,8 @@ def _decreases(plan: Plan, name: str, share: int, wanted: int, shortfall: _Short
     limit = plan.facts.limits[name]
     if plan.facts.is_left_to_node(name) and wanted >= limit and share >= memory_floor(plan.facts):
         return False  # the permit names the capacity that others are owed, and the agent makes room for it
+    if plan.claims[name].watched and wanted >= limit and shortfall.is_left_to_watcher:
+        return False
     return share < limit and (
         wanted < limit or shortfall.awaited or (shortfall.overdrawn and _outside_deadband(plan, name, share))
     )

@@ -6,7 +6,7 @@ from typing import Final
 from schemas.units import MILLICORES_PER_CPU
 
 WANTED_ERROR: Final = 0.05
-"""An estimate from the throttled time can be too high by this many CPUs."""
+"""An estimate from the throttled time can be too high by this share."""
 PEAK_ERROR: Final = 0.2
 """The peak of a fast sample can be too high by this many CPUs, because the kernel counts CPU time in ticks."""
 
@@ -20,9 +20,10 @@ def from_throttling(limit: int, throttled_ms: float, seconds: float) -> int | No
     """
     if not throttled_ms:
         return None
-    # Only half of the throttled time counts, because a thread that migrates is throttled on two processors.
-    wanted = limit + throttled_ms / seconds / 2
-    return math.ceil(max(limit / MILLICORES_PER_CPU, wanted / MILLICORES_PER_CPU - WANTED_ERROR))
+    # A single thread that migrates is throttled on two processors. So only half of the time counts while one
+    # thread could have used up the limit.
+    wanted = limit + throttled_ms / seconds / (2 if limit <= MILLICORES_PER_CPU else 1)
+    return math.ceil(max(limit, wanted / (1 + WANTED_ERROR)) / MILLICORES_PER_CPU)
 
 
 def from_peak(millicores: int) -> int:

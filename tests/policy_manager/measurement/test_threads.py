@@ -1,5 +1,7 @@
 """How the estimator counts busy threads."""
 
+import pytest
+
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.measurement.cpu_estimate import CpuEstimator
 from schemas.limits import Amount, Limits
@@ -22,3 +24,12 @@ def test_one_whole_sample_between_two_steps_of_a_search_gives_a_count():
 
 def test_a_low_limit_does_not_hide_the_threads_that_were_just_busy():
     assert threads_after(*[(1400, 60)] * 4, *[(200, 120)] * 4) == 2
+
+
+@pytest.mark.parametrize(
+    ("limit", "throttled_ms", "threads"),
+    [(2000, (260, 145, 240), 4), (1500, (50, 52, 55), 2), (2000, (9, 9, 9), 2), (600, (80, 80, 80), 1)],
+    ids=["six threads on a board", "two threads", "two threads at their limit", "one thread that migrates"],
+)
+def test_the_whole_throttled_time_counts_once_several_threads_must_run(limit, throttled_ms, threads):
+    assert threads_after((limit, 0), *((limit, one) for one in throttled_ms)) == threads
