@@ -1,4 +1,4 @@
-"""Which limits this kernel cannot enforce, and which signs of a shortage it does not count."""
+"""Which limits this kernel cannot enforce, which signs of a shortage it does not count, and its slower cores."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ from components.node_agent.cgroup.paths import Cgroups
 from components.node_agent.cgroup.support import Missing, missing_features
 from components.node_agent.runtime import QueryFailedError
 from components.tools.cli.doctor.checks import Finding, note, wrong
-from schemas.limits import ROOMS
+from schemas.limits import ROOMS, format_cpuset
 
 
 def check_kernel(root: Path = Path("/")) -> list[Finding]:
@@ -19,7 +19,7 @@ def check_kernel(root: Path = Path("/")) -> list[Finding]:
     for missing, names in limits.items():
         finding = note if ROOMS.keys().isdisjoint(names) else wrong
         found.append(finding(f"{missing.cause}, so {', '.join(names)} cannot be changed", missing.remedy))
-    return found + check_counters(root)
+    return found + check_counters(root) + check_cores(root)
 
 
 def missing_here(root: Path) -> dict[str, Missing]:
@@ -47,6 +47,19 @@ def check_counters(root: Path = Path("/")) -> list[Finding]:
             text = "cannot see whether a container rereads files from disk, so a starved page cache is not raised"
             found.append(note(text, "boot with systemd.unified_cgroup_hierarchy=1, or use a newer kernel"))
     return found
+
+
+def check_cores(root: Path) -> list[Finding]:
+    """A note if the cores are unequal. Only kernels that know their speeds have `cpu_capacity`."""
+    cores: dict[int, list[str]] = {}
+    for file in root.glob("sys/devices/system/cpu/cpu[0-9]*/cpu_capacity"):
+        if (capacity := _text(file)).isdigit():
+            cores.setdefault(int(capacity), []).append(file.parent.name.removeprefix("cpu"))
+    if len(cores) < 2:
+        return []
+    *slower, fastest = (f"{format_cpuset(','.join(cores[one]))} (cpu_capacity {one})" for one in sorted(cores))
+    text = f"the processors {' and '.join(slower)} are slower than {fastest}, and a CPU limit counts only time"
+    return [note(text, "pin a service that must be on time to cores of one kind, with --cpuset-cpus")]
 
 
 def _text(path: Path) -> str:
