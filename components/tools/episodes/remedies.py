@@ -19,6 +19,12 @@ SOFT_LIMIT_MARGIN: Final = 1.1
 """Go advises a memory limit this far above GOMEMLIMIT."""
 MEMORY_STEP: Final = 16
 _BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
+_POOLS: Final = {
+    "dotnet": (".NET sizes", "DOTNET_PROCESSOR_COUNT"),
+    "jvm": ("The JVM sizes", "-XX:ActiveProcessorCount"),
+    None: ("A runtime may size", "for Rust, TOKIO_WORKER_THREADS or RAYON_NUM_THREADS"),
+}
+"""By the runtime that the agent has seen. Go follows a raise, and Node's own pools have fixed sizes."""
 
 
 NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
@@ -99,7 +105,7 @@ def _against(episode: Episode, diagnosis: Diagnosis, *, in_vain: bool) -> Remedy
         case Bottleneck.PARENT_LIMIT | Bottleneck.MAXIMUM:
             remedy = _against_bound(episode, diagnosis)
         case Bottleneck.THREADS | Bottleneck.HARDWARE:
-            remedy = _against_processors(name, diagnosis)
+            remedy = _against_processors(episode, diagnosis)
         case Bottleneck.PAUSED:
             remedy = _against_pause(episode)
         case Bottleneck.OBSERVING:
@@ -124,13 +130,15 @@ def _recommend(episode: Episode, workload: str) -> str:
     return f"piriscale recommend --node {episode.node} --workload {workload} --format {spelling}"
 
 
-def _against_processors(name: str, diagnosis: Diagnosis) -> Remedy:
+def _against_processors(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+    name, pools = episode.workload_id, _POOLS.get(episode.heap.runtime if episode.heap else None)
     if detail_of(diagnosis) == Detail.SHARED_CPUS:
         text = "create it with other CPUs in --cpuset-cpus, or without that option; see which it has"
         return Remedy(text, f"podman inspect --format '{{{{.HostConfig.CpusetCpus}}}}' {name}")
-    more = "workers" if diagnosis.bottleneck is Bottleneck.THREADS else "hardware"
-    text = f"give it more {more} or less work; see which process is busy"
-    return Remedy(text, f"podman top {name} pid pcpu comm")
+    text = f"give it more {'workers' if diagnosis.bottleneck is Bottleneck.THREADS else 'hardware'} or less work"
+    if diagnosis.bottleneck is Bottleneck.THREADS and pools and episode.baseline.cpu_limit:
+        text += f". {pools[0]} its thread pools from the created CPU limit, and {pools[1]} overrides that"
+    return Remedy(f"{text}; see which process is busy", f"podman top {name} pid pcpu comm")
 
 
 def _against_pause(episode: Episode) -> Remedy:
