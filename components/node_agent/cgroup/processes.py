@@ -14,13 +14,15 @@ from components.node_agent.cgroup.paths import Placement, read_text
 PROCESSES_MAX: Final = 32
 THREADS_MAX: Final = 32
 """The most threads of one process that are looked at. A language runtime starts its own threads first."""
-COUNTED_MAX: Final = 128
+COUNTED_MAX: Final = 1024
 """The busy threads of a container with more threads than this are not counted."""
 COUNTED_FROM_CPUS: Final = 0.5
 """Nor are those of a container that uses less, because counting takes one file for each thread."""
 COUNTS_KEPT: Final = 5
 SPACING_S: Final = 0.08
 """Over a shorter time the usage is not known, because the kernel counts CPU time in ticks."""
+SPACING_EACH_S: Final = 0.0008
+"""Counts are at least this far apart for each thread, which bounds their cost."""
 
 
 class BusyThreads:
@@ -34,14 +36,16 @@ class BusyThreads:
         self._proc, self._tasks_file = proc, tasks_file
         self._counts: deque[int] = deque(maxlen=COUNTS_KEPT)
         self._at, self._cpu_time_us = -math.inf, 0
+        self._spacing_s = SPACING_S
 
     def count(self, cpu_time_us: int, now: float) -> int | None:
         """The count at `now` (seconds), when the cgroup has used this much CPU time; None: not counted."""
-        if now - self._at >= SPACING_S:
+        if now - self._at >= self._spacing_s:
             is_busy = cpu_time_us - self._cpu_time_us >= COUNTED_FROM_CPUS * (now - self._at) * 1_000_000
             self._at, self._cpu_time_us = now, cpu_time_us
             if is_busy and (states := self._states()):
                 self._counts.append(states.count("R"))
+                self._spacing_s = max(SPACING_S, SPACING_EACH_S * len(states))
             else:
                 self._counts.clear()
         return min(self._counts, default=None)

@@ -40,6 +40,10 @@ def test_no_count_is_left_if_it_is_not_busy_or_its_threads_cannot_be_read(count,
     assert [count("RR"), count(states, cpus)] == [2, None]
 
 
+def test_a_program_with_hundreds_of_threads_is_counted_too(count):
+    assert count("RR" + "S" * 300, 2.95) == 2
+
+
 def test_a_real_job_without_a_limit_has_its_threads_counted_and_its_usage_is_no_need(
     private_podman, box, tmp_path, monkeypatch
 ):
