@@ -4090,6 +4090,11 @@ components:
           description: what it uses
           allOf:
           - $ref: '#/components/schemas/Amount'
+        real_time_cpu:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the part of usage.cpu that real-time threads use
         peak:
           description: its peak use in the last minute, CPU per 0.1 s; only for containers that may lend
           allOf:
@@ -4179,6 +4184,10 @@ components:
           minimum: 0
           type: number
           description: time in which a task waited for CPU, %
+        real_time_cpu:
+          minimum: 0
+          type: number
+          description: 'the CPU usage of real-time threads, which no limit binds, millicores; absent: none seen'
         memory_pressure_percent:
           minimum: 0
           type: number
@@ -5108,7 +5117,7 @@ components:
           allOf:
           - $ref: '#/components/schemas/Amount'
         unlimited_usage:
-          description: the part of `allocated` that is the usage of containers without a limit
+          description: the part of `allocated` that is usage which no limit binds
           allOf:
           - $ref: '#/components/schemas/Amount'
         held_for_absent:
@@ -7375,6 +7384,10 @@ components:
           minimum: 0
           type: number
           description: time in which a task waited for CPU, %
+        real_time_cpu:
+          minimum: 0
+          type: number
+          description: 'the CPU usage of real-time threads, which no limit binds, millicores; absent: none seen'
         memory_pressure_percent:
           minimum: 0
           type: number

@@ -56,6 +56,9 @@ class Strain(Frozen):
     )
     cpu_throttled_ms: Measure | None = Field(None, description="throttled time, summed over its CPUs, ms")
     cpu_pressure_percent: Measure | None = Field(None, description="time in which a task waited for CPU, %")
+    real_time_cpu: Measure | None = Field(
+        None, description="the CPU usage of real-time threads, which no limit binds, millicores; absent: none seen"
+    )
     memory_pressure_percent: Measure | None = Field(None, description="time in which a task waited for memory, %")
     memory_limit_hits: Count | None = Field(
         None, description="how often it reached its memory limit with no page cache left to free"

@@ -187,6 +187,7 @@ class ContainerReport(Frozen):
         None, description="true: the agent decides how much of an instant memory raise reaches a new run"
     )
     usage: Amount = Amount()
+    real_time_cpu: Count | None = Field(None, description="the part of usage.cpu that real-time threads use")
     peak: Amount | None = Field(
         None, description="its peak use in the last minute, CPU per 0.1 s; only for containers that may lend"
     )

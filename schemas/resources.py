@@ -240,7 +240,7 @@ class NodeCapacity(Message):
         "lower, less a steady allowance for `unlimited_usage`",
     )
     unlimited_usage: Amount | None = Field(
-        None, description="the part of `allocated` that is the usage of containers without a limit"
+        None, description="the part of `allocated` that is usage which no limit binds"
     )
     held_for_absent: Amount | None = Field(
         None, description="the part of `allocated` that is held for stopped containers, and yields to running ones"

@@ -8,6 +8,7 @@ shortly after it.
 
 from typing import Final
 
+from components.common.measurement._threads import ordinary_usage
 from components.common.measurement.signs import Signs
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.window import Window
@@ -62,10 +63,11 @@ class Confirmation:
 
     def add_use(self, use: ContainerUse, now: float, span_s: float) -> None:
         """Add a container sample. `span_s` is the time since the previous one."""
-        self._uses = [*self._uses[1 - USES_KEPT :], (span_s, use.usage.cpu)]
+        used = ordinary_usage(use.usage.cpu, use)
+        self._uses = [*self._uses[1 - USES_KEPT :], (span_s, used)]
         self._at, self._limit = now, use.limits.cpu_limit
-        near_limit = self._signs.near_limit(use.usage.cpu, self._limit)
-        has_paused = not self._signs.near_limit(2 * use.usage.cpu, self._limit)
+        near_limit = self._signs.near_limit(used, self._limit)
+        has_paused = not self._signs.near_limit(2 * used, self._limit)
         for window, due_at in list(self._unconfirmed.items()):
             # A low mean is no proof of calm. It may include time before the peak, or lie between two quotas.
             # But that holds only briefly, because the next burst would confirm any bad sample.

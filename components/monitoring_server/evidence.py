@@ -7,6 +7,7 @@ from operator import attrgetter
 from statistics import median
 from typing import Final
 
+from components.common.measurement._threads import ordinary_usage
 from schemas.limits import Amount
 from schemas.message import LARGEST_INTEGER
 from schemas.metrics import ContainerUse, Strain
@@ -18,7 +19,8 @@ SHORTEST_SPAN_S: Final = 0.001
 SPAN_MAX_S: Final = 1.0
 """The first sample, or one after a gap, weighs as much as one at the usual rate."""
 
-_PERCENTAGES: Final = (
+_RATES: Final = (
+    "real_time_cpu",
     "cpu_throttled_percent",
     "cpu_pressure_percent",
     "memory_pressure_percent",
@@ -26,10 +28,10 @@ _PERCENTAGES: Final = (
     "io_pressure_percent",
 )
 _COUNTS: Final = ("cpu_throttled_ms", "memory_limit_hits", "memory_refaults", "oom_kills")
-_strain_of: Final = attrgetter(*_PERCENTAGES, *_COUNTS)
+_strain_of: Final = attrgetter(*_RATES, *_COUNTS)
 
 Sample = tuple[float, float, int, tuple[float | None, ...]]
-"""The arrival time, the seconds since the previous sample, the CPU usage, and the values of `Strain`.
+"""The arrival time, the seconds since the previous sample, the ordinary CPU usage, and the values of `Strain`.
 
 Keeping the whole message instead would take ten times as much memory.
 """
@@ -57,7 +59,8 @@ class Recent:
 
     def add(self, use: ContainerUse, now: float, span_s: float = SPAN_MAX_S) -> None:
         """Add a sample. `span_s` is the time since the container's previous one."""
-        self._samples.append((now, min(max(span_s, SHORTEST_SPAN_S), SPAN_MAX_S), use.usage.cpu, _strain_of(use)))
+        span_s = min(max(span_s, SHORTEST_SPAN_S), SPAN_MAX_S)
+        self._samples.append((now, span_s, ordinary_usage(use.usage.cpu, use), _strain_of(use)))
         self._memory = use.usage.memory
 
     def count_since(self, moment: float) -> int:
@@ -80,14 +83,15 @@ class Recent:
         newest = self._samples[-1]
         judged = [sample for sample in self._samples if sample[0] >= moment] or [newest]
         mean = sum(span * cpu for _, span, cpu, _ in judged) / sum(span for _, span, _, _ in judged)
-        cpu = round(max(mean, median(cpu for _, _, cpu, _ in judged)))
-        return Amount(cpu=cpu, memory=self._memory), _strain(judged)
+        strain = _strain(judged)
+        cpu = round(max(mean, median(cpu for _, _, cpu, _ in judged)) + (strain.real_time_cpu or 0))
+        return Amount(cpu=min(cpu, LARGEST_INTEGER), memory=self._memory), strain
 
 
 def _strain(samples: Sequence[Sample]) -> Strain:
-    """Average the percentages over time and add up the counts. A field that no sample reports stays absent."""
+    """Average the rates over time and add up the counts. A field that no sample reports stays absent."""
     found: dict[str, float] = {}
-    for index, name in enumerate((*_PERCENTAGES, *_COUNTS)):
+    for index, name in enumerate((*_RATES, *_COUNTS)):
         known = [(span, value) for _, span, _, strain in samples if (value := strain[index]) is not None]
         if known and name in _COUNTS:
             found[name] = sum(value for _, value in known)

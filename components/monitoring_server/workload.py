@@ -3,6 +3,7 @@
 from operator import attrgetter
 from typing import Final, NamedTuple
 
+from components.common.measurement._threads import ordinary_usage
 from components.common.measurement.stated_latency import StatedLatency
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
@@ -180,7 +181,7 @@ class Workload:
 
     def _add_cpu(self, use: ContainerUse, span_s: float, now: float) -> None:
         if self._cpu is not None and use.limits.cpu_limit:
-            self._cpu.add(100 * use.usage.cpu / use.limits.cpu_limit, now)
+            self._cpu.add(100 * ordinary_usage(use.usage.cpu, use) / use.limits.cpu_limit, now)
         # If no CFS period has ended since its last sample, the agent repeats the rates and leaves the counts out.
         repeats = use.cpu_throttled_ms is None and self.throttled_ms > 0
         if self._throttled is not None and use.cpu_throttled_percent is not None and not repeats:

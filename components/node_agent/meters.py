@@ -263,12 +263,14 @@ def _without(strain: Strain, names: tuple[str, ...]) -> Strain:
 
 def _since(now: Counters, before: Counters, span_us: float) -> Strain:
     throttled_us = _risen(now.cpu_throttled_us, before.cpu_throttled_us)
+    real_time_us = _risen(now.real_time_us, before.real_time_us)
     return Strain(
         cpu_throttled_percent=_percent(
             _risen(now.cpu_throttled, before.cpu_throttled), _risen(now.cpu_periods, before.cpu_periods)
         ),
         cpu_throttled_ms=None if throttled_us is None else throttled_us / 1000,
         cpu_pressure_percent=_percent(_risen(now.cpu_pressure_us, before.cpu_pressure_us), span_us or None),
+        real_time_cpu=None if real_time_us is None else round(1000 * real_time_us / span_us),
         memory_pressure_percent=_percent(
             _risen(now.memory_pressure_us, before.memory_pressure_us), span_us or None
         ),

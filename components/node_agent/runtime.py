@@ -128,6 +128,7 @@ class Counters:
     io_pressure_us: int | None = None
     """Time in which some of its tasks waited for a disk. It is read once the memory limit has been reached."""
     busy_threads: int | None = None
+    real_time_us: int | None = None
     brake_trips: int | None = None
     """How often it has run into the watcher's brake. Those are no `memory_limit_hits`."""
 

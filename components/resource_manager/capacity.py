@@ -30,7 +30,9 @@ class Share(NamedTuple):
     cpu_by_use: bool = False
     """Whether all of its CPU is measured usage, and no limit."""
     limits: Numbers | None = None
-    """What it would take if its usage were zero; None: the same as `taken`."""
+    """What it would take if its usage were zero; None: its usage does not count."""
+    real_time_cpu: int = 0
+    """What its real-time threads use. They yield neither to a limit nor to a weight."""
 
 
 def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
@@ -52,13 +54,17 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     unlimited = record.running and record.actual is not None and bool(unset or record.unlimited)
     asked = (record.in_force, record.desired or Limits(), *(row.target for row in active))
     cpu_by_use = unlimited and all(limits.cpu_limit is None for limits in asked)
-    limits = _taken(replace(record, usage=Amount()), active, unset) if unlimited else None
-    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use, limits)
+    real_time = record.real_time_cpu
+    limits = _taken(replace(record, usage=Amount()), active, unset) if unlimited or real_time else None
+    if real_time:
+        own = _capacity.allocation(CPU, [record.in_force.cpu_limit or 0], record.borrows_above)
+        taken = _with_cpu(taken, max(_capacity.amount(taken).cpu, min(record.usage.cpu, own + real_time)))
+    return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use, limits, real_time)
 
 
 def counts_usage(record: WorkloadRecord) -> bool:
     """Whether the share of a workload without an action depends on its usage."""
-    return bool(record.unlimited) or not all(map(record.in_force.number, ROOMS))
+    return bool(record.unlimited or record.real_time_cpu) or not all(map(record.in_force.number, ROOMS))
 
 
 def _taken(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> Numbers:
@@ -122,15 +128,15 @@ def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], 
         return (own.priority, own.is_service or own.is_protected or not own.is_greedy) < highest
 
     return {
-        name: one._replace(taken=_without_cpu(one.taken), cpu_by_use=False)
+        name: one._replace(taken=_with_cpu(one.taken, one.real_time_cpu), cpu_by_use=False)
         if one.cpu_by_use and is_outranked(rank_of(name))
         else one
         for name, one in shares.items()
     }
 
 
-def _without_cpu(numbers: Numbers) -> Numbers:
-    return [0 if kind is CPU else part for kind, part in zip(ROOMS.values(), numbers, strict=True)]
+def _with_cpu(numbers: Numbers, cpu: int) -> Numbers:
+    return [cpu if kind is CPU else part for kind, part in zip(ROOMS.values(), numbers, strict=True)]
 
 
 def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:

@@ -6,7 +6,9 @@ Records are frozen; a change is a new record.
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Final
+
+from pydantic import Field
 
 from components.common.component import Refusal
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
@@ -206,6 +208,8 @@ class WorkloadRecord:
     """The part of `actual` that the agent has set within its permit, and that Podman was not told of yet."""
     stamp: Stamp = NEVER
     usage: Amount = _NOTHING
+    real_time_cpu: Annotated[int, Field(exclude=True)] = 0
+    """The part of that usage which no limit binds. It is not stored."""
     parents: tuple[Parent, ...] = ()
     """The pods or slices that limit this container together with others, as last seen."""
     cpu_place: CpuPlace | None = None

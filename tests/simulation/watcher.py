@@ -48,6 +48,9 @@ class Cgroup:
         self._kernel.meter(truth := self._truth())
         return CpuCounters(int(truth.cpu_time_us), self._throttling.add(truth.periods.read())["cpu_throttled_us"])
 
+    def has_real_time_threads(self):
+        return False
+
     def waited_us(self, _now):
         return self._truth().pressure_us
 

@@ -6,7 +6,7 @@ agent's count of the busy threads tells these apart. Without a count, as from an
 
 from typing import Final
 
-from schemas.metrics import ContainerUse
+from schemas.metrics import ContainerUse, Strain
 from schemas.units import MILLICORES_PER_CPU
 
 FEW_PROCESSORS: Final = 2
@@ -19,6 +19,11 @@ WHOLE_WITHIN: Final = 100
 MEASURING_ERROR: Final = 1.02
 QUEUE_PERCENT: Final = 25.0
 """More busy threads than processors wait for at least this percentage of the time."""
+
+
+def ordinary_usage(millicores: float, strain: Strain) -> int:
+    """The part of a usage that the CPU limit binds, which leaves out the real-time threads."""
+    return max(0, round(millicores - (strain.real_time_cpu or 0)))
 
 
 def all_threads_run(millicores: float, busy_threads: int | None) -> bool:

@@ -6,6 +6,7 @@ OOM kills and memory near its limit are not among them: each component has its o
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
+from components.common.measurement._threads import ordinary_usage
 from components.common.settings.policy import PolicySettings
 from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse, Strain
@@ -100,7 +101,7 @@ class Signs:
     def cpu(self, used: float, limit: int | None, strain: Strain) -> CpuSigns:
         """The signs that a container shows which uses `used` of `limit` millicores."""
         return CpuSigns(
-            near_limit=self.near_limit(used, limit),
+            near_limit=self.near_limit(ordinary_usage(used, strain), limit),
             throttled=(strain.cpu_throttled_percent or 0) >= self.throttled_percent,
             waits=(strain.cpu_pressure_percent or 0) >= self.pressure_percent,
         )

@@ -24,6 +24,7 @@ from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
 from components.node_agent.watcher.memory_usage import KernelMemoryV1
+from components.node_agent.watcher.real_time import RealTimeCounter
 from components.node_agent.watcher.runqueue import RunQueue
 from components.node_agent.watcher.throttling import Throttling
 from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
@@ -74,6 +75,7 @@ class RunReader:
         self._measured = bool(self._cpu and self._memory and self._counting)
         tasks = f"{self._cpu[0]}/{form.tasks_file}" if self._measured else ""
         self._queue, self._threads = RunQueue(proc, tasks), BusyThreads(proc, tasks)
+        self._real_time = RealTimeCounter(proc, tasks)
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
         self._working_set, self._kernel_v1 = WorkingSet(), KernelMemoryV1()
         self._huge_faults = HugeFaults(proc) if form.version == 1 else None
@@ -187,6 +189,7 @@ class RunReader:
                 cpu_throttled_us=throttled.get("cpu_throttled_us"),
                 cpu_pressure_us=waited_us,
                 busy_threads=self._threads.count(cpu_time_us, now),
+                real_time_us=self._real_time.total_us(cpu_time_us),
             ),
         )
 

@@ -85,6 +85,10 @@ class Reporter:
         """The millicores of a container's newest sample."""
         return last.usage.cpu if (last := self._last.get(container_id)) else 0
 
+    def real_time_cpu(self, container_id: str) -> int:
+        """The part of that which its real-time threads have used."""
+        return round(last.real_time_cpu or 0) if (last := self._last.get(container_id)) else 0
+
     def follow_greed(self, node_percent: float) -> None:
         """Judge the regular samples of the containers without a CPU limit, beside the node's CPU usage."""
         unlimited = (key for key, use in self._last.items() if not use.limits.cpu_limit)
@@ -154,7 +158,8 @@ class Reporter:
             {"instant": part.limits, "instant_waits": part.waits_s > 0 or None} if (part := sample.instant) else {}
         )
         is_needed = not reading.limits.cpu_limit and self.greed(container.id).needs(usage.cpu)
-        return {**read, **instant, "cpu_place": reading.cpu_place, "needs_its_cpu": is_needed or None}
+        cpu = {"needs_its_cpu": is_needed or None, "real_time_cpu": self.real_time_cpu(container.id) or None}
+        return {**read, **instant, **cpu, "cpu_place": reading.cpu_place}
 
     def uses(
         self,

@@ -32,7 +32,7 @@ RETRY_S: Final = 2.0
 """The delay after a failed observation."""
 USAGE_JUMP_MILLICORES: Final = 250
 USAGE_JUMP_FACTOR: Final = 1.2
-"""The containers without a CPU limit count by their usage. A rise by both amounts outdates a snapshot."""
+"""CPU that no limit binds counts by its usage. A rise by both amounts outdates a snapshot."""
 OPEN_MAX: Final = 16
 """The most status requests handled at the same time."""
 
@@ -133,6 +133,8 @@ class Snapshots:
                 return True
         reported = sum(one.usage.cpu for one in unlimited if one.usage is not None)
         present = sum(self._reporter.cpu_usage(one.runtime_id) for one in unlimited)
+        reported += sum(one.real_time_cpu or 0 for one in snapshot.containers)
+        present += sum(self._reporter.real_time_cpu(one.runtime_id) for one in snapshot.containers if one.actual)
         return present >= max(reported + USAGE_JUMP_MILLICORES, reported * USAGE_JUMP_FACTOR)
 
     def _begin(self, now: Instant) -> list[Output]:

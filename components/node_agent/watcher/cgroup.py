@@ -16,6 +16,7 @@ from components.node_agent.watcher.memory_usage import (
     unreclaimable,
 )
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
+from components.node_agent.watcher.real_time import real_time_threads
 from components.node_agent.watcher.runqueue import RunQueue
 from components.node_agent.watcher.throttling import Throttling
 
@@ -33,7 +34,8 @@ class CgroupFiles:
         self._kernel_v1 = KernelMemoryV1(skips=10)
         self._throttling = Throttling()
         self.group = place["cpu_time"].rpartition("/")[0]
-        self._run_queue = RunQueue("/proc", f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}")
+        self._tasks_file = f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}"
+        self._run_queue = RunQueue("/proc", self._tasks_file)
 
     def limit(self, name: str) -> int | None:
         """The lowest limit of its own cgroups."""
@@ -109,6 +111,10 @@ class CgroupFiles:
             except OSError:
                 self._has_psi = False
         return self._run_queue.waited_us(now)
+
+    def has_real_time_threads(self) -> bool:
+        """Whether its CPU limit leaves some of its threads unbound."""
+        return bool(real_time_threads(self._tasks_file))
 
     def cpu_time_us(self) -> int:
         """Its CPU time."""

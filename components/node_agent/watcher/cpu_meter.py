@@ -91,7 +91,9 @@ class _Reading(NamedTuple):
 class CpuMeter:
     """Follows the CPU counters of one container. `period_s` is the kernel's period for its limit."""
 
-    def __init__(self, period_s: float, started_at: float) -> None:
+    def __init__(self, period_s: float, started_at: float, has_real_time: Callable[[], bool]) -> None:
+        self._has_real_time = has_real_time
+        """Real-time threads use up any quota, so beside them only throttling shows a shortage."""
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[_Reading] = deque()
         self._held_since = self._held_at = self._raised_at = self._short_at = self._queued_at = -math.inf
@@ -173,7 +175,7 @@ class CpuMeter:
         The guess that such a program could use more is repeated only after it has been right.
         """
         is_settled = now - WINDOW_S >= max(self._deaf_until, self._held_at) and self._guessed_from is None
-        if not (is_settled and self._uses_whole(limit) and _reach(limit) > THREAD):
+        if not (is_settled and self._uses_whole(limit) and _reach(limit) > THREAD) or self._has_real_time():
             return None
         return Shortage(limit, limit, 0, has_queue=False, reach=limit, is_guess=True)
 
@@ -203,7 +205,7 @@ class CpuMeter:
     def _follow_raise(self, throttled_ms: int | None, now: float) -> None:
         """Using up the new quota is enough for the next raise, while its threads could use clearly more."""
         self._suspicion = None
-        if throttled_ms is not None and self.limit * (1 + WORTH) <= self._reach:
+        if throttled_ms is not None and self.limit * (1 + WORTH) <= self._reach and not self._has_real_time():
             at, counters, _ = self._readings[-1]
             self._suspicion = _Suspicion(now + self._period_s, at, counters.used_us, throttled_ms)
 

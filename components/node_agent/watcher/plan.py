@@ -227,6 +227,9 @@ class Cgroup(Protocol):
     def waited_us(self, now: float) -> int | None:
         """The time that it has waited for a processor; None: the kernel does not count that."""
 
+    def has_real_time_threads(self) -> bool:
+        """Whether its CPU limit leaves some of its threads unbound."""
+
     def cpu_time_us(self) -> int:
         """Its CPU time. This is cheap to read."""
 

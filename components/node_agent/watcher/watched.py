@@ -22,7 +22,7 @@ class Watched:
         self.memory = MemoryRule(member["started_at"])
         self.start_limits: set[int] = set()
         """The plan's `start_limit` and `later_limit`, as far as they were applied."""
-        self.cpu = CpuMeter(member["place"]["period_us"] / 1e6, member["started_at"])
+        self.cpu = CpuMeter(member["place"]["period_us"] / 1e6, member["started_at"], cgroup.has_real_time_threads)
         self.due_at = {MEMORY: 0.0, CPU: 0.0}
         self.looked_at = -math.inf
         self.is_outdated = True

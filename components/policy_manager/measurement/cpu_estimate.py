@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from components.common.measurement._threads import ordinary_usage
 from components.common.measurement.peaks import Peaks
 from components.common.measurement.signs import CpuSigns, Signs, spends_quota
 from components.policy_manager.measurement import threads, tuning
@@ -118,6 +119,9 @@ class CpuEstimator:
         """
         if (seconds := now - self.sampled_at) <= 0:
             return
+        if sample.real_time_cpu:  # those threads need no limit, and a peak does not say whose it was
+            usage = sample.usage.model_copy(update={"cpu": ordinary_usage(sample.usage.cpu, sample)})
+            sample = sample.model_copy(update={"usage": usage, "cpu_peak": None})
         seconds = seconds if seconds < tuning.STALE_S else tuning.CFS_PERIOD_S
         self.sampled_at, self._late_at = now, now if late else self._late_at
         self._started_at = self._started_at if sample.age_ms is None else now - sample.age_ms / 1000

@@ -177,7 +177,8 @@ def _describe_usage(facts: Facts, event: PerfEvent, name: str) -> tuple[float, s
         return 0.0, f"{text} {kind.noun}, without a limit"
     shown_limit = max(limit, (event.limits and event.limits.number(name)) or 0)
     # A short sample can span parts of two CFS periods, and then shows more usage than the limit. Cap the text.
-    text = f"it uses {kind.show(min(kind.room(used), shown_limit))} of {kind.show(shown_limit)} {kind.noun}"
+    most = shown_limit + round(event.strain.real_time_cpu or 0 if event.strain and name == CPU_LIMIT else 0)
+    text = f"it uses {kind.show(min(kind.room(used), most))} of {kind.show(shown_limit)} {kind.noun}"
     return 100 * kind.room(used) / limit, text
 
 

@@ -309,6 +309,7 @@ def _merge_report(
         started_at=container.started_at,
         fence=work.credible(container.fence),
         usage=container.usage if read else record.usage,
+        real_time_cpu=container.real_time_cpu or 0,
         actual=container.actual if in_force else record.actual,
         unrecorded=instant.unrecorded_in(container.actual, container.instant) if in_force else None,
         actual_known=read if container.running else record.actual_known,

@@ -301,7 +301,7 @@ class Ledger:
     def save(self, record: WorkloadRecord) -> None:
         """Save a workload, and remember its generation."""
         key, known = record.key, self.workloads.get(record.key)
-        if known is not None and is_same_but_for(("usage", "stamp"), record, known):
+        if known is not None and is_same_but_for(("usage", "real_time_cpu", "stamp"), record, known):
             self._save_measured(record)
             return
         self.workloads[key] = record
@@ -319,7 +319,7 @@ class Ledger:
 
     def _save_measured(self, record: WorkloadRecord) -> None:
         self.workloads[key := record.key] = record
-        if key in self.active or counts_usage(record):
+        if key in self.active or counts_usage(record) or self.by_node[record.node][record.name].real_time_cpu:
             self._uncounted.add(key)
 
     def remove(self, key: Key) -> None:
@@ -375,7 +375,7 @@ class Ledger:
             return record is not before
         same_actual = (record.actual, record.actual_known) == (before.actual, before.actual_known)
         follows = ("usage", "busy", "stamp") if same_actual else ("usage", "busy")
-        return not is_same_but_for(follows, record, before)
+        return not is_same_but_for((*follows, "real_time_cpu"), record, before)
 
     def _write(self, connection: sqlite3.Connection, changed: Collection[Key]) -> None:
         """Write the changes inside the caller's transaction. Only the workloads in `changed` are written."""

@@ -154,16 +154,16 @@ class UnitOfWork:
         if (found := greedy(unranked, known, usable.cpu, self.live.needy.get(node.node, frozenset()))) != known:
             self.live.greedy[node.node] = found
         room, usage = with_host(self.capacity(node), node.host, self.rules), Amount()
-        if room.unlimited:
+        if by_usage := frozenset(name for name, one in unranked.items() if one.limits is not None):
             usage = room.allocated.less(limits_together(self.ledger.by_node[node.node].values()))
         before = self.live.allowances.get(node.node) or Allowance()
         shares = self.shares(node.node) if room.unlimited else {}
         cpu_users = frozenset(name for name, one in shares.items() if one.cpu_by_use)
-        allowance = before.following(usage, frozenset(room.unlimited), room.total, self.now.monotonic, cpu_users)
+        allowance = before.following(usage, by_usage, room.total, self.now.monotonic, cpu_users)
         self.live.allowances[node.node] = allowance
         ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
         yielding = largest({name: hold.yields for name, hold in self.holds(node.node).items()})
-        more = {"unlimited_usage": usage if room.unlimited else None, "held_for_absent": self.yielding_holds(room)}
+        more = {"unlimited_usage": usage if by_usage else None, "held_for_absent": self.yielding_holds(room)}
         return room.model_copy(update={"ceiling": ceiling, "yielding": yielding, **more})
 
     def holds(self, node: str) -> dict[str, Hold]:

@@ -15,7 +15,7 @@ def evidence_of(use: ContainerUse) -> str:
     """One sample in words. What the kernel does not report is left out."""
     parts = []
     for name, kind in ROOMS.items():
-        used, limit = kind.room(within(use.usage, use.limits)), use.limits.number(name)
+        used, limit = kind.room(within(use.usage, use.limits, use.real_time_cpu)), use.limits.number(name)
         parts.append(
             f"{kind.noun} {kind.portion(used, limit) if limit else f'{kind.plain(used)} without a limit'}"
         )

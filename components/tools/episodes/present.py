@@ -26,7 +26,7 @@ from components.tools.overview.conditions import RESTARTS, condition_of, describ
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import on_memory_usage
+from components.tools.overview.notes import on_usage
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
@@ -107,7 +107,7 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     notes += (one.text for one in reached_limits(use))
     if key in overview.demands and (policy := overview.demands[key].held_for):
         notes.append(describe_risk(policy))
-    notes += (one.text for one in on_memory_usage(overview, key))
+    notes += (one.text for one in on_usage(overview, key))
     return [("note", text) for text in notes if text]
 
 

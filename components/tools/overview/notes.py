@@ -12,11 +12,12 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import lasting
 from schemas.labels import OwnPolicy
-from schemas.limits import MEMORY, ROOMS
+from schemas.limits import CPU, MEMORY, ROOMS
 from schemas.node import Restarts
 from schemas.wording import for_people
 
 THROTTLED: Final = "throttled and unwatched"
+CLEARLY_ABOVE: Final = 1.1
 _NO_EFFECT_ALONE: Final = (
     *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
     *("cpu_min", "cpu_max", "memory_min", "memory_max"),
@@ -49,7 +50,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(str(crowded), "the limits that their bursts need do not fit together")
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
-    yield from on_memory_usage(overview, key)
+    yield from on_usage(overview, key)
     yield from (Note(*one) for one in reached_limits(use))
     if overview.is_service(key) and state.actual is not None and ROOMS.keys().isdisjoint(state.actual.numbers):
         text = (
@@ -83,8 +84,16 @@ def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:
             yield Note(text, "a duration is read, but not judged")
 
 
-def on_memory_usage(overview: Overview, key: Key) -> Iterator[Note]:
-    """The note on usage that is still rising, or has levelled off above the limit that it was created with."""
+def on_usage(overview: Overview, key: Key) -> Iterator[Note]:
+    """The notes on CPU usage above the limit, and on memory that is still rising or has outgrown its baseline."""
+    state, use = overview.workloads.get(key), overview.measures.uses.get(key)
+    limit, real_time = state and state.actual and state.actual.cpu_limit, round((use and use.real_time_cpu) or 0)
+    if use and limit and min(use.usage.cpu, limit + real_time) > CLEARLY_ABOVE * limit:
+        text = (
+            f"its real-time threads use {CPU.words(real_time)}, and ignore its limit of "
+            f"{CPU.plain(limit)}. The node counts that usage; to reserve it, create it with that much in --cpus"
+        )
+        yield Note(text, "real-time threads ignore the CPU limit")
     if (demand := overview.demands.get(key)) is None or overview.measures.absence_of(key):
         return
     if demand.rising and not demand.rising.killed:

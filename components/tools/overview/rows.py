@@ -187,7 +187,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         Level.WARN if remarks and condition.level is not Level.BAD else condition.level,
         overview.degraded[key].since if condition.word == DEGRADED else state.since,
         {
-            name: _used(kind, within(use.usage, limits) if use else None, limits.number(name))
+            name: _used(kind, within(use.usage, limits, use.real_time_cpu) if use else None, limits.number(name))
             for name, kind in ROOMS.items()
         },
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
@@ -285,4 +285,4 @@ def _used(kind: Kind, usage: Amount | None, limit: int | None) -> Part:
     text = kind.portion(used, limit)
     if used and text.startswith("0 of"):  # in the unit of a much larger limit, it was rounded to nothing
         text = f"{kind.plain(used)} of {kind.plain(limit)}"
-    return Part(text, used / limit)
+    return Part(text, min(1.0, used / limit))

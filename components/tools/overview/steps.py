@@ -30,6 +30,7 @@ from schemas.enums import (
 from schemas.instant import InstantChange
 from schemas.limits import Limits
 from schemas.message import Message
+from schemas.metrics import Strain
 from schemas.node import UpdateReply, UpdateRequest
 from schemas.operations import ComponentStatus, DeadLetter
 from schemas.performance import (
@@ -204,9 +205,11 @@ def _words(one: ChainMessage) -> _Words:
 def _of_performance(one: _Performance) -> _Words:
     match one:
         case PerfDegraded() | PerfRecovered():
-            use = f"uses {describe_amount(within(one.usage, one.limits))}" if one.usage else ""
+            strain = (one.strain if isinstance(one, PerfDegraded) else None) or Strain()
+            usage = one.usage and within(one.usage, one.limits, strain.real_time_cpu)
+            use = f"uses {describe_amount(usage)}" if usage else ""
             limits = f"of {describe_actual(one.limits)}" if one.limits else ""
-            kills = one.strain.oom_kills if isinstance(one, PerfDegraded) and one.strain else None
+            kills = strain.oom_kills
             killed = f"{kills} OOM kill{'s' * (kills > 1)}" if kills else ""
             text = listed(killed, describe_indicators(one.indicators), joined(use, limits))
             if isinstance(one, PerfDegraded):

@@ -36,9 +36,9 @@ def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     return listed(*parts) or None
 
 
-def within(usage: Amount, limits: Limits | None) -> Amount:
-    """A use to show beside limits. A sample reads above a CPU limit that has just fallen, or if it is short."""
-    most = limits.cpu_limit if limits else None
+def within(usage: Amount, limits: Limits | None, real_time_cpu: float | None = None) -> Amount:
+    """A usage to show beside limits. Only real-time threads exceed a CPU limit for more than a moment."""
+    most = limits.cpu_limit + round(real_time_cpu or 0) if limits and limits.cpu_limit else None
     return usage if most is None or usage.cpu <= most else usage.model_copy(update={"cpu": most})
 
 

@@ -57,6 +57,9 @@ class FakeCgroup(Group):
         self._check()
         return CpuCounters(round(self.used_us), round(self.throttled_us))
 
+    def has_real_time_threads(self):
+        return False
+
     def waited_us(self, _now):
         return round(self.pressure_us)
 

@@ -250,7 +250,7 @@ def test_throttling_before_an_action_takes_one_thread_no_further_than_a_whole_cp
 
 
 def test_counters_that_begin_anew_after_a_restart_are_no_negative_usage():
-    meter = CpuMeter(0.1, 0.0)
+    meter = CpuMeter(0.1, 0.0, lambda: False)
     for step in range(40):
         now = 10 + step * 0.025
         meter.may_be_short(CpuCounters(step % 20 * 10_000, 5_000 * (step < 20)), now, lambda: 500)

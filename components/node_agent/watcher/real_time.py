@@ -1,0 +1,49 @@
+"""The real-time threads of a cgroup. Used by the agent and its watcher.
+
+The kernel counts their CPU time as the cgroup's usage, but neither its limit nor its weight binds them. A usage
+above the limit does not prove that there are any: a fresh quota or `cpu.max.burst` allows that too.
+"""
+
+import os
+from contextlib import suppress
+from typing import Final
+
+from components.node_agent.watcher.kernel_text import read_text
+
+SCHED_DEADLINE: Final = 6
+POLICIES: Final = (os.SCHED_FIFO, os.SCHED_RR, SCHED_DEADLINE)
+THREADS_MAX: Final = 4096
+
+
+def real_time_threads(tasks_file: str) -> list[int]:
+    """Their ids. A thread outside the reader's PID namespace is listed as 0, and cannot be asked."""
+    found = []
+    with suppress(OSError):
+        for tid in map(int, read_text(tasks_file).split()[:THREADS_MAX]):
+            try:
+                if tid and os.sched_getscheduler(tid) & ~os.SCHED_RESET_ON_FORK in POLICIES:
+                    found.append(tid)
+            except ProcessLookupError:
+                continue
+    return found
+
+
+class RealTimeCounter:
+    """Adds up their CPU time. Not thread-safe."""
+
+    def __init__(self, proc: str, tasks_file: str) -> None:
+        self._proc, self._tasks_file = proc, tasks_file
+        self._threads_us: dict[int, int] = {}
+        self._cgroup_us = self._total_us = 0
+
+    def total_us(self, cgroup_us: int) -> int | None:
+        """The total by the time that the whole cgroup has used `cgroup_us`; None: no such thread has run."""
+        before, self._threads_us = self._threads_us, {}
+        for tid in real_time_threads(self._tasks_file):
+            with suppress(OSError, ValueError, IndexError):
+                self._threads_us[tid] = int(read_text(f"{self._proc}/{tid}/schedstat").split()[0]) // 1000
+        risen_us = sum(used_us - before.get(tid, 0) for tid, used_us in self._threads_us.items())
+        # A thread that has just become real-time brings all its earlier time along.
+        self._total_us += max(0, min(risen_us, cgroup_us - self._cgroup_us))
+        self._cgroup_us = cgroup_us
+        return self._total_us or None
