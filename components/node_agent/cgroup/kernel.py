@@ -276,18 +276,19 @@ class Kernel:
         known = self._readers.get(run)
         period_us = (known and known.period_us) or self.read(container, exact=False).period_us
         placement = reader.placement if (reader := self._readers.get(run)) else self.cgroups.of(container)
-        return place_of(placement, period_us, with_unit=self._has_scaled_unit(container))
+        return place_of(placement, period_us, with_unit=self.has_scaled_unit(container))
 
     def why_not_writable(self, container: Container, name: str) -> str | None:
         """Why a direct write of this limit is impossible, or would have no effect."""
-        placement, with_unit = self.cgroups.of(container), self._has_scaled_unit(container)
+        placement, with_unit = self.cgroups.of(container), self.has_scaled_unit(container)
         period_us = self.read(container, exact=False).period_us
         try:
             return why_not_writable(self._form, placement, name, period_us, with_unit=with_unit)
         except (OSError, ValueError) as error:
             raise _runtime_error(container, error) from error
 
-    def _has_scaled_unit(self, container: Container) -> bool:
+    def has_scaled_unit(self, container: Container) -> bool:
+        """Whether the container has a unit whose limits count as its own."""
         return self.unit(container) is not None and self._scales_unit(container)
 
     # Writing.

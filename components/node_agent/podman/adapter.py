@@ -40,6 +40,7 @@ from components.node_agent.podman.api.rest import (
 from components.node_agent.podman.beginnings import Beginnings
 from components.node_agent.podman.idle import IdleMarks
 from components.node_agent.podman.pods.weights import PodWeights
+from components.node_agent.podman.quadlet.overrides import Overrides
 from components.node_agent.podman.quadlet.scopes import ScopeLimits
 from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
@@ -102,17 +103,18 @@ class PodmanRuntime(ContainerRuntime):
         self._orphans = Orphans(url)
         self.origin = self._orphans.origin
         self._kernel = Kernel(root, capacity=capacity, scales_unit=scales_unit)
-        self._units = UnitUpdates(self._kernel, timeout_s, scales_unit)
+        self._overrides = Overrides(self._kernel, timeout_s, scales_unit)
+        self._units = UnitUpdates(self._kernel, self._overrides, timeout_s)
         self._scopes = ScopeLimits(self._kernel, timeout_s)
         self._machine = Machine(self._kernel.cgroups, root)
         self._other_limits = OtherLimits(root / "proc")
-        witness = partial(self._machine.witness, has_scaled_unit=self._units.is_scaled)
+        witness = partial(self._machine.witness, has_scaled_unit=self._kernel.has_scaled_unit)
         self._deaths = OomDeaths(self._machine.oom_kills, witness=witness, earlier=counted_kills)
         self._catalog = Catalog(self._rest, model_labels, model_files)
         self._preserver = Preserver(self._rest, self._catalog, root, timeout_s)
         listed = partial(self._catalog.listed, fresh=False)
         self._pods = PodWeights(self._kernel, listed, is_foreground, state_dir, timeout_s)
-        self._idle = IdleMarks(self._kernel, self._units, self._pods, is_background, timeout_s)
+        self._idle = IdleMarks(self._kernel, self._overrides, self._pods, is_background, timeout_s)
         self._proc = root / "proc"
         self._watcher: EventWatcher | None = None
 
@@ -168,11 +170,12 @@ class PodmanRuntime(ContainerRuntime):
 
     def widen_scope(self, container: Container, most: Limits) -> bool:
         """Give the container's scope the maximum, if a cgroup inside it carries the limits."""
-        return not self._units.is_scaled(container) and self._scopes.widen(container, most)
+        return not self._kernel.has_scaled_unit(container) and self._scopes.widen(container, most)
 
     def set_scope(self, container: Container, limits: Limits) -> None:
         """Give the container's scope these limits, or its unit if that is scaled."""
-        self._units.follow(container, limits)
+        if self._kernel.has_scaled_unit(container) and (unit := self._kernel.unit(container)):
+            self._overrides.follow(container, unit, limits)
         self._scopes.set(container, limits)
 
     def update(self, container: Container, changes: Limits) -> None:
@@ -346,7 +349,10 @@ class PodmanRuntime(ContainerRuntime):
     def review_unit(self, container: Container) -> UnitReport | None:
         """Ask systemd only if the unit's files or limits have changed, or if a job lacks its idle mark."""
         self._idle.review(container)
-        return self._units.review(container)
+        with suppress(ContainerRuntimeError):  # the reading that follows tells of it
+            if unit := self._kernel.unit(container):
+                return self._overrides.review(container, unit)
+        return None
 
     def sample(self, container: Container) -> Enforced:
         """The same, without reading what is known to be unchanged."""

@@ -18,8 +18,8 @@ from components.node_agent.cgroup.weights import WEIGHT_MIN
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.drop_ins import DropIn
+from components.node_agent.podman.quadlet.overrides import Overrides
 from components.node_agent.podman.quadlet.unit_files import CPU_WEIGHT, IDLE
-from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import Container, ContainerRuntimeError, NotRunningError
 
 _log = logging.getLogger(__name__)
@@ -34,12 +34,12 @@ class IdleMarks:
     def __init__(
         self,
         kernel: Kernel,
-        units: UnitUpdates,
+        overrides: Overrides,
         pods: PodWeights,
         is_background: Callable[[Container], bool],
         timeout_s: float,
     ) -> None:
-        self._kernel, self._units, self._pods = kernel, units, pods
+        self._kernel, self._overrides, self._pods = kernel, overrides, pods
         self._is_background, self._timeout_s = is_background, timeout_s
         self._updating: set[str] = set()
         self._retry_at: dict[int, float] = {}
@@ -72,7 +72,8 @@ class IdleMarks:
                 levels = self._kernel.cgroups.of(container).levels["cpu"]
                 for scope in levels.own[1:]:
                     self._mark(Unit(scope.removeprefix(levels.above[-1])))
-                self._units.mark_idle(container, self._mark)
+                if unit := self._kernel.unit(container):
+                    self._overrides.mark_idle(unit, self._mark)
                 self._pods.mark_idle(container, self._mark)
             except NotRunningError:
                 return

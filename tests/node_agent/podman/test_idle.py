@@ -42,7 +42,7 @@ class Node:
         self.stored_weight, self.knows_idle, self.asked_for_idle = None, True, 0
         self.during_update = lambda: None
         monkeypatch.setattr(units, "SYSTEM_CONTROL", str(self.drop_ins.parent))
-        monkeypatch.setattr(systemd, "check_access", lambda *_: None)
+        monkeypatch.setattr(systemd, "why_unreachable", lambda *_: None)
         monkeypatch.setattr(systemd, "load", self.load)
         monkeypatch.setattr(systemd, "set_properties", self.set_properties)
         monkeypatch.setattr(PodmanRuntime, "_update_through_podman", self.podman_update)

@@ -13,13 +13,13 @@ from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.pods.overrides import Override, Overrides
 from components.node_agent.podman.pods.rule import Member, pod_shares
+from components.node_agent.podman.quadlet import systemd
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,
     Enforced,
     NotRunningError,
     RuntimeRefusedError,
-    RuntimeUnavailableError,
 )
 from schemas.enums import Reason
 from schemas.limits import CPU_SHARES, Limits
@@ -28,7 +28,7 @@ _log = logging.getLogger(__name__)
 
 
 class PodWeights:
-    """Thread-safe. The D-Bus library is loaded when a pod that belongs to systemd first needs it."""
+    """Thread-safe."""
 
     def __init__(
         self,
@@ -153,23 +153,15 @@ class PodWeights:
     def _write(self, cgroup: PodCgroup, shares: int) -> None:
         if cgroup.slice is None:
             cgroup.write(shares)
-            return
-        from components.node_agent.podman.quadlet import systemd  # noqa: PLC0415
-
-        systemd.set_properties(cgroup.slice, cgroup.properties(shares), self._timeout_s)
+        else:
+            systemd.set_properties(cgroup.slice, cgroup.properties(shares), self._timeout_s)
 
     def _why_unchangeable(self, cgroup: PodCgroup) -> str | None:
         """What the agent cannot do, with the remedy; None if it can change the pod's weight."""
         if cgroup.slice is None:
             remedy = "run it as the pod's owner; give an agent in a container /sys/fs/cgroup without `ro`"
             return None if cgroup.writable else f"may not write {cgroup.file}; {remedy}"
-        from components.node_agent.podman.quadlet import systemd  # noqa: PLC0415
-
-        try:
-            systemd.check_access(cgroup.slice, self._timeout_s)
-        except RuntimeUnavailableError as error:
-            return f"{error}; {systemd.remedy(cgroup.slice)}"
-        return None
+        return systemd.why_unreachable(cgroup.slice, self._timeout_s)
 
 
 def _members(pod: str, containers: Sequence[Container]) -> list[Container]:

@@ -69,10 +69,13 @@ def remedy(unit: Unit) -> str:
     return f"run the agent as user {unit.uid}, who needs the bus /run/user/{unit.uid}/bus (dbus-user-session)"
 
 
-def check_access(unit: Unit, timeout_s: float) -> None:
-    """Find the unit in systemd, and change nothing. Raises RuntimeUnavailableError."""
-    with _connected(unit, timeout_s):
-        pass
+def why_unreachable(unit: Unit, timeout_s: float) -> str | None:
+    """Why the agent cannot find the unit in systemd, with the remedy; None: it can. Changes nothing."""
+    try:
+        with _connected(unit, timeout_s):
+            return None
+    except RuntimeUnavailableError as error:
+        return f"{error}; {remedy(unit)}"
 
 
 def load(unit: Unit, names: Iterable[str], timeout_s: float) -> Loaded:

@@ -229,7 +229,7 @@ def test_doctor_knows_that_the_configuration_scales_the_unit(in_unit):
 
 def test_with_the_label_unit_and_container_rise_and_fall_and_the_kernel_judges(in_unit, tmp_path, monkeypatch):
     app, obeys = in_unit(cpus=0.2, labels={"piriscale.scale-unit": "true"}), True
-    monkeypatch.setattr(systemd, "check_access", lambda *_: None)
+    monkeypatch.setattr(systemd, "why_unreachable", lambda *_: None)
     monkeypatch.setattr(
         systemd, "set_properties", lambda _, new, __: obeys and app.write_cpu(new[QUOTA] // 10, above=1)
     )
@@ -250,7 +250,7 @@ def test_a_change_that_systemd_did_not_answer_may_still_come(in_unit, update, mo
         raise RuntimeTimeoutError("no answer")
 
     app = in_unit()
-    monkeypatch.setattr(systemd, "check_access", lambda *_: None)
+    monkeypatch.setattr(systemd, "why_unreachable", lambda *_: None)
     monkeypatch.setattr(systemd, "set_properties", hang)
     assert update(app, cpu_shares=8192).broken
     assert not update.runtime.has_ended(app.id)
