@@ -200,15 +200,13 @@ class Kernel:
         levels, form = self.cgroups.of(container).levels, self._form
         if not levels["cpu"].own or not levels["memory"].own:
             raise QueryFailedError(NO_CGROUP)
-        try:
+        with _reading(container):
             # crun wrote into the scope only, into the cgroup below it only, or into both, by version.
             quotas = [form.quota(level) for level in levels["cpu"].own]
             limits = [(form.memory(level), level) for level in levels["memory"].own]
             quota, period = next((pair for pair in quotas if pair[0]), quotas[0])
             limit, level = next((pair for pair in limits if pair[0] is not None), limits[0])
             return OwnValues(quota, period, limit, *form.memory_and_swap(level))
-        except (OSError, ValueError) as error:
-            raise _runtime_error(container, error) from error
 
     def unit(self, container: Container) -> Unit | None:
         """The systemd unit that holds the container alone. Reads nothing for a known run outside of a service."""
@@ -219,18 +217,14 @@ class Kernel:
         """The limits in the cgroup of the container's unit, to be compared with earlier ones."""
         placement, form = self.cgroups.of(container), self._form
         cpu, memory = unit_directory(placement, "cpu_limit"), unit_directory(placement, "memory_limit")
-        try:
+        with _reading(container):
             return form.quota(cpu), form.shares(cpu), form.memory(memory), form.memory_high(memory)
-        except (OSError, ValueError) as error:
-            raise _runtime_error(container, error) from error
 
     def unit_memory(self, container: Container) -> int:
         """The bytes that the container's unit uses, and that the kernel cannot take back."""
         directory = unit_directory(self.cgroups.of(container), "memory_limit")
-        try:
+        with _reading(container):
             return self._form.memory_use(directory, self._meminfo, KernelMemoryV1()).used
-        except (OSError, ValueError) as error:
-            raise _runtime_error(container, error) from error
 
     def refuse_changes(self, container: Container, changes: Limits) -> Refusal | None:
         """Refuse limits below those of a cgroup inside the container. Only cgroup v1 forbids them.
@@ -282,10 +276,8 @@ class Kernel:
         """Why a direct write of this limit is impossible, or would have no effect."""
         placement, with_unit = self.cgroups.of(container), self.has_scaled_unit(container)
         period_us = self.read(container, exact=False).period_us
-        try:
+        with _reading(container):
             return why_not_writable(self._form, placement, name, period_us, with_unit=with_unit)
-        except (OSError, ValueError) as error:
-            raise _runtime_error(container, error) from error
 
     def has_scaled_unit(self, container: Container) -> bool:
         """Whether the container has a unit whose limits count as its own."""
@@ -300,17 +292,13 @@ class Kernel:
             return UpdatePlan(changes)
         if changes.cpu_shares:
             self.weights.remember(unit_directory(placement, WEIGHT), changes.cpu_shares)
-        try:
+        with _reading(container):
             return plan_update(self._form, placement, unit, changes, scale_unit=self._scales_unit(container))
-        except (OSError, ValueError) as error:
-            raise _runtime_error(container, error) from error
 
     def plan_instant(self, container: Container, limits: Limits, overridden: Collection[str]) -> Properties:
         """What the container's unit must be told of these instant limits; see `units.plan_instant`."""
-        try:
+        with _reading(container):
             return plan_instant(self._form, self.cgroups.of(container), limits, overridden)
-        except (OSError, ValueError) as error:
-            raise _runtime_error(container, error) from error
 
     def write_directly(self, container: Container, changes: Limits) -> None:
         """Write the limits that Podman's API lacks. Raises RuntimeRefusedError, too."""
@@ -392,6 +380,15 @@ def _write(texts: Mapping[str, str]) -> Written:
         put_back(before)
         raise
     return before
+
+
+@contextmanager
+def _reading(container: Container) -> Iterator[None]:
+    """Turn the errors of the container's files into those of the runtime."""
+    try:
+        yield
+    except (OSError, ValueError) as error:
+        raise _runtime_error(container, error) from error
 
 
 def _runtime_error(container: Container, error: OSError | ValueError) -> NotRunningError | QueryFailedError:
