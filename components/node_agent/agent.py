@@ -29,7 +29,6 @@ from components.node_agent.permit.store import PermitStore
 from components.node_agent.permit.supervisor import (
     WatcherChanged,
     WatcherHealth,
-    WatcherHeld,
     WatcherMeasured,
     WatcherRefused,
 )
@@ -177,7 +176,6 @@ class NodeAgent(Component):
             self.handlers[WatcherChanged] = self._permits.on_change
             self.handlers[WatcherRefused] = self._refused
             self.handlers[WatcherMeasured] = self._measured
-            self.handlers[WatcherHeld] = self._held
             self.handlers[WatcherHealth] = self._permits.on_health
 
     def subscriptions(self) -> Sequence[Subscription]:
@@ -335,11 +333,9 @@ class NodeAgent(Component):
     def _measured(self, news: WatcherMeasured, _now: Instant) -> list[Output]:
         if self._permits is not None:
             self._permits.measured(news.highest)
+        self._sampler.add_highest(news.highest)
         self._sampler.add_cpu_peaks(news.cpu_peaks)
-        return self._sampler.add_highest(news.highest)
-
-    def _held(self, news: WatcherHeld, _now: Instant) -> list[Output]:
-        self._metrics.count_holds(news.seconds)
+        self._metrics.count_holds(news.held)
         return []
 
     def _killed(self, report: ContainerUse) -> ContainerUse:

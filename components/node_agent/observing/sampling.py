@@ -168,10 +168,9 @@ class Sampler:
 
     # The regular sample.
 
-    def add_highest(self, highest: Mapping[str, int]) -> list[Output]:
+    def add_highest(self, highest: Mapping[str, int]) -> None:
         """Keep the watcher's readings for the next regular sample. They show the peaks between two samples."""
         self._highest |= {name: max(mib, self._highest.get(name, 0)) for name, mib in highest.items()}
-        return []
 
     def add_cpu_peaks(self, peaks: Mapping[str, int]) -> None:
         """Keep the highest CPU usages for the next regular sample, in millicores by container id."""

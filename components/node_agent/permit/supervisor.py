@@ -49,19 +49,14 @@ class WatcherRefused:
 
 @dataclass(frozen=True)
 class WatcherMeasured:
-    """The highest usages that the watcher has read since its last such report."""
+    """What the watcher has measured since its last such report."""
 
-    highest: dict[str, int]
-    """Memory in MiB, by workload."""
+    highest: dict[str, int] = field(default_factory=dict)
+    """The highest memory usage in MiB, by workload."""
     cpu_peaks: dict[str, int] = field(default_factory=dict)
-    """Millicores, by container id."""
-
-
-@dataclass(frozen=True)
-class WatcherHeld:
-    """By workload, the seconds for which its brake has held it since the last such report."""
-
-    seconds: dict[str, float]
+    """The highest CPU usage in millicores, by container id."""
+    held: dict[str, float] = field(default_factory=dict)
+    """By workload, the seconds for which its brake has held it."""
 
 
 @dataclass(frozen=True)
@@ -183,12 +178,8 @@ class Supervisor:
                     self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
                 elif "refused" in fields:
                     self._post(WatcherRefused(fields["refused"]))
-                elif "highest" in fields:
-                    self._post(WatcherMeasured(fields["highest"]))
-                elif "cpu_peaks" in fields:
-                    self._post(WatcherMeasured({}, fields["cpu_peaks"]))
-                elif "held" in fields:
-                    self._post(WatcherHeld(fields["held"]))
+                elif fields.keys() <= {"highest", "cpu_peaks", "held"}:
+                    self._post(WatcherMeasured(**fields))
                 else:
                     step = fields.pop("step", None)
                     self._post(WatcherChanged(fields, step and MemoryStep(**step)))
