@@ -1,7 +1,6 @@
 """The file by which each OOM kill is reported once, across restarts of the agent and of the machine."""
 
 import logging
-import os
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import Final, Literal
 from pydantic import BaseModel, ValidationError
 
 from components.node_agent.runtime import CountedKills
+from components.node_agent.state_files import replace_file
 from schemas.metrics import ContainerUse
 
 _log = logging.getLogger(__name__)
@@ -55,10 +55,6 @@ class KillStore:
         """Replace the file. Blocks. A failure is logged."""
         body = _File(version=1, kernel_boot=self._kernel_boot, counted=counted, reports=reports)
         try:
-            with (fresh := self._path.with_suffix(".new")).open("w", encoding="utf-8") as file:
-                file.write(body.model_dump_json(exclude_none=True))
-                file.flush()
-                os.fsync(file.fileno())
-            fresh.replace(self._path)
+            replace_file(self._path, body.model_dump_json(exclude_none=True))
         except OSError as error:
             _log.warning("%s: %s; after a restart, an OOM kill may be missed or repeated", self._path, error)

@@ -1,7 +1,6 @@
 """The file that keeps the permit across restarts of the agent and of the machine."""
 
 import logging
-import os
 import threading
 from contextlib import suppress
 from pathlib import Path
@@ -9,6 +8,7 @@ from typing import Final, Literal
 
 from pydantic import Field, ValidationError
 
+from components.node_agent.state_files import replace_file, sync_directory
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
@@ -112,13 +112,5 @@ class PermitStore:
         if stored is None:
             self._path.unlink(missing_ok=True)
         else:
-            with (fresh := self._path.with_suffix(".new")).open("w", encoding="utf-8") as file:
-                file.write(stored.model_dump_json(exclude_none=True))
-                file.flush()
-                os.fsync(file.fileno())
-            fresh.replace(self._path)
-        directory = os.open(self._path.parent, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+            replace_file(self._path, stored.model_dump_json(exclude_none=True))
+        sync_directory(self._path.parent)

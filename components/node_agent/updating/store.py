@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 from broker.disk import REFUSALS
+from components.node_agent.state_files import replace_file, sync_directory
 
 _log = logging.getLogger(__name__)
 
@@ -89,7 +90,7 @@ class FileStore:
             os.pwrite(self._file, (_EMPTY * SLOTS)[size:], size)
         os.pwrite(self._file, os.pread(self._file, SLOT_BYTES, size - SLOT_BYTES), size - SLOT_BYTES)
         os.fsync(self._file)
-        _sync_directory(self._directory)
+        sync_directory(self._directory)
         # The kernel may have cached the file as one large folio, which each slot's write would dirty whole.
         os.posix_fadvise(self._file, 0, 0, os.POSIX_FADV_DONTNEED)
         self._problem = None
@@ -184,27 +185,14 @@ class FileStore:
         return True
 
     def _write_boot(self, boot: int) -> None:
-        fresh = self._directory / "boot.new"
-        with fresh.open("w", encoding="ascii") as file:
-            file.write(str(boot))
-            file.flush()
-            os.fsync(file.fileno())
-        fresh.replace(self._directory / "boot")
-        _sync_directory(self._directory)
+        replace_file(self._directory / "boot", str(boot))
+        sync_directory(self._directory)
         self._unstored_boot = None
 
     def close(self) -> None:
         """Close the file."""
         if self._file >= 0:
             os.close(self._file)
-
-
-def _sync_directory(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def machine_id(root: Path = Path("/")) -> str | None:

@@ -5,12 +5,12 @@ a background job in its pod would inherit the lowest weight.
 """
 
 import logging
-import os
 from pathlib import Path
 from typing import Final, Literal
 
 from pydantic import BaseModel, ValidationError
 
+from components.node_agent.state_files import replace_file
 from schemas.limits import Shares
 
 _log = logging.getLogger(__name__)
@@ -53,10 +53,5 @@ class Overrides:
         """Store an override, or forget it if nothing is changed any more. Raises OSError, and keeps the old."""
         pods = {key: one for key, one in (self.pods | {pod: override}).items() if one.originals or one.given}
         if self._path is not None and pods != self.pods:
-            fresh = self._path.with_suffix(".new")
-            with fresh.open("w", encoding="utf-8") as file:
-                file.write(_File(pods=pods).model_dump_json())
-                file.flush()
-                os.fsync(file.fileno())
-            fresh.replace(self._path)
+            replace_file(self._path, _File(pods=pods).model_dump_json())
         self.pods = pods
