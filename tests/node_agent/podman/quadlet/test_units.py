@@ -14,7 +14,7 @@ from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.other_limits import OtherLimits
 from components.node_agent.cgroup.units import Unit
 from components.node_agent.podman.quadlet import systemd
-from components.node_agent.runtime import RuntimeTimeoutError, RuntimeUnavailableError
+from components.node_agent.runtime import RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
 from components.tools.overview.other_limits import reached_limits
@@ -188,8 +188,7 @@ def test_a_bus_that_does_not_answer_is_given_up(bus):
     with socket.socket(socket.AF_UNIX) as silent:
         silent.bind(str(bus))
         silent.listen()
-        with pytest.raises(RuntimeUnavailableError, match=r"cannot reach cpu\.service"):
-            systemd.check_access(Unit("/system.slice/_cpu.service"), 0.05)
+        assert "cannot reach cpu.service" in systemd.why_unreachable(Unit("/system.slice/_cpu.service"), 0.05)
 
 
 @pytest.fixture
