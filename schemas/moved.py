@@ -57,11 +57,14 @@ class _MovedModules:
         self._moved = moved
 
     def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        return ModuleSpec(fullname, self) if fullname in self._moved else None  # type: ignore[arg-type]
+        new, (package, _, name) = self._moved.get(fullname), fullname.rpartition(".")
+        if new is None and package in self._moved:  # a package takes its modules along
+            new = f"{self._moved[package]}.{name}"
+        return ModuleSpec(fullname, self, loader_state=new) if new else None  # type: ignore[arg-type]
 
     def create_module(self, spec: ModuleSpec) -> None:
         return None
 
     def exec_module(self, module: ModuleType) -> None:
         # An import returns what is in `sys.modules` afterwards, not the empty module that it was given.
-        sys.modules[module.__name__] = importlib.import_module(self._moved[module.__name__])
+        sys.modules[module.__name__] = importlib.import_module(vars(module)["__spec__"].loader_state)

@@ -54,6 +54,21 @@ def test_a_module_that_moved_into_a_subpackage_is_the_same_object_at_its_old_pat
         importlib.import_module(f"{package}.nonsense")
 
 
+@pytest.mark.parametrize(
+    ("package", "names"),
+    [
+        ("cgroup", "enclosure formats kernel kinds paths pods reading sockets starts units watches weights"),
+        ("oom", "causes kills"),
+    ],
+)
+def test_a_package_that_moved_takes_its_modules_along(package, names):
+    old, new = f"components.node_agent.podman.{package}", f"components.node_agent.{package}"
+    for name in names.split():
+        assert importlib.import_module(f"{old}.{name}") is importlib.import_module(f"{new}.{name}")
+    with pytest.raises(ModuleNotFoundError):
+        importlib.import_module(f"{old}.nonsense")
+
+
 def test_a_module_that_was_split_still_has_all_its_classes():
     fleet = importlib.import_module("components.policy_manager.fleet")
     names = ["Node", "Workload", "Reported", "Foreign", "Refused"]
