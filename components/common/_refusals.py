@@ -32,7 +32,9 @@ def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
         return f"{', '.join(refusal.holders)}, which has a higher priority, {is_} short of processors"
     what = f"its {kind_of_parent(refusal.parent)} of {words(refusal.size)}" if refusal.parent else "the node"
     stopped = dict.fromkeys(refusal.stopped or (), " (not running)")
-    holders = [f"{name}{stopped.get(name, '')} {holds} {words(held)}" for name, held in refusal.holders.items()]
+    holders = [
+        f"{name}{stopped.get(name, '')} {holds} {words(allocated)}" for name, allocated in refusal.holders.items()
+    ]
     if refusal.for_unlimited:
         holders.append(f"{words(refusal.for_unlimited)} {is_} set aside for containers without a limit")
     if refusal.bound == Bound.HOST:

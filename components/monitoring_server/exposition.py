@@ -127,8 +127,10 @@ def _containers(shown: dict[Key, Workload], kill_totals: dict[Key, int]) -> Iter
             used = ((key, kind.room(use.usage) / gauge.per_unit) for key, use in uses.items())
             text = f"{kind.noun[0].upper()}{kind.noun[1:]} that the container uses, {gauge.unit}"
             yield gauges(f"piriscale_usage_{gauge.name}", text, _LABELS, used)
-    held = ((key, shown[key].throttled_ms / _MS_PER_S) for key in uses)
-    yield totals("piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit throttled it", _LABELS, held)
+    throttled = ((key, shown[key].throttled_ms / _MS_PER_S) for key in uses)
+    yield totals(
+        "piriscale_cpu_throttled_seconds", "Seconds in which the CPU limit throttled it", _LABELS, throttled
+    )
     hits = ((key, shown[key].limit_hits) for key in uses)
     yield totals("piriscale_memory_limit_hits", "Times that the container reached its memory limit", _LABELS, hits)
     kills = (dict.fromkeys(uses, 0) | dict(islice(kill_totals.items(), WORKLOADS_SHOWN_MAX))).items()

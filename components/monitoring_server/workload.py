@@ -118,12 +118,12 @@ class Workload:
         self._cpu, self._throttled, self.memory_window = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._usage_windows = tuple(uses.values())
         self.windows = (*self.app_windows, *self._usage_windows)
-        held = uses.get(HELD_BACK)
-        self._held_back = HeldBack(held, rules, self._rivals) if held else None
+        by_kernel = uses.get(HELD_BACK)
+        self._held_back = HeldBack(by_kernel, rules, self._rivals) if by_kernel else None
         self._windows_during_start = tuple(
             one for one in self.windows if one is not self._cpu or CPU in rules.named
         )
-        self._windows_beside_app = tuple(one for one in self._windows_during_start if one is not held)
+        self._windows_beside_app = tuple(one for one in self._windows_during_start if one is not by_kernel)
 
     @property
     def seen_at(self) -> float:

@@ -200,7 +200,7 @@ class _Last:
     outdated: tuple[str, ...]
     """The fields of that strain which were not measured entirely under `limits`."""
     limits: Limits
-    held_until: float
+    braked_until: float
     """The time until which the brake may keep a task asleep."""
 
 
@@ -226,7 +226,7 @@ class StrainMeter:
         out, unless the container has reached its limit too.
         """
         last = self._last.get(container.id)
-        before, held_until = last.limits if last else limits, -math.inf
+        before, braked_until = last.limits if last else limits, -math.inf
         if last is not None and last.pid == container.pid:
             span_s, counts = at - last.at, counters.cpu_periods != last.counters.cpu_periods
             too_soon = span_s < SHORTEST_SPAN_S or (span_s < TWO_PERIODS_S and not counts)
@@ -234,8 +234,8 @@ class StrainMeter:
                 return _without(last.strain, _COUNTS + last.outdated + _outdated(before, limits))
             strain = _since(counters, last.counters, span_s * 1_000_000)
             has_tripped = _risen(counters.brake_trips, last.counters.brake_trips)
-            held_until = at + BRAKE_SLEEP_S if has_tripped else last.held_until
-            if held_until > last.at and not _risen(counters.memory_limit_hits, last.counters.memory_limit_hits):
+            braked_until = at + BRAKE_SLEEP_S if has_tripped else last.braked_until
+            if braked_until > last.at and not _risen(counters.memory_limit_hits, last.counters.memory_limit_hits):
                 strain = _without(strain, ("memory_pressure_percent",))
         elif last is not None or (container.started_at and epoch_ms - container.started_at <= YOUNG_MS):
             before = container.starts_with or limits
@@ -243,7 +243,7 @@ class StrainMeter:
         else:
             strain = Strain()
         outdated = _outdated(before, limits)
-        self._last[container.id] = _Last(container.pid, at, counters, strain, outdated, limits, held_until)
+        self._last[container.id] = _Last(container.pid, at, counters, strain, outdated, limits, braked_until)
         return strain if before.memory_limit == limits.memory_limit else _without(strain, _OF_MEMORY)
 
     def keep_only(self, container_ids: set[str]) -> None:

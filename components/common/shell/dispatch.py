@@ -94,7 +94,7 @@ class Dispatcher:
         self._announce()
 
     def _announce(self) -> None:
-        if not (self._announce_due and self._status.held):
+        if not (self._announce_due and self._status.owns_name):
             return
         self._announce_due = False
         early, self._early = self._early, []
@@ -123,7 +123,7 @@ class Dispatcher:
 
     def ready(self, *, is_ready: bool = True) -> None:
         """Publish whether the component can do its work."""
-        if not self._status.held:
+        if not self._status.owns_name:
             return
         is_ready = is_ready and not self._component.stands_in
         self._status.state = ConnectionState.READY if is_ready else ConnectionState.INIT
@@ -135,7 +135,7 @@ class Dispatcher:
         `arrived_at` is the arrival time to pass to the component; None: now.
         """
         self.counters.received.inc()
-        if self._status.held or delivery.topic == self._status.topic:
+        if self._status.owns_name or delivery.topic == self._status.topic:
             self._arrived_at = arrived_at
             self._take(delivery)
             self._arrived_at = None
@@ -181,7 +181,7 @@ class Dispatcher:
 
     def publish(self, outputs: Iterable[Output]) -> None:
         """Send messages and begin calls. While the name is not ours, only the status is sent."""
-        if not self._status.held:  # the rest is requested or published again later
+        if not self._status.owns_name:  # the rest is requested or published again later
             outputs = [output for output in outputs if isinstance(output, Call | ComponentStatus)]
         self._outbox.outputs += outputs
         if not self._in_turn:

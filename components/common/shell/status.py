@@ -61,7 +61,7 @@ class OwnStatus:
         )
         self.state = ConnectionState.INIT
         self.topic = topic_of(ComponentStatus).address({"component": role, "instance": instance})
-        self.held = machine is None
+        self.owns_name = machine is None
         """Whether the name is ours on this connection. Until it is, only the status is published or handled."""
         self.gives_way: str | None = None
         """Why this component gave up its name for good to another machine, in words."""
@@ -71,7 +71,7 @@ class OwnStatus:
         """What is doubtful in the configuration. It is published with what the component misreads."""
         self._problems: dict[str, str | tuple[str, ...] | None] = {}
         """Problem texts, by field of the status."""
-        self._held_at = inf
+        self._owns_name_at = inf
         self._outdated = False
         self._heal_from = 0.0
         self._echoed = False
@@ -90,21 +90,26 @@ class OwnStatus:
         """Whether the broker's rules keep the component's own status from it. Any thread may ask."""
         return not self._echoed and monotonic > self._connected_at + WITHHELD_S
 
+    @property
+    def held(self) -> bool:
+        """The released name of `owns_name`."""
+        return self.owns_name
+
     def connected(self, now: Instant) -> None:
         """Note a new connection. After `ECHO_S` the name counts as ours, even if our status does not come back.
 
         That status, or a rival's, may have arrived before the `Connected` event.
         """
         self._connected_at = now.monotonic
-        if not self.held and self.contest is None:
-            self._held_at = now.monotonic + ECHO_S
+        if not self.owns_name and self.contest is None:
+            self._owns_name_at = now.monotonic + ECHO_S
 
     def disconnected(self) -> None:
         """Others may take the name now. A component that is tied to a machine must claim it again."""
         self._connected_at, self._echoed = inf, False
         if self._template.machine is not None:
-            self.held, self.state, self.contest = False, ConnectionState.INIT, None
-            self._held_at = inf
+            self.owns_name, self.state, self.contest = False, ConnectionState.INIT, None
+            self._owns_name_at = inf
 
     def report(self, field: Literal["problem", "noisy", "misread"], text: str | None) -> None:
         """Note what is wrong, to be published in this field of the status; None: nothing."""
@@ -129,13 +134,13 @@ class OwnStatus:
             return
         ours = (status.boot_id, status.machine) == (self._template.boot_id, self._template.machine)
         if ours and not away(status):
-            self.held = self.held or (self.contest is None and not retained)
+            self.owns_name = self.owns_name or (self.contest is None and not retained)
             return
-        self._outdated = self.held or not retained
+        self._outdated = self.owns_name or not retained
         if not is_rival(self._template, status):
             self.contest = None
-        elif retained and not self.held:
-            self._held_at = now.monotonic + CONTEST_S
+        elif retained and not self.owns_name:
+            self._owns_name_at = now.monotonic + CONTEST_S
             self.contest = f"waits for up to {CONTEST_S:.0f} s: {self._conflict(status)}, which may still run"
         elif yields(self.now(), status):
             self.gives_way = f"{self._conflict(status)}, which runs; rename one of them (node_agent.node)"
@@ -149,8 +154,8 @@ class OwnStatus:
 
     def due(self, now: Instant) -> list[ComponentStatus]:
         """The status to publish again, if the topic is wrong."""
-        if not self.held and now.monotonic >= self._held_at:
-            self.held, self.contest = True, None
+        if not self.owns_name and now.monotonic >= self._owns_name_at:
+            self.owns_name, self.contest = True, None
         if not self._outdated or now.monotonic < self._heal_from:
             return []
         self._outdated = False

@@ -21,26 +21,26 @@ class Changes:
 
     def __init__(self) -> None:
         self._published: dict[tuple[str, ...], tuple[_Kind, float]] = {}
-        """By container id and limit, the kind of its last message, and until when further steps are held."""
-        self._held: dict[tuple[str, ...], InstantChange] = {}
+        """By container id and limit, the kind of its last message, and until when further steps are deferred."""
+        self._deferred: dict[tuple[str, ...], InstantChange] = {}
 
     @property
     def due_at(self) -> float:
         """When `flush` must be called."""
-        return min((self._published[key][1] for key in self._held), default=math.inf)
+        return min((self._published[key][1] for key in self._deferred), default=math.inf)
 
     def add(self, change: InstantChange, now: float) -> list[InstantChange]:
         """The messages to publish now."""
         key, kind = (change.runtime_id, *change.after.by_name), (is_raise(change), change.for_workload)
-        held, (last, until) = self._held.pop(key, None), self._published.get(key, (None, now))
-        if kind == last and now < until and (held is None or held.after == change.before):
-            self._held[key] = change.model_copy(update={"before": (held or change).before})
+        deferred, (last, until) = self._deferred.pop(key, None), self._published.get(key, (None, now))
+        if kind == last and now < until and (deferred is None or deferred.after == change.before):
+            self._deferred[key] = change.model_copy(update={"before": (deferred or change).before})
             return []
-        self._published = {one: it for one, it in self._published.items() if now < it[1] or one in self._held}
+        self._published = {one: it for one, it in self._published.items() if now < it[1] or one in self._deferred}
         self._published[key] = (kind, now + SPACING_S)
-        return [held, change] if held else [change]
+        return [deferred, change] if deferred else [change]
 
     def flush(self) -> list[InstantChange]:
-        """All steps that were held, the decreases first."""
-        held, self._held = sorted(self._held.values(), key=is_raise), {}
-        return held
+        """All steps that were deferred, the decreases first."""
+        deferred, self._deferred = sorted(self._deferred.values(), key=is_raise), {}
+        return deferred

@@ -21,14 +21,14 @@ class InstantMetrics:
         self._node = node
         text = "Limits that the agent has changed by itself, within its permit"
         self._changes = counter("piriscale_instant_changes", text, "node", "resource", "direction")
-        self._held_s: dict[str, float] = {}
+        self._braked_s: dict[str, float] = {}
 
     def count_holds(self, seconds: Mapping[str, float]) -> None:
         """Count for how long brakes have held workloads. Only those that were held last are remembered."""
-        held_s = dict(self._held_s)
+        braked_s = dict(self._braked_s)
         for name, more in seconds.items():
-            held_s[name] = held_s.pop(name, 0.0) + more
-        self._held_s = dict(list(held_s.items())[-PERMITTED_MAX:])
+            braked_s[name] = braked_s.pop(name, 0.0) + more
+        self._braked_s = dict(list(braked_s.items())[-PERMITTED_MAX:])
 
     def count(self, change: InstantChange) -> None:
         """Count a change that the watcher has made."""
@@ -43,8 +43,8 @@ class InstantMetrics:
         text, permitted = "Workloads that the agent may raise instantly", len(status.workloads) if status else 0
         yield gauges("piriscale_permitted_workloads", text, ["node"], [(node, permitted)])
         names = dict.fromkeys(one.workload_id for one in status.workloads) if status else {}
-        held = [([self._node, name], self._held_s.get(name, 0.0)) for name in names]
+        braked = [([self._node, name], self._braked_s.get(name, 0.0)) for name in names]
         text = "Seconds for which the memory brake has held the workload"
-        yield totals("piriscale_brake_held_seconds", text, ["node", "workload"], held)
+        yield totals("piriscale_brake_held_seconds", text, ["node", "workload"], braked)
         text, works = "0 while the watcher cannot make instant raises", not (status and status.problem)
         yield gauges("piriscale_watcher_healthy", text, ["node"], [(node, works)])

@@ -79,7 +79,7 @@ class Permits:
 
     @property
     def due_at(self) -> float:
-        """When the permit expires, held changes are published, or a failed plan is tried again."""
+        """When the permit expires, deferred changes are published, or a failed plan is tried again."""
         retry_at = self._poller.due_at if self._install_problem else math.inf
         parts = (self._changes, self._scopes, self._saver, self._refusals)
         return min(self._expires_at, retry_at, *(part.due_at for part in parts))
@@ -161,15 +161,15 @@ class Permits:
         return self._scopes.protect({container_id} & self._pool.most.keys(), now)
 
     def tick(self, now: Instant) -> list[Output]:
-        """End an expired permit, and publish the changes that were held."""
+        """End an expired permit, and publish the changes that were deferred."""
         if self._permit is not None and now.monotonic >= self._expires_at:
             self._permit = self._permit.model_copy(update={"workloads": (), "starts": None})
             self._expired = self._outdated = True
-        held: Sequence[Output] = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
+        deferred: Sequence[Output] = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
         if now.monotonic >= self._refusals.due_at:
             self._refusals.expire(now.monotonic)
-            held = [*held, *self._publish()]
-        return [*held, *self._scopes.tick(now), *self._begin(now), *self._saver.tick(now)]
+            deferred = [*deferred, *self._publish()]
+        return [*deferred, *self._scopes.tick(now), *self._begin(now), *self._saver.tick(now)]
 
     def on_change(self, change: WatcherChanged, now: Instant) -> list[Output]:
         """Publish what the watcher did."""

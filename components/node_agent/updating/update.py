@@ -194,9 +194,9 @@ class UpdateProcedure:
                 f"{container.name} already has {_describe_in_force(order.target, present.limits)}; nothing to do"
             )
             return replace(seen, success=True, message=message)
-        if held_back := self._hold_back(replace(order, target=claim.target), container, changes, present, seen):
+        if declined := self._decline(replace(order, target=claim.target), container, changes, present, seen):
             self._release(container)
-            return held_back
+            return declined
         failure = self._write(container, steps(changes, present.limits))
         broken = isinstance(failure, RuntimeTimeoutError)
         self._release(container, NO_LIMITS if failure else claim.recorded, ended=not broken)
@@ -229,7 +229,7 @@ class UpdateProcedure:
         if self._pool is not None:
             self._pool.release(container, recorded, ended=ended)
 
-    def _hold_back(
+    def _decline(
         self, order: UpdateOrder, container: Container, changes: Limits, present: Enforced, seen: Updated
     ) -> Updated | None:
         """Why the runtime must not be called now; None: it may, and the disk has a note that a write begins.
@@ -378,8 +378,8 @@ def judge(
 
 def _describe_in_force(target: Limits, present: Limits) -> str:
     """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
-    held, near = present.only(target.by_name), target.unlike(present)
-    return str(held) if near.empty else f"{held}, which counts as the {near} asked for"
+    in_force, near = present.only(target.by_name), target.unlike(present)
+    return str(in_force) if near.empty else f"{in_force}, which counts as the {near} asked for"
 
 
 def _limits_unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusal:

@@ -70,7 +70,7 @@ class Brake:
         self._lever, self._starts_until = lever, self.away_until
         self._limit = self._trips = 0
         self._call_at = math.inf
-        self._held_since: float | None = None
+        self._braking_since: float | None = None
         self._stalled_s: float | None = None
         self._highest = 0.0
         """The highest total since the trip. A task sleeps on, even if another one frees memory."""
@@ -83,7 +83,7 @@ class Brake:
     @property
     def is_engaged(self) -> bool:
         """Whether the container waits for the watcher."""
-        return self._held_since is not None or self.waiting is not None
+        return self._braking_since is not None or self.waiting is not None
 
     def can_hold(self, now: float) -> bool:
         """Whether a raise may wait for the end of a call."""
@@ -91,11 +91,11 @@ class Brake:
 
     def check(self, total: float, looked_at: float) -> bool:
         """Whether the container has newly run into the brake. The watcher was last awake at `looked_at`."""
-        if self.level is None or self._held_since is not None:
+        if self.level is None or self._braking_since is not None:
             return False
         if total <= self.level and self._lever.trips() == self._trips:
             return False
-        self._held_since, self._highest = looked_at, total
+        self._braking_since, self._highest = looked_at, total
         return True
 
     def settle(self, total: float, limit: int, most: int, call: float | None, now: float) -> float:
@@ -108,7 +108,7 @@ class Brake:
             self._limit, self.away_until, self.waiting = limit, self._starts_until, None
         elif self.waiting:
             return self._move(self.level, total, now)
-        elif self._held_since is not None:
+        elif self._braking_since is not None:
             self.away_until = now + REST_S
         bound = int(min(limit, call or limit))
         level = bound - band(bound)
@@ -121,17 +121,17 @@ class Brake:
             self.check(0.0, now)
             self._move(None, math.inf if self.is_engaged else 0.0, now)
         self._lever.close()
-        self.level = self.waiting = self._held_since = None
+        self.level = self.waiting = self._braking_since = None
         self.away_until = max(self.away_until, now + REST_S)
 
     def _move(self, level: int | None, total: float, now: float) -> float:
-        before, since, stalled_s = self.level, self._held_since, self._stalled_s
+        before, since, stalled_s = self.level, self._braking_since, self._stalled_s
         if level is None and before is None:
             return 0.0
         self.level = level if self._lever.set(level) else None
         if self.level == before:
             return 0.0
-        total, self._highest, self._held_since = max(total, self._highest), 0.0, None
+        total, self._highest, self._braking_since = max(total, self._highest), 0.0, None
         self._trips, self._stalled_s = self._lever.trips(), self._lever.stalled_s()
         if before and sleep_s(total, before) > LONG_SLEEP_S:
             self._lever.thaw()

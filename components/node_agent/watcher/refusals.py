@@ -23,7 +23,7 @@ def refusal_of(budget: Budget, key: str, room: Room, limit: int, needed: int | N
         bound=room.bound,
         size=max(0, room.size),
         parent=room.parent,
-        holders={budget.members[holder]["name"]: held for holder, held in holders.items()},
+        holders={budget.members[holder]["name"]: allocated for holder, allocated in holders.items()},
     )
 
 

@@ -186,14 +186,14 @@ class Result:
         if self.killed_at_mib:
             return f"killed at {MEMORY.show(self.killed_at_mib)}; raised {changes}"
         if before.from_kernel:
-            return f"{_held_back(before, after, by_memory='memory_limit' in target)} after {changes}"
+            return f"{_describe_strain(before, after, by_memory='memory_limit' in target)} after {changes}"
         if not before.is_app_metric:
             kinds = [kind for name, kind in ROOMS.items() if name in target] or list(ROOMS.values())
             return f"now uses {', '.join(f'{kind.show(kind.room(after.used))} {kind.noun}' for kind in kinds)}"
         return f"{before.metric} {rounded(before.value)} before, {rounded(after.value)} after {changes}"
 
 
-def _held_back(before: Reading, after: Reading, *, by_memory: bool) -> str:
+def _describe_strain(before: Reading, after: Reading, *, by_memory: bool) -> str:
     """The kernel's metric before and after a raise. Usage would say nothing, because the peak may be over."""
     waited = "held back by {:.0f} %" if by_memory else "waited for a CPU {:.0f} % of the time"
     share = "throttled in {:.0f} % of its periods" if before.throttled else waited

@@ -214,7 +214,7 @@ class Record:
     """The event that the reconciler has yet to answer, with an action or with an outcome."""
     recovered_at: Annotated[float, Field(alias="calm_at")] = LONG_AGO
     """When the workload's last episode ended."""
-    held_since: float = LONG_AGO
+    stepped_at: Annotated[float, Field(alias="held_since")] = LONG_AGO
     """When a search last ended, spare was last reduced, or a limit was last raised outside an episode.
 
     The wait for the next step back to the baseline starts here or at `recovered_at`, whichever is later.

@@ -197,7 +197,7 @@ class Workload:
         if self.reported is not None and not self.stopped:
             return False
         record = self.record
-        last_at = max(self.sampled_at, record.ended_at, record.recovered_at, record.held_since)
+        last_at = max(self.sampled_at, record.ended_at, record.recovered_at, record.stepped_at)
         return now - last_at > RESTS_AFTER_S and not (self._has_open_work or self.foreign)
 
     @property

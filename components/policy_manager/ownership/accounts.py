@@ -37,7 +37,7 @@ def valid_record(workload: Workload, now: float) -> Record:
         missing &= reported.instant.keys()
     accounts |= {name: _rebuilt(workload, reported, name) for name in missing}
     if accounts.keys() - record.accounts.keys():  # the first step back waits as it does after a raise
-        record = replace(record, held_since=max(record.held_since, reported.at))
+        record = replace(record, stepped_at=max(record.stepped_at, reported.at))
     accounts = {name: _with_policy_baseline(workload, name, account) for name, account in accounts.items()}
     record = record if accounts == record.accounts else replace(record, accounts=accounts)
     in_force = {name: limit for name, limit in reported.instant.items() if limits.get(name) == limit}

@@ -132,7 +132,7 @@ def remember_peaks(facts: Facts) -> Record:
         headroom = headroom.with_need(need, facts.running_s, facts.headroom_s)
     headroom = headroom if headroom and headroom.peaks else None
     if headroom and not record.headroom:  # the spare must not step back to this peak just before it expires
-        record = replace(record, held_since=facts.now)
+        record = replace(record, stepped_at=facts.now)
     return record if headroom == record.headroom else replace(record, headroom=headroom)
 
 
@@ -177,7 +177,7 @@ def require(facts: Facts, name: str, need: int, evidence: str) -> Record:
 def _without_search(facts: Facts, need: int) -> Record:
     """The record with `need` as the CPU need and no open search. What the workload has above `need` is spare."""
     record, account = facts.record, facts.account(CPU_LIMIT)
-    record = replace(record, search=None, held_since=facts.now) if record.search else record
+    record = replace(record, search=None, stepped_at=facts.now) if record.search else record
     need, why = max(need, account.baseline), account.why
     if account.baseline < need <= facts.peak_need:
         why = f"its peaks need {CPU.show(facts.peak_need)} CPU"

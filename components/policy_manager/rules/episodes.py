@@ -136,7 +136,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     if CPU_LIMIT in target and record.useless_until == UNTIL_NEXT_RAISE:
         record = replace(record, useless_until=record.recovered_at)
     if (episode := record.episode) is None or episode.reading is None:
-        return replace(record, held_since=facts.now)
+        return replace(record, stepped_at=facts.now)
     if not episode.urgent and all(
         target[name] <= replace(facts, limits=before).account(name).with_spare for name in before
     ):

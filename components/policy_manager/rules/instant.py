@@ -147,5 +147,5 @@ def follow(record: Record, limits: Mapping[str, int], at: float, *, may_borrow: 
             instant_at=at,
         )
         record = record.with_accounts(**{name: account})
-        record = replace(record, held_since=at, needed_baseline_at=at) if rises else record
+        record = replace(record, stepped_at=at, needed_baseline_at=at) if rises else record
     return record

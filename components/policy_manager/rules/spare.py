@@ -27,7 +27,7 @@ def release(facts: Facts) -> Record:
     This cannot cause an OOM kill, because `demand.py` never lowers a limit below the memory that is in use.
     """
     record = facts.record
-    if record.episode is not None or facts.now - max(record.recovered_at, record.held_since) < tuning.SETTLED_S:
+    if record.episode is not None or facts.now - max(record.recovered_at, record.stepped_at) < tuning.SETTLED_S:
         return record
     for name, account in facts.record.accounts.items():
         if name != CPU_LIMIT and account.baseline < account.need <= account.given:
@@ -43,13 +43,13 @@ def step_back(facts: Facts) -> Record:
     job goes from 800m to 400m, and one `restore_after_s` later to 200m. A weight returns in a single step.
     """
     record = facts.record
-    held_s = facts.now - max(record.recovered_at, record.held_since)
+    unchanged_s = facts.now - max(record.recovered_at, record.stepped_at)
     for name, account in facts.record.accounts.items():
         if facts.is_left_to_node(name):
             continue
         still_short = _keeps_spare_cpu(facts) if name == CPU_LIMIT else record.episode
         # A service keeps its CPU for an hour, which may span many runs.
-        unused_s = held_s if name == CPU_LIMIT and facts.service else _healthy_s(facts)
+        unused_s = unchanged_s if name == CPU_LIMIT and facts.service else _healthy_s(facts)
         if still_short or account.with_spare <= account.baseline or unused_s < (wait_s := _wait_s(facts, name)):
             continue
         kept, needed = min(account.with_spare, account.given), _recent_need(facts, name, wait_s)
@@ -61,7 +61,7 @@ def step_back(facts: Facts) -> Record:
         lower = account.baseline if KINDS[name].same(account.baseline, lower) else lower
         why = f"it {'did not use it' if record.episode else 'was healthy'} for {wait_s:g} s"
         stepped = replace(account, with_spare=lower, why=why)
-        record = replace(record.with_accounts(**{name: stepped}), held_since=facts.now)
+        record = replace(record.with_accounts(**{name: stepped}), stepped_at=facts.now)
     return record
 
 
@@ -77,7 +77,7 @@ def _keeps_spare_cpu(facts: Facts) -> bool:
 
 def _healthy_s(facts: Facts) -> float:
     """For how long the present run has needed no raise. A container that does not run proves nothing."""
-    return facts.now - max(facts.record.recovered_at, facts.record.held_since, facts.running_since)
+    return facts.now - max(facts.record.recovered_at, facts.record.stepped_at, facts.running_since)
 
 
 def _wait_s(facts: Facts, name: str) -> float:

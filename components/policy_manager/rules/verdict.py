@@ -130,10 +130,10 @@ def _has_enough(facts: Facts, first: Step, after: Reading) -> bool:
     """Whether the service has used more than its earlier CPU limit, and does not take all that it gets."""
     if first.came_from.keys() == {WEIGHT}:
         return False  # no usage shows whether a weight was needed
-    is_held_back = after.throttled and facts.signs.near_limit(after.used.cpu, facts.limits.get(CPU_LIMIT))
+    is_throttled = after.throttled and facts.signs.near_limit(after.used.cpu, facts.limits.get(CPU_LIMIT))
     # A thread that never sleeps either runs or waits for a processor.
     wanted = after.used.cpu + (10 * last.pressure_percent if (last := facts.cpu_use(tuning.MEAN_S)) else 0)
-    spins = is_held_back or all_threads_run(wanted, facts.usage.cpu.busy_threads)
+    spins = is_throttled or all_threads_run(wanted, facts.usage.cpu.busy_threads)
     return not spins and _peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, 0)
 
 

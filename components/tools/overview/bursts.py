@@ -43,7 +43,7 @@ def crowded_bursts(overview: Overview, key: Key) -> CrowdedBursts | None:
     }
     if (own := refused.get(key[1])) is None:
         return None
-    services = {name: held for name, held in own.holders.items() if overview.is_service((key[0], name))}
+    services = {name: limit for name, limit in own.holders.items() if overview.is_service((key[0], name))}
     if not services:
         return None
     cause = (
@@ -61,4 +61,6 @@ def _lacking(own: InstantRefusal, services: dict[str, int], permit: PermitStatus
     """The further millicores with which each could double its limit, and have a whole CPU."""
     most = {one.workload_id: one.most.cpu_limit for one in permit.workloads}
     limits = services | {own.workload_id: own.attainable}
-    return sum(max(0, min(max(2 * held, WHOLE_CPU), most.get(name) or 0) - held) for name, held in limits.items())
+    return sum(
+        max(0, min(max(2 * limit, WHOLE_CPU), most.get(name) or 0) - limit) for name, limit in limits.items()
+    )

@@ -25,8 +25,8 @@ def reached_limits(use: ContainerUse | ContainerReport | None) -> Iterator[Reach
         return
     yield from filter(None, map(_describe, use.reached or ()))
     if use.fills_default_shm and all(one.limit != OtherLimit.SHM for one in use.reached or ()):
-        held = MEMORY.words(use.memory_shared)
-        yield _shm(f"it holds {held} of shared memory, which fills a /dev/shm of the default size")
+        shared = MEMORY.words(use.memory_shared)
+        yield _shm(f"it holds {shared} of shared memory, which fills a /dev/shm of the default size")
 
 
 def _shm(evidence: str) -> ReachedLimit:

@@ -267,8 +267,8 @@ def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
         rows,
     )
     for node, capacity in overview.nodes.items():
-        for held in capacity.reservations if selection.has(node) else ():
-            screen.print(f"  {node} holds capacity for {printable(for_people(held))}")
+        for reservation in capacity.reservations if selection.has(node) else ():
+            screen.print(f"  {node} holds capacity for {printable(for_people(reservation))}")
 
 
 def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
