@@ -7,7 +7,9 @@ import json
 import math
 import zlib
 
+from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, Settings, ThresholdSettings
+from schemas.labels import OwnPolicy
 
 
 def policy_checksum(settings: Settings) -> int:
@@ -20,6 +22,13 @@ def policy_checksum(settings: Settings) -> int:
 def _in_order(value: object) -> object:
     """The order of a set differs between processes."""
     return sorted(value) if isinstance(value, set | frozenset) else str(value)
+
+
+def allows_instant(settings: Settings, name: str, own: OwnPolicy | None) -> bool:
+    """Whether the switches `instant`, `observe` and `enabled` let a workload have a permit for instant raises."""
+    policy, for_all = policy_for(settings, name, own), settings.policy_manager
+    instant = policy.instant if "instant" in policy.model_fields_set else for_all.instant
+    return instant and not (policy.observe or for_all.observe or (own and own.untouchable))
 
 
 def watches_memory(thresholds: ThresholdSettings | None) -> bool:

@@ -7,7 +7,7 @@ bounds, and a new one gets those of its policy, if PolicyManager has the same se
 from collections.abc import Mapping
 from functools import partial
 
-from components.common._starts import default_memory_max, policy_checksum, watches_memory
+from components.common._starts import allows_instant, default_memory_max, policy_checksum, watches_memory
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.settings import PolicySettings, Settings
@@ -153,11 +153,9 @@ class StandingPermit:
     def _policy(self, name: str, labels: OwnPolicy | None, mode: str | None) -> tuple[PolicySettings | None, bool]:
         """The agent's own policy for it, unless it forbids instant raises, and whether memory is watched."""
         settings = self._settings.in_mode(mode)
-        policy, switches = policy_for(settings, name, labels), settings.policy_manager
-        is_barred = labels is not None and (labels.untouchable or MEMORY in labels.held)
-        instant = policy.instant if "instant" in policy.model_fields_set else switches.instant
-        allows = instant and not (policy.observe or switches.observe or is_barred)
-        return policy if allows else None, watches_memory(thresholds_for(settings, name, labels))
+        allows = allows_instant(settings, name, labels) and not (labels and MEMORY in labels.held)
+        policy = policy_for(settings, name, labels) if allows else None
+        return policy, watches_memory(thresholds_for(settings, name, labels))
 
 
 def _of_memory(bounds: InstantBounds) -> InstantBounds:

@@ -34,13 +34,6 @@ def model_warnings(settings: Settings) -> list[str]:
     return warnings
 
 
-def allows_instant(settings: Settings, name: str, own: OwnPolicy | None) -> bool:
-    """Whether the switches `instant`, `observe` and `enabled` let a workload have a permit for instant raises."""
-    policy, for_all = policy_for(settings, name, own), settings.policy_manager
-    instant = policy.instant if "instant" in policy.model_fields_set else for_all.instant
-    return instant and not (policy.observe or for_all.observe or (own and own.untouchable))
-
-
 def show_policies(
     states: dict[Key, ResourceState],
     settings: Settings,

@@ -11,6 +11,7 @@ from typing import Annotated, Final
 import typer
 
 from components.common._service import inferring_group, is_declared_service
+from components.common._starts import allows_instant
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.labels.overridden import lifted
 from components.common.labels.scope import scope_to_member
@@ -28,7 +29,6 @@ from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
 from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node, without_room
-from components.tools.cli.policies import allows_instant
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.deployed import BY_HAND, describe_switch
 from components.tools.overview.diagnoses import some_of

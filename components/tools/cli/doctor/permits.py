@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from components.common import _refusals
+from components.common._starts import allows_instant
 from components.common.messaging.presence import away
 from components.common.settings import Settings
 from components.common.shell.status import version
 from components.tools.cli.doctor.checks import Finding, note
-from components.tools.cli.policies import allows_instant
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
