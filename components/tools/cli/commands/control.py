@@ -169,10 +169,7 @@ def _delete(session: Session, node: str, gone: Sequence[Cleared]) -> list[str]:
         session.clear(cleared)
     missing, left = {cleared.address for cleared in gone}, set[str]()
     deadline = time.monotonic() + ANSWER_WITHIN_S
-    while (left_s := deadline - time.monotonic()) > 0:
-        delivery = session.receive(left_s)
-        if delivery is None:
-            continue
+    while delivery := next(session.until(deadline), None):
         if _is_of(delivery.decoded, node):
             left.add(delivery.topic)
         elif isinstance(delivery.decoded, Cleared):
