@@ -1,17 +1,24 @@
 """What the agent needs of a container runtime: a small blocking protocol, each call bounded in time.
 
-Podman (`podman/`) and the simulated runtime (`simulated.py`) implement it. Each error type has its Reason.
+Podman (`podman/`) and the simulated runtime (`simulated.py`) implement it. It raises the types of `errors`.
 """
+# ruff: noqa: PLC0414 - `import x as x` makes the errors a part of the protocol's module
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from types import MappingProxyType
-from typing import ClassVar, Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from components.common.component import Refusal
+from components.node_agent.errors import ContainerRuntimeError as ContainerRuntimeError
+from components.node_agent.errors import NotRunningError as NotRunningError
+from components.node_agent.errors import QueryFailedError as QueryFailedError
+from components.node_agent.errors import RuntimeRefusedError as RuntimeRefusedError
+from components.node_agent.errors import RuntimeTimeoutError as RuntimeTimeoutError
+from components.node_agent.errors import RuntimeUnavailableError as RuntimeUnavailableError
+from components.node_agent.errors import UnknownContainerError as UnknownContainerError
 from components.node_agent.watcher.plan import Place
-from schemas.enums import Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
 from schemas.message import is_name
@@ -310,49 +317,6 @@ class RuntimeLost:
 
 
 Notice = ContainersChanged | RunBegins | RuntimeFound | RuntimeLost
-
-
-class ContainerRuntimeError(Exception):
-    """A call to the runtime failed. The text says what to do."""
-
-    reason: ClassVar[Reason] = Reason.RUNTIME_ERROR
-
-    @property
-    def refusal(self) -> Refusal:
-        """The error as data."""
-        return Refusal(self.reason, str(self))
-
-
-class UnknownContainerError(ContainerRuntimeError):
-    """No container has this exact name or full id."""
-
-    reason = Reason.UNKNOWN_WORKLOAD
-
-
-class NotRunningError(ContainerRuntimeError):
-    """The container has no processes, so no limits are in force."""
-
-    reason = Reason.NOT_RUNNING
-
-
-class RuntimeUnavailableError(ContainerRuntimeError):
-    """The runtime could not be reached, so nothing was sent to it."""
-
-
-class RuntimeRefusedError(ContainerRuntimeError):
-    """The runtime answered with an error. Only the kernel shows what it changed before that."""
-
-
-class RuntimeTimeoutError(ContainerRuntimeError):
-    """The connection broke, or no answer came in time: the outcome is unknown, and may still come."""
-
-    reason = Reason.RUNTIME_TIMEOUT
-
-
-class QueryFailedError(ContainerRuntimeError):
-    """The limits in force could not be read."""
-
-    reason = Reason.QUERY_FAILED
 
 
 class ContainerRuntime(Protocol):

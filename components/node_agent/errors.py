@@ -1,0 +1,49 @@
+"""The ways in which a call to a container runtime can fail. Each error type has its Reason."""
+
+from typing import ClassVar
+
+from components.common.component import Refusal
+from schemas.enums import Reason
+
+
+class ContainerRuntimeError(Exception):
+    """A call to the runtime failed. The text says what to do."""
+
+    reason: ClassVar[Reason] = Reason.RUNTIME_ERROR
+
+    @property
+    def refusal(self) -> Refusal:
+        """The error as data."""
+        return Refusal(self.reason, str(self))
+
+
+class UnknownContainerError(ContainerRuntimeError):
+    """No container has this exact name or full id."""
+
+    reason = Reason.UNKNOWN_WORKLOAD
+
+
+class NotRunningError(ContainerRuntimeError):
+    """The container has no processes, so no limits are in force."""
+
+    reason = Reason.NOT_RUNNING
+
+
+class RuntimeUnavailableError(ContainerRuntimeError):
+    """The runtime could not be reached, so nothing was sent to it."""
+
+
+class RuntimeRefusedError(ContainerRuntimeError):
+    """The runtime answered with an error. Only the kernel shows what it changed before that."""
+
+
+class RuntimeTimeoutError(ContainerRuntimeError):
+    """The connection broke, or no answer came in time: the outcome is unknown, and may still come."""
+
+    reason = Reason.RUNTIME_TIMEOUT
+
+
+class QueryFailedError(ContainerRuntimeError):
+    """The limits in force could not be read."""
+
+    reason = Reason.QUERY_FAILED
