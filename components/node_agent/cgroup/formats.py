@@ -14,11 +14,9 @@ from components.node_agent.cgroup.weights import Weights
 from components.node_agent.meters import MemoryUse
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
 from components.node_agent.watcher.brake_files import brake_values
+from components.node_agent.watcher.cgroup import UNLIMITED_BYTES
 from components.node_agent.watcher.memory_usage import KernelMemoryV1, swapped, unreclaimable
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
-
-UNLIMITED_BYTES: Final = 2**60
-"""cgroup v1 writes "unlimited" as the largest page count, 9223372036854771712 with pages of 4 KiB."""
 
 _FILE_CACHE: Final = ("active_file", "inactive_file")
 """Page cache of files. Files in memory (tmpfs) and locked ones are on other lists of the kernel."""

@@ -15,9 +15,10 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from components.node_agent.cgroup.formats import UNLIMITED_BYTES, number
+from components.node_agent.cgroup.formats import number
 from components.node_agent.cgroup.paths import Cgroups, Levels, read_text
 from components.node_agent.runtime import Container, ContainerRuntimeError, OomKills
+from components.node_agent.watcher.cgroup import UNLIMITED_BYTES
 from schemas.limits import Limits
 from schemas.metrics import OomCause
 from schemas.units import BYTES_PER_MIB

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Final
 
 from components.node_agent.watcher import reclaiming
-from components.node_agent.watcher.kernel_text import write_text
+from components.node_agent.watcher.kernel_text import read_bytes, write_text
 from components.node_agent.watcher.memory_usage import (
     MEMINFO,
     KernelMemoryV1,
@@ -22,6 +22,7 @@ from components.node_agent.watcher.throttling import Throttling
 
 MIB: Final = 1024 * 1024
 UNLIMITED_BYTES: Final = 2**60
+"""cgroup v1 writes "unlimited" as the largest page count, 9223372036854771712 with pages of 4 KiB."""
 
 
 class CgroupFiles:
@@ -45,7 +46,7 @@ class CgroupFiles:
         """The limit of each of its own cgroups that has one, the innermost first."""
         found = {}
         for directory in self._place["cpu" if name == CPU else "memory"]:
-            text = _read(self._file(name, directory)).split()[0]
+            text = read_bytes(self._file(name, directory)).split()[0]
             if text != b"max" and 0 < (value := int(text)) < UNLIMITED_BYTES:
                 found[directory] = round(value * 1000 / self._place["period_us"]) if name == CPU else value // MIB
         return found
@@ -144,12 +145,12 @@ class CgroupFiles:
 def oom_kills(place: Place) -> int:
     """How many processes of a run were killed for lack of memory."""
     file = "memory.oom_control" if place["version"] == 1 else "memory.events"
-    return field(_read(f"{place['memory'][0]}/{file}"), b"oom_kill")
+    return field(read_bytes(f"{place['memory'][0]}/{file}"), b"oom_kill")
 
 
 def _write_below_cache(file: str, limit: int) -> None:
     def is_in_force() -> bool:
-        return _read(file).strip() == b"%d" % limit
+        return read_bytes(file).strip() == b"%d" % limit
 
     reclaiming.write(file, str(limit), is_in_force)
     if not is_in_force():
@@ -160,16 +161,8 @@ def _move_swap(directory: str, more: int) -> None:
     """Cgroup v1 limits memory and swap together. That limit moves too, so the swap allowance stays the same."""
     file = f"{directory}/memory.memsw.limit_in_bytes"
     try:
-        together = int(_read(file))
+        together = int(read_bytes(file))
     except FileNotFoundError:  # the kernel does not account for swap
         return
     if together < UNLIMITED_BYTES:
         write_text(file, str(together + more))
-
-
-def _read(path: str) -> bytes:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        return os.read(descriptor, 256)
-    finally:
-        os.close(descriptor)

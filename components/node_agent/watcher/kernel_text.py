@@ -3,13 +3,18 @@
 import os
 
 
-def read_text(path: str) -> str:
-    """A small file of the kernel, in one read. It may hold names that are not valid UTF-8."""
+def read_bytes(path: str) -> bytes:
+    """A small file of the kernel, in one read."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return os.read(descriptor, 65_536).decode(errors="replace")
+        return os.read(descriptor, 65_536)
     finally:
         os.close(descriptor)
+
+
+def read_text(path: str) -> str:
+    """The same as text. The file may hold names that are not valid UTF-8."""
+    return read_bytes(path).decode(errors="replace")
 
 
 def write_text(path: str, text: str) -> None:

@@ -8,6 +8,8 @@ import os
 from collections.abc import Callable
 from typing import Final
 
+from components.node_agent.watcher.kernel_text import read_bytes
+
 MEMINFO: Final = "/proc/meminfo"
 NEGLIGIBLE: Final = 1024 * 1024
 """Kernel memory up to this size is within the error of the kernel's counters."""
@@ -126,11 +128,7 @@ def _machine_or_zero(key: bytes, meminfo: str) -> int:
 
 def machine_memory(key: bytes, meminfo: str = MEMINFO) -> int:
     """A line of /proc/meminfo. Raises OSError, or ValueError if there is no such line."""
-    descriptor = os.open(meminfo, os.O_RDONLY)
-    try:
-        _, found, rest = os.read(descriptor, 8192).partition(key + b":")
-    finally:
-        os.close(descriptor)
+    _, found, rest = read_bytes(meminfo).partition(key + b":")
     if not found:
         raise ValueError(f"no {key.decode()} in /proc/meminfo")
     return int(rest.partition(b"kB")[0]) * 1024
@@ -148,8 +146,7 @@ def field(text: bytes, key: bytes) -> int:
 def _names(meminfo: str) -> int:
     """How many names of files the machine has in its cache; 0: not known."""
     try:
-        with open(f"{meminfo.rpartition('/')[0]}/sys/fs/dentry-state", "rb", 0) as file:
-            return int(file.read(128).split()[0])
+        return int(read_bytes(f"{meminfo.rpartition('/')[0]}/sys/fs/dentry-state").split()[0])
     except (OSError, ValueError, IndexError):
         return 0
 
