@@ -3,7 +3,7 @@
 `agent` is the component. `updating` changes limits, `permit` hands the permit to the `watcher`, and
 `observing` reports limits and usage. They reach containers through the protocol in `runtime`, which `podman` and
 `simulated` implement. `meters` computes usage from the kernel's counters, `identity` finds a container's stable
-name and settings, `heaps` its language runtime, and `work` runs what blocks.
+name and settings, and `heaps` its language runtime. `work` runs what blocks, and `state_files` writes to the disk.
 
 The package exports the names of `wiring`. They are loaded on first use, because the watcher's process imports this
 package too, and must stay small.
