@@ -5,12 +5,26 @@ spare, and finally preallocation. A tier gets only what the earlier ones have le
 """
 
 from collections.abc import Collection, Sequence
+from enum import IntEnum, auto
+from functools import partial
 
-from components.policy_manager.allocation import unwatched_cpu, watched_cpu
 from components.policy_manager.allocation.shares import Claim, Levels, served
-from components.policy_manager.allocation.unwatched_cpu import Tier
 
-__all__ = ["Claim", "Tier", "allocate"]  # earlier releases offered all three in this module
+__all__ = ["Claim", "Tier", "allocate"]
+
+
+class Tier(IntEnum):
+    """The order in which services get what is left after the baselines and the manual actions."""
+
+    USE = auto()
+    SEARCH = auto()
+    NEED = auto()
+    WATCHED_SEARCH = auto()
+    """The watcher divides the CPU that is in use. So an action for a watched service gets only unused CPU."""
+    HEADROOM = auto()
+    WATCHED_SPARE = auto()
+    """A watched service is never lowered for another one's headroom."""
+    WATCHED_HEADROOM = auto()
 
 
 def allocate(
@@ -35,10 +49,7 @@ def allocate(
         found = served(capacity, shares, claims, levels) if settled else {}
         shares = shares | {name: found[name] for name in settled}
     services = [one for one in claims if one.service]
-    shares = shares | unwatched_cpu.settled(capacity, shares, services)
-    shares = served(capacity, shares, [one for one in services if one.watched], watched_cpu.levels)
-    # The two steps above divide only CPU. Services get memory here, by priority.
-    shares = served(capacity, shares, services, _present_needs)
+    shares = served(capacity, shares, services, partial(_tiers, {one.priority for one in services if one.search}))
     shares = served(capacity, shares, claims, _spare)
     return served(capacity - keep_free, shares, claims, _preallocation)
 
@@ -56,6 +67,23 @@ def _present_needs(claim: Claim) -> Levels:
 
 def _peak_needs(claim: Claim) -> Levels:
     yield (-claim.priority, not claim.service), max(claim.use, claim.search, claim.need, claim.peak)
+
+
+def _tiers(searching: Collection[int], claim: Claim) -> Levels:
+    """The levels of a service. `searching` has the priorities of the services that search."""
+    rank, busy = -claim.priority, min(claim.busy, claim.spare)
+    most = claim.spare if claim.watched else claim.highest
+    yield (Tier.USE, 0, rank), min(claim.use_without_margin, most)
+    yield (Tier.USE, 1, rank), min(claim.use, most)
+    yield (Tier.NEED, rank), min(claim.need, most)
+    yield (Tier.HEADROOM,), min(claim.peak, most)
+    if claim.watched:
+        yield (Tier.WATCHED_SEARCH, rank, 0), busy
+        yield (Tier.WATCHED_SEARCH, rank, 1), claim.search
+        yield (Tier.WATCHED_SPARE, rank), claim.spare
+        yield (Tier.WATCHED_HEADROOM,), claim.peak
+    else:
+        yield (Tier.SEARCH, rank), max(claim.search, busy if claim.priority in searching else 0)
 
 
 def _spare(claim: Claim) -> Levels:

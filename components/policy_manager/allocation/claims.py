@@ -4,14 +4,13 @@ import math
 from dataclasses import replace
 from typing import Final
 
-from components.policy_manager.allocation import unwatched_cpu
 from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.allocation.watched_cpu import Watch, left_to_watcher
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
-from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation
+from components.policy_manager.rules.demand import baseline_in_mode, protected_preallocation, used_preallocation
 from schemas.limits import ROOMS, Amount, Limits
 
 LENDER_KEEPS: Final = 1.25
@@ -103,7 +102,33 @@ def _on_cpu(facts: Facts, whole: Claim, need: int, *, lends: bool, second: bool,
         need=min(need, limit, limit if present is None else present),
         peak=need,
     )
-    return unwatched_cpu.by_tiers(facts, found) if watch is Watch.NONE else left_to_watcher(facts, found, watch)
+    return _competing(facts, found) if watch is Watch.NONE else left_to_watcher(facts, found, watch)
+
+
+def _competing(facts: Facts, claim: Claim) -> Claim:
+    """The claim of a service that no watcher raises, with the usage by which it competes."""
+    # Used preallocation counts as usage. Otherwise one service's search would make all its busy neighbours late.
+    usage = max(round(_claimed_usage(facts)), used_preallocation(facts, CPU_LIMIT))
+    busy = round(facts.usage.cpu.use * tuning.BUSY_MARGIN) if facts.sampled else 0
+    return replace(claim, use=min(claim.peak, usage), busy=busy)
+
+
+def _claimed_usage(facts: Facts) -> float:
+    """The usage of a service, with a margin. A throttled service would use more, so it claims at least its limit.
+
+    The usage is the mean of about a second, and a saturation must last half a second before it claims more
+    than the limit. With shorter times, two services that both drain a backlog would keep trading CPU.
+    """
+    cpu, limit = facts.usage.cpu, facts.limits[CPU_LIMIT]
+    usage_at_peak = facts.peak_need * facts.signs.cpu_percent / 100
+    lasting_use = cpu.use if facts.saturated and facts.now - cpu.saturated_since >= tuning.RELIEVED_S else 0
+    if facts.late and facts.saturated:
+        first_step = facts.baseline(CPU_LIMIT) * facts.policy.factor
+        return max(limit, lasting_use * tuning.SHORT_MARGIN, usage_at_peak or first_step)
+    if not facts.sampled or cpu.saturated_since <= facts.now or (facts.late and facts.cpu_short):
+        return max(limit, lasting_use * tuning.MARGIN)
+    # Cap the claim at the remembered peak. Higher usage came from draining a backlog.
+    return min(cpu.use * tuning.MARGIN, usage_at_peak or math.inf)
 
 
 def _lender_keeps(facts: Facts, name: str, peak: Amount | None) -> int:

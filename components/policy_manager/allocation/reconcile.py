@@ -360,7 +360,7 @@ def _claims(node: Node, name: str, capacity: int, wanted: Mapping[Plan, int], no
     )
     # If the baselines alone exceed the node, nobody lends: ResourceManager would refuse to return the capacity.
     returnable = sum(baseline.values()) <= capacity
-    watched = watches(node, [plan.workload for plan in wanted], now) if name == CPU_LIMIT else {}
+    watched = watches(node, now) if name == CPU_LIMIT else {}
     for plan in wanted:
         report, fresh = plan.workload.report, now - plan.workload.peak_at < PEAK_FRESH_S
         peak = report.peak if report is not None and fresh and returnable else None

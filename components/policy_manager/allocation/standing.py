@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from components.policy_manager.allocation.plan import Plan
-from components.policy_manager.allocation.watched_cpu import affects_watches
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
 from schemas.limits import ROOMS
@@ -27,9 +26,9 @@ def unchanged(node: Node, kept: Mapping[Workload, Standing], shared: object) -> 
     return {one: it for one, it in kept.items() if it.inputs == _inputs(node, one, shared)}
 
 
-def settled(node: Node, plans: Sequence[Plan], shared: object, now: float) -> dict[Workload, Standing]:
+def settled(node: Node, plans: Sequence[Plan], shared: object) -> dict[Workload, Standing]:
     """Those of the new plans that may stand, provided that the node `has_room`."""
-    found = [plan for plan in plans if _asks_for_nothing(plan) and not affects_watches(node, plan.workload, now)]
+    found = [plan for plan in plans if _asks_for_nothing(plan)]
     pinned = node.pinned() if found else {}
     return {
         plan.workload: Standing(plan, _inputs(node, plan.workload, shared))
@@ -61,7 +60,7 @@ def _gain(plan: Plan, name: str, now: float) -> int:
 
 def _asks_for_nothing(plan: Plan) -> bool:
     workload, facts, record = plan.workload, plan.facts, plan.workload.record
-    is_open = record.episode or record.pending_event_id or record.results or facts.starting
+    is_open = record.episode or record.search or record.pending_event_id or record.results or facts.starting
     is_under_way = plan.moves or is_open or _is_acted_on(workload)
     follows_others = facts.policy.lend or facts.policy.background or facts.may_borrow or plan.dry_run
     wants_more = any(claim.highest > facts.limits[name] for name, claim in plan.claims.items())

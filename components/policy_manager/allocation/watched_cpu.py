@@ -5,11 +5,10 @@ then it gives only unused CPU, as it would to a manual action.
 """
 
 import math
-from collections.abc import Collection
 from dataclasses import replace
 from enum import Enum, auto
 
-from components.policy_manager.allocation.shares import Claim, Levels
+from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, Record
@@ -18,21 +17,6 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.rules.refusals import in_force
 from schemas.enums import CauseType
-
-
-def levels(claim: Claim) -> Levels:
-    """The parts of a service's limit. When others need capacity, it gives them from the last to the first.
-
-    They are what it needs at present (0), its margin for a busy node and the raise that an action asks for (1),
-    the headroom that it has (2), the rest of its limit (3), and the headroom that it lacks (4).
-    """
-    for part, in_use in enumerate((claim.use_without_margin, claim.use, claim.need)):
-        yield (0, part, -claim.priority), min(in_use, claim.spare)
-    yield (1, -claim.priority, 0), min(claim.busy, claim.spare)
-    yield (1, -claim.priority, 1), claim.search
-    yield (2,), min(claim.peak, claim.spare)
-    yield (3, -claim.priority), claim.spare
-    yield (4,), claim.peak  # more headroom never comes from another such service
 
 
 class Watch(Enum):
@@ -46,21 +30,15 @@ class Watch(Enum):
     CALM = auto()
 
 
-def watches(node: Node, involved: Collection[Workload], now: float) -> dict[Workload, Watch]:
+def watches(node: Node, now: float) -> dict[Workload, Watch]:
     """The services that the watcher raises, unless one would need CPU that only the chain can take."""
-    raised = {one for one in involved if node.moves_cpu(one)}
-    others = set(involved) - raised
-    lowest = min((one.priority for one in others if _only_chain_lowers(node, one)), default=math.inf)
+    raised = {one for one in node.workloads.values() if node.moves_cpu(one)}
+    holders = (one for one in node.workloads.values() if _only_chain_lowers(node, one))
+    lowest = min((one.priority for one in holders), default=math.inf)
     is_moving = any(one.record.search or _has_just_moved(one.record, now) for one in raised)
     is_refusing = any(one.record.search and in_force(node, one, now, CPU_LIMIT) for one in raised)
     watch = Watch.REFUSING if is_refusing else Watch.MOVING if is_moving else Watch.CALM
     return {one: watch for one in raised if one.record.search is None or one.priority < lowest}
-
-
-def affects_watches(node: Node, workload: Workload, now: float) -> bool:
-    """Whether `watches` could give another result for the others if this workload were left out."""
-    record = workload.record
-    return record.search is not None or _has_just_moved(record, now) or _only_chain_lowers(node, workload)
 
 
 def _only_chain_lowers(node: Node, workload: Workload) -> bool:

@@ -92,7 +92,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
             _open_next_action(state, plan, work)
     all_plans = [*plans, *(it.plan for it in kept.values())]
     _record_reasons(node, all_plans, work)
-    found = standing.settled(node, plans, shared, work.at) if informed else {}
+    found = standing.settled(node, plans, shared) if informed else {}
     if kept or (found and standing.has_room(node, plans, work.at)):
         state.standing[node.name] = kept | found
     return all_plans
