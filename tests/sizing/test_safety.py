@@ -32,6 +32,14 @@ def test_files_that_did_not_fit_give_at_least_until_they_were_seen_to_fit():
     assert "at least" not in told.message
 
 
+@pytest.mark.parametrize(("grows_for_s", "is_noted"), [(60, True), (20, False), (1, False)])
+def test_a_working_set_is_in_doubt_until_it_has_levelled_off(grows_for_s, is_noted):
+    app = Observed()
+    for second in range(60):
+        told = app.run(1, memory=5, memory_working_set=10 + round(120 * min(1, second / grows_for_s)))
+    assert ("its working set still grows" in told.message) is is_noted
+
+
 def test_refaults_without_a_working_set_are_no_need():
     assert Observed().run(10, memory=5, memory_refaults=9000, limits=TIGHT).recommended.memory_limit == 16
 

@@ -117,11 +117,14 @@ class MemoryFloor:
             return
         self._note_cpu(sample, now)
         (container, age_ms), self._run = self._run, (sample.runtime_id, sample.age_ms or 0)
-        used, points = sample.usage.memory, self._points
         if container != sample.runtime_id or self._run[1] < age_ms / 2:
-            self.freed = self.rising = None
-            points.clear()
-        elif points and (undone := [one for one in self.last_rises if _undoes(used, one, points[-1])]):
+            self.freed, self.rising, self._points = None, None, []
+        self.add_usage(sample.usage.memory, now)
+
+    def add_usage(self, used: int, now: float) -> None:
+        """Add a usage of the same run."""
+        points = self._points
+        if points and (undone := [one for one in self.last_rises if _undoes(used, one, points[-1])]):
             self.freed = None if self.kill and self.kill.at >= undone[0].start.at else undone[0]
         while points and points[-1].mib >= used:
             points.pop()

@@ -16,7 +16,6 @@ from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile
 from components.policy_manager.sizing.start import START_S, Start
-from components.policy_manager.sizing.trend import Trend
 from schemas.limits import parse_cpuset
 from schemas.metrics import ContainerUse
 from schemas.units import MILLICORES_PER_CPU
@@ -44,7 +43,7 @@ class Run:
     _age_ms: int = 0
     _start: Start = field(default_factory=Start)
     _floor: MemoryFloor = field(default_factory=MemoryFloor)
-    _cache: Trend = field(default_factory=Trend)
+    _cache: MemoryFloor = field(default_factory=MemoryFloor)
     _refaulted_at: float | None = None
 
     def is_continued_by(self, use: ContainerUse, at: float) -> bool:
@@ -151,10 +150,9 @@ class Run:
         return before != (window.shared_memory, window.shm_full, record.died_of_sigbus)
 
     def _learn_growth(self, record: Profile, use: ContainerUse, at: float) -> bool:
-        elapsed_s, before = at - self.began, (record.leak_mib, record.cache_grows)
-        if self._cache.add(max(0, self.working_set_mib - use.usage.memory), elapsed_s):
-            record.cache_grows = self._cache.growth_mib() > 0
-        floor = self._floor
+        floor, before = self._floor, (record.leak_mib, record.cache_grows)
+        self._cache.add_usage(max(0, self.working_set_mib - use.usage.memory), at)
+        record.cache_grows = self._cache.rising is not None
         floor.add(use, at)
         if rise := floor.fatal if use.oom_kills else floor.rising:
             record.leak_mib, record.leak_s = round(rise.mib_per_s * rise.seconds), round(rise.seconds)
