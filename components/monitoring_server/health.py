@@ -2,7 +2,6 @@
 
 import logging
 import math
-from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from components.common._kill_limits import earlier_limits
@@ -41,19 +40,16 @@ _TAKES_ALL: Final = (
 )
 
 
-@dataclass(frozen=True)
-class _Kills:
+class _Kills(NamedTuple):
     number: int
     at: float
-    epoch_ms: int
-    limit: int | None = None
-    cause: OomCause | None = None
-    """Of the last kill. `limit` is the parent's if that is the cause."""
-    likely: bool = False
+    """When the last report arrived, monotonic seconds."""
+    likely: bool
     """Whether all of them are only likely."""
-    ids: tuple[str, ...] = ()
+    ids: tuple[str, ...]
     """The newest reports that were counted. They are retained, so that a restart does not count them again."""
-    each: tuple[OomKill, ...] = ()
+    each: tuple[OomKill, ...]
+    """The newest kills, with the last one at the end."""
 
 
 class _Facts(NamedTuple):
@@ -114,17 +110,14 @@ class Health:
             limit = use.oom_parent_limit if use.oom_cause is OomCause.PARENT else use.limits.memory_limit
             likely = bool(use.oom_likely) and (earlier is None or earlier.likely)
             age_ms = max(0, sent_ms - use.oom_at) if sent_ms and use.oom_at else 0
-            killed_at = max(1, now.epoch_ms - age_ms)
-            last = _Kills(number, now.monotonic, killed_at, limit, use.oom_cause)
-            if earlier is not None and age_ms and earlier.epoch_ms > killed_at:
-                last = earlier
+            at = max(1, now.epoch_ms - age_ms)
             kill = OomKill(
-                at=killed_at, number=use.oom_kills or 0, limit=limit, cause=use.oom_cause, likely=use.oom_likely
+                at=at, number=use.oom_kills or 0, limit=limit, cause=use.oom_cause, likely=use.oom_likely
             )
-            each = tuple(sorted((*(earlier.each if earlier else ()), kill), key=lambda one: one.at))[
-                -KILLS_LISTED:
-            ]
-            self._kills[key] = replace(last, number=number, at=now.monotonic, likely=likely, ids=ids, each=each)
+            each = [*(earlier.each if earlier else ()), kill]
+            if age_ms:  # a kill that has just happened is the last one, even if our clock was set back
+                each.sort(key=lambda one: one.at)
+            self._kills[key] = _Kills(number, now.monotonic, likely, ids, tuple(each[-KILLS_LISTED:]))
         return True
 
     def _remember(self, key: Key, ids: tuple[str, ...]) -> tuple[str, ...]:
@@ -141,12 +134,9 @@ class Health:
             self._published[key] = _Published(None, (), now.monotonic)
             age_s = max(0, now.epoch_ms - (health.killed_at or 0)) / 1000
             if health.oom_kills and health.killed_at:
-                at = now.monotonic - age_s
-                likely = bool(health.oom_likely)
-                kills = _Kills(health.oom_kills, at, health.killed_at, health.oom_limit, health.oom_cause, likely)
-                self._kills.setdefault(
-                    key, replace(kills, ids=self._remember(key, health.oom_ids or ()), each=health.each_kill)
-                )
+                at, ids = now.monotonic - age_s, self._remember(key, health.oom_ids or ())
+                kills = _Kills(health.oom_kills, at, bool(health.oom_likely), ids, health.each_kill)
+                self._kills.setdefault(key, kills)
         return []
 
     def forget(self, key: Key) -> None:
@@ -272,11 +262,11 @@ def _message(
         workload_id=key[1],
         watched=tuple(_watched(window, now) for window in app_windows),
         oom_kills=kills.number if kills else 0,
-        killed_at=kills.epoch_ms if kills else None,
-        oom_cause=kills.cause if kills else None,
-        oom_limit=kills.limit if kills else None,
+        killed_at=kills.each[-1].at if kills else None,
+        oom_cause=kills.each[-1].cause if kills else None,
+        oom_limit=kills.each[-1].limit if kills else None,
         oom_likely=(kills.likely or None) if kills else None,
-        kills=(kills.each or None) if kills else None,
+        kills=kills.each if kills else None,
         oom_ids=(kills.ids or None) if kills else None,
         attention="; ".join(needs)[:2048] or None,
         silence=facts.silence[:2048] or None,
@@ -300,17 +290,18 @@ def _watched(window: Window, now: float) -> Watched:
 
 
 def _of_kills(kills: _Kills, workload: Workload | None) -> str:
+    last = kills.each[-1]
     count = "1 process was" if kills.number == 1 else f"{kills.number} processes were"
     count += " probably" if kills.likely else ""
-    killed, size = f"{count} killed for lack of memory (OOM)", f" of {kills.limit} MiB" if kills.limit else ""
+    killed, size = f"{count} killed for lack of memory (OOM)", f" of {last.limit} MiB" if last.limit else ""
     killed += earlier_limits([one.limit for one in kills.each])
-    if kills.cause is OomCause.NODE:
+    if last.cause is OomCause.NODE:
         return f"{killed} because the node ran out: limit the memory of all that runs on it"
-    if kills.cause is OomCause.PARENT:
+    if last.cause is OomCause.PARENT:
         return f"{killed} at the limit{size} of its pod, unit or slice: raise that limit"
     unwatched = workload is not None and not workload.windows
     remedy = f"create it with more memory{_OR_A_POLICY}" if unwatched else "see `piriscale why`"
-    if kills.cause is OomCause.CONTAINER:
+    if last.cause is OomCause.CONTAINER:
         return f"{killed} at its own limit{size}: {remedy}"
     doubt = "it is not known whether its own limit, a parent's or the node's ran out"
     return f"{killed}{size and f' at a limit{size}'}: {remedy} ({doubt})"
