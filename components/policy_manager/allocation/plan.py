@@ -7,6 +7,7 @@ from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules.demand import Demand
+from schemas.enums import EventOutcome, Reason
 from schemas.scaling import Cause
 
 
@@ -17,6 +18,15 @@ class Move(NamedTuple):
     cause: Cause
     waits: bool = False
     """True if this increase must wait until the limits of other containers have been lowered."""
+
+
+class Declined(NamedTuple):
+    """Why a raise is not made now. An event that has asked for it gets this as its outcome."""
+
+    text: str
+    reason: Reason = Reason.COOLDOWN
+    outcome: EventOutcome = EventOutcome.NOT_REQUIRED
+    shortage: Reason | None = None
 
 
 @dataclass(eq=False)
@@ -48,7 +58,7 @@ class Plan:
     """If it is overbooked: the CPU overcommit at which the peak needs would fit."""
     fits_in_headroom: bool = False
     """Whether it lacks CPU that services hold as headroom, and that it could borrow as a background job."""
-    waits_for_calm: bool = False
-    """Whether it is a job whose CPU raise fits, but is put off while the services' limits move."""
+    declined: dict[str, Declined] = field(default_factory=dict)
+    """For each limit that may not rise now, however much capacity is free: why."""
     is_published: bool = False
     """Whether its retained message was made. A plan can outlast a pass; see `standing.py`."""

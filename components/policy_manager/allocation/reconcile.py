@@ -8,7 +8,8 @@ from components.policy_manager.allocation import background, pinning, pods, prea
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
 from components.policy_manager.allocation.holds import Holds, holds_on, lowered
-from components.policy_manager.allocation.plan import Move, Plan
+from components.policy_manager.allocation.moves import attainable_demand, note_move
+from components.policy_manager.allocation.plan import Declined, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
 from components.policy_manager.allocation.watched_cpu import Watch, awaits_watcher, waits_for_calm, watches
 from components.policy_manager.inputs.facts import Facts
@@ -19,14 +20,11 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
 from components.policy_manager.rules.instant import memory_floor
 from components.policy_manager.rules.memory_by_chain import next_raises
-from components.policy_manager.rules.refusals import for_processors
-from schemas.enums import CauseType
-from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, ROOMS, SCALED
-from schemas.scaling import Cause
+from schemas.limits import KINDS, SCALED
 
 PEAK_FRESH_S: Final = 2.0
 """A lender is lowered only on a report of its peak need that is younger than this."""
+_UNTIL_CALM: Final = Declined("it gets its CPU back when the services have been calm for some seconds")
 
 
 class _Shortfall(NamedTuple):
@@ -76,11 +74,11 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
         plan: limit
         for plan in plans
         if not (name == CPU_LIMIT and plan.facts.borrows)
-        and (limit := _attainable_demand(plan, name, now)) is not None
+        and (limit := attainable_demand(plan, name, now)) is not None
     }
     for plan, wanted in (pods.within_parents(node, asked, now) if name == MEMORY_LIMIT else asked).items():
         if free is None or node.in_full_pod(plan.workload, name):  # there is no capacity to share
-            _move(plan, name, _kept(plan, name, wanted, levels))
+            note_move(plan, name, _kept(plan, name, wanted, levels))
         else:
             sharing[plan] = wanted
     if free is None:
@@ -91,7 +89,7 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
     if real != sharing:
         # Observed workloads are planned against copies of the others, so that a proposal moves no real limit.
         stand_ins = {
-            replace(plan, moves={}, lacks={}, holders={}, claims={}, unmet={}) if plan in real else plan: it
+            Plan(plan.workload, plan.facts, plan.demands) if plan in real else plan: it
             for plan, it in sharing.items()
         }
         _share(node, name, free, stand_ins, {}, now, holds=holds)
@@ -116,7 +114,7 @@ def _take_from_holds(name: str, grantable: int, gains: Mapping[Plan, _Gain], kep
     rising = [plan for plan, gain in gains.items() if gain.is_due]
     lacks = sum(gains[plan].amount for plan in rising) - grantable if rising else 0
     for plan, share in lowered(name, kept, lacks):
-        _move(plan, name, share, gainer=rising[0].facts.name if rising else None)
+        note_move(plan, name, share, gainer=rising[0].facts.name if rising else None)
         if name in plan.moves and not plan.dry_run:
             grantable += plan.facts.limits[name] - plan.moves[name].limit
     if sum(gain.amount for gain in gains.values()) > grantable:
@@ -134,8 +132,8 @@ def _return_temporary_limits(plan: Plan, now: float) -> None:
     ]
     proposed, plan.moves = plan.moves, {}
     for name in ended:
-        if (wanted := _attainable_demand(plan, name, now)) is not None:
-            _move(plan, name, wanted if name == WEIGHT else min(wanted, facts.limits[name]))
+        if (wanted := attainable_demand(plan, name, now)) is not None:
+            note_move(plan, name, wanted if name == WEIGHT else min(wanted, facts.limits[name]))
     plan.moves, plan.dry_run = plan.moves or proposed, not plan.moves
 
 
@@ -147,8 +145,8 @@ def _lend_idle_cpu(node: Node, plans: Sequence[Plan], now: float) -> None:
     for plan, loan in background.loans(node, plans, now).items():
         plan.demands[CPU_LIMIT] = loan
         busy = plan.moves or plan.facts.record.pending_event_id
-        if not busy and (limit := _attainable_demand(plan, CPU_LIMIT, now)) is not None:
-            _move(plan, CPU_LIMIT, limit)
+        if not busy and (limit := attainable_demand(plan, CPU_LIMIT, now)) is not None:
+            note_move(plan, CPU_LIMIT, limit)
     for plan in plans:
         if plan.facts.has_loan and not plan.facts.yields:
             plan.moves.pop(WEIGHT, None)  # the job gets its own weight only after it has stopped borrowing
@@ -167,33 +165,6 @@ def _demand(facts: Facts, name: str) -> Demand:
         return found._replace(limit=min(max(found.limit, account.baseline), facts.limits[name]))
     returns = account.lent_to or (facts.has_loan if name == CPU_LIMIT else account.borrowing and not facts.yields)
     return found._replace(limit=baseline_in_mode(facts, name) if returns else facts.limits[name])
-
-
-def _attainable_demand(plan: Plan, name: str, now: float) -> int | None:
-    """The part of a demand that can be asked for now; None: this limit cannot be changed at all."""
-    workload, labels = plan.workload, plan.workload.labels or OwnPolicy()
-    if (
-        name not in plan.demands
-        or not workload.reported
-        or workload.foreign
-        or labels.untouchable
-        or name in labels.held
-    ):
-        return None
-    state, refused, limit = workload.reported.state, workload.refusals.get(name), plan.facts.limits[name]
-    # To answer an event, an increase is tried even if it looks hopeless: ResourceManager gives the exact reason.
-    rises = state.actual is not None or state.oom_killed or plan.facts.record.pending_event_id is not None
-    if refused is not None and now < refused.retry_at:
-        # A failed raise is no failed decrease, even if the agent has since raised the limit beyond its target.
-        if (refused.action.target.number(name) or 0) < min(limit, refused.action.replaced.number(name) or limit):
-            return None
-        rises = rises and bool(refused.action.cause.preallocation)  # a refused preallocation delays no need
-    frees_capacity = workload.stopped and name in workload.reported.desired and name in ROOMS
-    if not rises and state.actual is None and not frees_capacity:
-        return None
-    if name == CPU_LIMIT and for_processors(plan.facts):
-        return min(plan.demands[name].limit, max(limit, baseline_in_mode(plan.facts, name)))
-    return plan.demands[name].limit if rises else min(limit, plan.demands[name].limit)
 
 
 def _share(
@@ -224,7 +195,7 @@ def _share(
     rising = _rising(node, name, claims, needed)
     for plan in rising:
         free -= max(0, needed[plan.facts.name] - has[plan])
-        _move(plan, name, needed[plan.facts.name], waits=free < holds.size)
+        note_move(plan, name, needed[plan.facts.name], waits=free < holds.size)
     shortfall = _shortfall(node, name, free, rising, waiting, now, holds=holds)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
@@ -235,7 +206,7 @@ def _share(
             gainer = shortfall.gainer if short else max(coming, key=coming.__getitem__, default=None)
             if name == CPU_LIMIT and plan.pinned_with and name not in plan.unmet:
                 gainer = plan.pinned_with[0]
-            _move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
+            note_move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
     left = 0 if waiting else free - holds.size
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, left)
     note_lacks(node, name, wanted, needed, capacity, now, yielded=holds.yielded)
@@ -287,7 +258,7 @@ def _rising(node: Node, name: str, claims: Mapping[Plan, Claim], shares: Mapping
         if plan.workload.waits_for(name):
             worth = True
         elif name == CPU_LIMIT and share > limit and not one.service and waits_for_calm(node, plan.facts):
-            worth, plan.waits_for_calm = False, True
+            worth, plan.declined[name] = False, _UNTIL_CALM
         elif one.peak and limit >= max(one.idle, one.use, one.search):
             worth = not searching and (share == one.peak or share - limit > tuning.DEADBAND * one.peak)
         else:
@@ -380,49 +351,3 @@ def _outside_deadband(plan: Plan, name: str, share: int) -> bool:
     called_for = share in (plan.demands[name].limit, baseline_in_mode(plan.facts, name))
     may_prevent_kill = name == MEMORY_LIMIT and share > limit and plan.facts.record.pending_event_id is not None
     return called_for or may_prevent_kill or abs(share - limit) >= tuning.DEADBAND * limit
-
-
-def _move(
-    plan: Plan, name: str, share: int, *, waits: bool = False, gainer: str | None = None, for_lender: bool = False
-) -> None:
-    """Note a change, and name its cause."""
-    facts, wanted = plan.facts, plan.demands[name]
-    gave_up = name in facts.episode.given_up
-    if facts.is_preallocated(name) and wanted.limit <= share < facts.limits[name] and not gave_up:
-        preallocation.take_back(plan, name, share, wanted.limit, gainer)
-        return
-    if KINDS[name].same(share, facts.limits[name]):
-        return
-    caller = facts.account(name).caller if wanted.cause is CauseType.PERF else None
-    cause = Cause(type=wanted.cause, for_workload=caller, message=wanted.why)
-    if share > facts.limits[name] and facts.account(name).lent_to:
-        why = "there is free capacity again" if is_idle_lender(facts) else "it needs what it lent"
-        cause = Cause(type=CauseType.RETURN, message=why)
-    elif share < min(facts.limits[name], wanted.limit):
-        gainer = gainer if gainer != facts.name else None
-        kind = CauseType.LEND if share < baseline_in_mode(facts, name) else CauseType.RESTORE
-        why = f"{gainer} needs the capacity" if gainer else "the node is full"
-        cause = Cause(
-            type=CauseType.RETURN if for_lender and kind is CauseType.RESTORE else kind,
-            for_workload=gainer,
-            message=why,
-        )
-    plan.moves[name] = Move(share, cause, waits)
-
-
-def next_moves(plan: Plan) -> dict[str, Move]:
-    """The moves of a workload's next action. Moves with the same cause share an action, and decreases go first.
-
-    A move that is likely to be refused goes alone and late, so that it cannot make the others fail. Increases for
-    preallocation go last, because nobody waits for them.
-    """
-    limits, moves = plan.facts.limits, plan.moves
-    risky = {name for name in moves if moves[name].limit < limits[name] and not KINDS[name].falls_freely}
-    risky |= plan.workload.refusals.keys()
-    rises = {name: moves[name].limit > limits[name] for name in moves}
-    causes = {name: (move.cause.type, move.cause.preallocation) for name, move in moves.items()}
-    optional = {name for name in moves if rises[name] and moves[name].cause.preallocation}
-    first = min(moves, key=lambda name: (name in optional, name in risky, rises[name]), default="")
-    alike = {name for name in moves.keys() - risky if causes[name] == causes[first]}
-    alike = {name for name in alike if (name in optional) == (first in optional)}
-    return {name: moves[name] for name in moves if name == first or name in alike}

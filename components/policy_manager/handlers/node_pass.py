@@ -4,15 +4,15 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from components.common._refusals import describe
 from components.common.component import Output
 from components.common.messaging.repeater import request_id
 from components.common.settings import MonitoringSettings
 from components.policy_manager.allocation import background, standing
 from components.policy_manager.allocation.claims import is_idle_lender
-from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.allocation.moves import next_moves
+from components.policy_manager.allocation.plan import Declined, Plan
 from components.policy_manager.allocation.preallocation import is_contended
-from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, next_moves, reconcile
+from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, reconcile
 from components.policy_manager.allocation.weights import lowest_favoured
 from components.policy_manager.handlers import dependencies
 from components.policy_manager.inputs.facts import Facts
@@ -30,7 +30,6 @@ from components.policy_manager.rules import (
     memory_by_chain,
     memory_growth,
     preallocation,
-    refusals,
     spare,
     startup,
     starvation,
@@ -262,35 +261,26 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
 
     The workload's need stays, and is met as soon as that is possible.
     """
-    workload, outcome, reason = plan.workload, EventOutcome.NOT_REQUIRED, Reason.COOLDOWN
-    codes: dict[str, object] = {}
-    if plan.facts.policy.observe:
-        codes["observed"] = True
-        why_not = "; ".join([f"{workload.name} is only observed", *plan.lacks.values()])
-        reason, text = Reason.PAUSED, describe_dry_run(dry_run) if dry_run else why_not
-    elif workload.labels is not None and workload.labels.held & plan.facts.record.accounts.keys():
-        reason, text = Reason.UNSUPPORTED, f"a label is unreadable: {workload.labels.unreadable}"
-    elif plan.lacks:
-        reason = next(kind.shortage or reason for name, kind in ROOMS.items() if name in plan.lacks)
-        reason = Reason.PARENT_LIMIT if plan.pod_is_full else reason
-        outcome, text = EventOutcome.REJECTED, "; ".join(plan.lacks.values())
-    elif withheld := refusals.for_processors(plan.facts):
-        outcome, reason, text = EventOutcome.REJECTED, Reason.INSUFFICIENT_CPU, describe(withheld)
-    elif workload.refusals:
-        refused = max(workload.refusals.values(), key=lambda refusal: refusal.retry_at)
-        codes["shortage"] = refused.shortage
-        text = f"its last action is tried again in {max(0, refused.retry_at - work.at):.1f} s: {refused.text}"
-    elif plan.waits_for_calm:
-        text = "it gets its CPU back when the services have been calm for some seconds"
-    else:
-        text = "somebody else's action has not ended yet" if workload.foreign else "it has what it asks for by now"
+    workload, why = plan.workload, _why_no_raise(plan, dry_run)
+    codes = {"observed": plan.facts.policy.observe or None, "shortage": why.shortage}
     event_id = plan.facts.record.pending_event_id or ""
     decided = state.decided(event_id)
     wire = next(
         (event.wire for event in work.change.events if event.event_id == event_id), decided and decided.wire
     )
     identity = {"event_id": event_id, "node": workload.node, "workload_id": workload.name, "wire": wire}
-    work.answer(identity | codes, outcome, reason, text)
+    work.answer(identity | codes, why.outcome, why.reason, why.text)
+
+
+def _why_no_raise(plan: Plan, dry_run: ScalingAction | None) -> Declined:
+    if plan.facts.policy.observe:
+        why_not = "; ".join([f"{plan.facts.name} is only observed", *plan.lacks.values()])
+        return Declined(describe_dry_run(dry_run) if dry_run else why_not, Reason.PAUSED)
+    if shortage := next((kind.shortage for name, kind in ROOMS.items() if name in plan.lacks), None):
+        reason = Reason.PARENT_LIMIT if plan.pod_is_full else shortage
+        return Declined("; ".join(plan.lacks.values()), reason, EventOutcome.REJECTED)
+    asked = (why for name, why in plan.declined.items() if plan.demands[name].limit > plan.facts.limits[name])
+    return next(asked, Declined("it has what it asks for by now"))
 
 
 def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]:

@@ -17,7 +17,7 @@ from schemas.message import Wire
 from schemas.metrics import Strain
 from schemas.performance import PerfOutcome
 from schemas.resources import ResourceState
-from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from tests.fixtures.driver import of_type
 from tests.policy_manager.driver import BUSY, IDLE, LIMITS, PolicyDriver, degraded, final, recovered, state
 
@@ -126,6 +126,18 @@ def test_a_failed_action_is_tried_again_after_the_cooldown(driver, ended):
     assert driver.outcome(degraded("e-2")).reason is Reason.COOLDOWN
     (again, *_) = driver.wait(2)
     assert again.target == Limits(cpu_limit=2000)
+
+
+def test_an_event_is_declined_for_the_present_reason_and_not_for_an_earlier_failure(driver):
+    action = driver.action(degraded("e-1"))
+    driver.deliver(final(action, ActionOutcome.FAILED, Reason.RUNTIME_ERROR))
+    assert "is tried again in 10.0 s" in driver.outcome(degraded("e-2")).message
+    manual = {"action_id": "manual", "cause": Cause(type=CauseType.CLI), "outcome": None, "reason": None}
+    driver.deliver(
+        final(action).model_copy(update={"state": TaskState.RUNNING, "phase": Phase.UPDATING, **manual})
+    )
+    driver.wait(11)
+    assert driver.outcome(degraded("e-3")).message == "somebody else's action has not ended yet"
 
 
 def test_a_refused_action_is_tried_again_less_and_less_often(driver):
