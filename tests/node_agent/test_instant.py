@@ -7,7 +7,7 @@ import pytest
 from components.common.clock_steps import age_ms
 from components.node_agent.observing.observe import ContainerSample, Observation, Observer
 from components.node_agent.permit.planning import ENDED_S, Planner
-from components.node_agent.permit.supervisor import WatcherHealth
+from components.node_agent.permit.supervisor import WatcherHealth, WatcherMeasured
 from components.node_agent.runtime import QueryFailedError
 from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import Permit
@@ -126,6 +126,17 @@ def test_the_agent_is_unhealthy_while_its_watcher_does_not_work():
     for problem in ("the watcher hangs", None):
         car.components[-1].handle(WatcherHealth(problem), car.now)
         assert car.components[-1].problem == problem
+
+
+def test_the_holds_of_a_brake_add_up_for_prometheus():
+    car = SmallNode()
+    car.serve("app")
+    car.wait(2)
+    agent = car.components[-1]
+    for news in (WatcherMeasured(held={"app": 0.25}), WatcherMeasured(), WatcherMeasured(held={"app": 0.5})):
+        agent.handle(news, car.now)
+    (held,) = (one for one in agent.samples() if one.name == "piriscale_brake_held_seconds")
+    assert [(one.labels["workload"], one.value) for one in held.samples] == [("app", 0.75)]
 
 
 def test_a_start_that_the_clock_was_set_back_behind_has_no_age():

@@ -1,5 +1,6 @@
 """The supervisor tells a watcher that starts slowly from one that hangs, and lets it have its own priority."""
 
+import json
 import os
 import queue
 from pathlib import Path
@@ -19,6 +20,19 @@ def test_a_watcher_may_take_longer_for_its_start_than_for_a_heartbeat(monkeypatc
         watcher.start()
         assert "first words" in posted.get(timeout=30).problem
         assert "did not answer for 0.1 s" in posted.get(timeout=30).problem
+    finally:
+        watcher.close()
+
+
+def test_each_kind_of_measurement_is_passed_on(monkeypatch, tmp_path):
+    lines = [{"highest": {"app": 70}}, {"cpu_peaks": {"id": 300}}, {"held": {"app": 0.25}}]
+    output = "\n".join(map(json.dumps, [{"problem": None}, *lines]))
+    monkeypatch.setattr(supervisor, "_PROGRAM", f"import time; print({output!r}, flush=True); time.sleep(60)")
+    posted = queue.SimpleQueue()
+    watcher = supervisor.Supervisor(tmp_path, posted.put)
+    try:
+        watcher.start()
+        assert [posted.get(timeout=30) for _ in lines] == [supervisor.WatcherMeasured(**one) for one in lines]
     finally:
         watcher.close()
 
