@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from components.tools.episodes.standalone import StandaloneRecorder
+from components.tools.episodes.recorder import Recorder
 from components.tools.episodes.store import Store
 from components.tools.overview import attention, conditions, overview
 from schemas.allocation import WorkloadDemand
@@ -107,7 +107,7 @@ def room_for_three_workloads(monkeypatch):
 
 def without_a_page():
     driver = Driver()
-    driver.start(StandaloneRecorder(Store(None, 1 << 21), 60))
+    driver.start(Recorder(Store(None, 1 << 21), 60))
     return driver
 
 

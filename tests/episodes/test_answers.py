@@ -169,7 +169,7 @@ def test_a_raise_of_a_dependency_is_told_as_its_own_and_for_the_caller(drive):
     lines, cause = Timelines(), Cause(type=CauseType.PERF, event_id="e1", for_workload="front")
     for message in (PerfDegraded(**drive.ids("front")), *scaling("a", "tiles", 100, 400, cause)):
         lines.update(message, 0)
-    assert [line.workload for line in lines if line.target] == ["tiles"]
+    assert [line.workload for line in lines if line.action] == ["tiles"]
 
 
 def test_status_fits_a_screen_with_real_use_need_and_for_whom_one_waits():

@@ -5,7 +5,8 @@ import pytest
 from components.node_agent.heaps import heap_of, program_of
 from components.tools.cli.commands.why import answer
 from components.tools.dashboard.episodes import EpisodeRows
-from components.tools.episodes.episode import EpisodeState
+from components.tools.overview.episode import EpisodeState
+from components.tools.overview.kills import Kill
 from schemas.enums import SnapshotTrigger
 from schemas.limits import Amount
 from schemas.node import ContainerReport, NodeSnapshot
@@ -30,7 +31,7 @@ def test_an_answer_leaves_the_stored_episode_as_it_is(drive):
     drive.degrade()
     (stored,) = drive.episodes
     before, kill = stored.model_copy(deep=True), WorkloadHealth(**about(), oom_kills=1, killed_at=stored.since)
-    found = answer((NODE, "web"), None, stored, kill)
+    found = answer((NODE, "web"), None, stored, Kill(kill))
     assert (found.episode.killed, found.episode.state) == (True, EpisodeState.INTERRUPTED)
     assert stored == before
 

@@ -8,7 +8,7 @@ import pytest
 
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.policy_manager.measurement.memory_floor import POINTS_MAX, MemoryFloor
-from components.tools.cli.commands.why import Memory, answer
+from components.tools.cli.commands.why import answer
 from components.tools.overview.attention import notes
 from schemas.allocation import WorkloadDemand
 from schemas.limits import Amount
@@ -123,7 +123,7 @@ def views(car):
     """What `status`, `why` and `recommend` say."""
     peak = MemoryPeak(peak_id="p", node=NODE, workload_id="app", since=car.now.epoch_ms, baseline=64, highest=99)
     status = " ".join((*needs(car), *(one.text for one in notes(seen(car)))))
-    found = answer((NODE, "app"), seen(car), None, memory=Memory(peak=peak))
+    found = answer((NODE, "app"), seen(car), None, peak=peak)
     return status, " ".join(text for _, text in found.lines), advice_for(car).message
 
 
@@ -306,7 +306,7 @@ def test_why_names_a_killed_leak_and_keeps_its_maximum(car, drive):
 def test_why_does_not_advise_more_memory_for_a_leak_that_a_raise_has_saved_so_far(car):
     play(car, 52, app=lambda s: 10 + 4 * s)
     peak = MemoryPeak(peak_id="p", node=NODE, workload_id="app", since=car.now.epoch_ms, baseline=64, highest=218)
-    found = answer((NODE, "app"), seen(car), None, memory=Memory(peak=peak))
+    found = answer((NODE, "app"), seen(car), None, peak=peak)
     assert "will reach its maximum of 256 MiB in about" in dict(found.lines)["cause"]
     assert (found.cause, found.remedy.paste) == ("MEMORY_LIMIT", "podman top app pid vsz comm")
 

@@ -2,9 +2,11 @@
 
 from contextlib import closing
 
+import pytest
+
 from components.tools.episodes.causes import cause_of
-from components.tools.episodes.episode import CHART_POINTS_MAX
 from components.tools.episodes.recorder import PRUNE_S
+from components.tools.overview.episode import CHART_POINTS_MAX
 from schemas.codec import Cleared
 from schemas.enums import CauseType
 from schemas.metrics import AppValue
@@ -42,7 +44,26 @@ def test_a_long_chart_stays_small_and_keeps_the_lowest_frame_rate(drive):
     assert (episode.worst.value, episode.late_ms) == (3, 602_000)
     assert len(episode.chart.values) <= CHART_POINTS_MAX
     assert episode.chart.values.index(3) == 78_000 // episode.chart.step_ms
-    assert drive.component.revision <= 25, "samples alone are written twice a minute"
+    written = drive.component.revision
+    assert written <= 125, "each new step of the chart is written, and the steps grow"
+    for _ in range(600):
+        drive.advance(1)
+        drive.say(AppValue(**about(), metric="fps", value=20))
+    assert drive.component.revision - written <= 25, "later, samples alone are written twice a minute"
+
+
+@pytest.mark.parametrize("seconds", [5, 27, 55, 200])
+@pytest.mark.parametrize("has_samples", [True, False], ids=["samples", "events alone"])
+def test_the_stored_chart_of_an_open_episode_reaches_its_newest_step(drive, seconds, has_samples):
+    if has_samples:
+        drive.degrade()
+        drive.samples(*[500] * seconds)
+    for number in range(0 if has_samples else seconds + 1):
+        drive.advance(1)
+        drive.say(PerfDegraded(event_id=f"e{number}", episode_id="p", **about(), indicators=LATE))
+    drive.advance(1)
+    episode = drive.json("why", "web")["episode"]
+    assert episode["recorded_ms"] >= 1000 * seconds - episode["chart"]["step_ms"]
 
 
 def test_a_repeated_event_does_not_open_its_episode_again(drive):
@@ -62,14 +83,14 @@ def test_a_weekend_without_power_is_not_time_spent_late(drive):
     drive.degrade()
     drive.samples(500, 500)
     drive.cut_power()
-    assert "was late for at least 2 s" in drive.text("why", "web")[0]
+    assert "was late for at least 3 s" in drive.text("why", "web")[0]
     drive.clock.epoch_s += 3 * DAY_S
     drive.boot()
     assert drive.episodes[0].state == "INTERRUPTED"
     drive.say(drive.state.model_copy(update={"ts": drive.now.epoch_ms}))
     drive.samples(500)
     drive.recover()
-    assert [(one.state, one.late_ms) for one in drive.episodes] == [("RECOVERED", 3000)]
+    assert [(one.state, one.late_ms) for one in drive.episodes] == [("RECOVERED", 4000)]
 
 
 def test_seven_days_are_kept_and_so_is_what_a_clock_not_yet_set_has_dated(drive):

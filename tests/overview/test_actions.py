@@ -74,7 +74,7 @@ def test_on_a_flapping_line_an_action_has_its_minute_from_the_newest_connection_
 
 def test_what_a_journal_knows_is_shown_until_its_end_is_heard() -> None:
     actions = Actions()
-    actions.accepted(asked(), 50, status(Phase.ACCEPTED))
+    actions.accepted(asked(), 50)
 
     (waits,) = actions.present()
     assert (waits.target, waits.began_ms) == (TARGET, 50)

@@ -4,9 +4,10 @@ import pytest
 
 from components.tools.cli.commands.status import Selection
 from components.tools.dashboard.episodes import _row as episode_row
-from components.tools.episodes.episode import Episode
 from components.tools.overview.attention import attention
+from components.tools.overview.episode import Episode
 from components.tools.overview.events import Level
+from components.tools.overview.kills import Kill
 from components.tools.overview.rows import workload_row
 from schemas.enums import SnapshotTrigger, SyncState
 from schemas.limits import Amount, Limits
@@ -106,5 +107,5 @@ def test_a_service_without_a_limit_to_raise_gets_a_note(limits, watched_by, note
 
 
 def test_on_the_page_an_episode_with_a_kill_is_an_error_and_begins_with_the_kill():
-    row = episode_row(Episode.of_kill(WorkloadHealth(oom_kills=1, killed_at=NOW_MS, **about("redis"))))
+    row = episode_row(Episode.of_kill(Kill(WorkloadHealth(oom_kills=1, killed_at=NOW_MS, **about("redis")))))
     assert (row["level"], row["lines"][0][0]) == (Level.BAD, "killed") and row["text"].startswith("OOM-killed")

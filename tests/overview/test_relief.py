@@ -1,11 +1,12 @@
 """What was done for a workload, in a few words, as every view tells it."""
 
 from components.tools.overview.attention import attention
+from components.tools.overview.conditions import last_done
 from components.tools.overview.decisions import result_of
-from components.tools.overview.relief import Relief, relieved
-from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
+from schemas.enums import ActionOutcome, CauseType, Phase, SyncState, TaskState
 from schemas.limits import Limits
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfState
+from schemas.resources import ResourceState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from tests.overview.test_attention import seen
 
@@ -44,35 +45,34 @@ def effect(*, helped: bool) -> PerfEffect:
     )
 
 
-def folded(*told: PerfDegraded | PerfEffect | ScalingAction | ScalingStatus, in_force: Limits = HALF) -> Relief:
-    known = Relief()
-    for one in told:
-        known = relieved(known, one, in_force)
-    return known
+def done(*told: PerfDegraded | PerfEffect | ScalingAction | ScalingStatus | ResourceState) -> tuple[str, str]:
+    return last_done(seen(in_force(HALF), *told), ("hpc-1", "cam"))
+
+
+def in_force(limits: Limits) -> ResourceState:
+    return ResourceState(sync_state=SyncState.SYNCHRONIZED, actual=limits, **ABOUT)
 
 
 def test_the_steps_of_one_degradation_are_one_change() -> None:
     first, second = action(1, ONE), action(2, TWO)
-    relief = folded(SLOW, first, ended(first, ONE), second, ended(second, TWO), effect(helped=True))
+    steps = (first, ended(first, ONE), in_force(ONE), second, ended(second, TWO))
 
-    assert (relief.change, relief.result) == ("CPU 0.5 → 2", "helped: 900 → 95.2 ms")
+    assert done(SLOW, *steps, effect(helped=True)) == ("CPU 0.5 → 2", "helped: 900 → 95.2 ms")
 
 
 def test_less_than_was_asked_says_so() -> None:
     whole, part = action(1, TWO), action(2, Limits(cpu_limit=1800))
-    relief = folded(SLOW, whole, ended(whole, HALF, ActionOutcome.REJECTED), part, ended(part, part.target))
+    steps = (whole, ended(whole, HALF, ActionOutcome.REJECTED), part, ended(part, part.target))
 
-    assert relief.change == "CPU 0.5 → 1.8 of 2 asked"
+    assert done(SLOW, *steps) == ("CPU 0.5 → 1.8 of 2 asked", "")
 
 
 def test_what_is_asked_by_hand_and_the_next_degradation_begin_anew() -> None:
     first, by_hand = action(1, ONE), action(2, TWO, CauseType.CLI)
-    known = folded(SLOW, first, ended(first, ONE))
+    known = (SLOW, first, ended(first, ONE), effect(helped=True), in_force(ONE), by_hand)
 
-    known = relieved(known, by_hand, ONE)
-    assert relieved(known, by_hand, TWO) is known, "requests are repeated"
-    assert relieved(known, ended(by_hand, TWO), TWO).change == "CPU 1 → 2"
-    assert relieved(known, SLOW.model_copy(update={"episode_id": "p-2"}), TWO).change == ""
+    assert done(*known, in_force(TWO), by_hand, ended(by_hand, TWO)) == ("CPU 1 → 2", ""), "requests are repeated"
+    assert done(*known, ended(by_hand, TWO), SLOW.model_copy(update={"episode_id": "p-2"})) == ("", "")
 
 
 def test_a_problem_is_one_line_with_what_was_done_and_why_no_more() -> None:

@@ -55,7 +55,7 @@ def test_a_part_that_was_granted_is_no_refusal() -> None:
 
 
 def test_what_did_not_help_is_not_green() -> None:
-    assert [line.level for line in folded(shortage(helped=False))] == ["warn"]
+    assert [timeline_row(line)["level"] for line in folded(shortage(helped=False))] == ["warn"]
 
 
 def test_the_full_node_is_the_reason_and_not_the_cooldown_after_it() -> None:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from components.tools.dashboard.picture import timeline_row
 from components.tools.overview.events import Level
 from components.tools.overview.steps import step_of
 from components.tools.overview.timeline import STEPS_MAX, Timeline, Timelines
@@ -119,6 +120,10 @@ def folded(messages: Sequence[Message], every_ms: float = 10.0) -> Timelines:
     return lines
 
 
+def shown(line: Timeline, *keys: str) -> tuple[object, ...]:
+    return tuple(timeline_row(line)[key] for key in keys)
+
+
 def the_one(lines: Timelines) -> Timeline:
     (line,) = lines
     return line
@@ -151,9 +156,9 @@ def test_the_whole_chain_is_one_line_from_the_metric_to_verified() -> None:
     ]
     assert line.steps[0].text == "450 > 300 ms; of 1 CPU, unlimited memory"
     assert line.steps[1].text == "1 CPU → 2 CPU (PERF)", "what does not change is not told"
-    assert (line.outcome, line.level) == ("COMPLETED", Level.GOOD)
-    assert (line.before, line.target, line.actual) == (BEFORE, TARGET, TARGET)
-    assert line.timings_ms == {Phase.UPDATING: 12.5}
+    assert shown(line, "outcome", "level") == ("COMPLETED", Level.GOOD)
+    assert (line.action.before, line.action.target, line.action.after) == (BEFORE, TARGET, TARGET)
+    assert line.action.status.timings_ms == {Phase.UPDATING: 12.5}
 
 
 @pytest.mark.parametrize(
@@ -166,7 +171,7 @@ def test_whether_it_helped_is_the_last_step_of_the_scaling(helped: bool, title: 
 
     last = line.steps[-1]
     assert (last.title, last.text, last.level) == (title, "latency_ms 450, then 200", level)
-    assert (line.outcome, len(line.steps)) == ("COMPLETED", len(CHAIN) + 1)
+    assert (line.end.outcome, len(line.steps)) == ("COMPLETED", len(CHAIN) + 1)
 
 
 def test_each_step_says_when_it_was_and_how_long_after_the_one_before() -> None:
@@ -205,7 +210,7 @@ def test_it_is_found_by_its_event_and_by_its_action() -> None:
 def test_a_refusal_of_the_policy_is_a_line_that_ends_with_its_reason() -> None:
     line = the_one(folded([degraded(), outcome(EventOutcome.NOT_REQUIRED, Reason.COOLDOWN)]))
 
-    assert (line.outcome, line.reason, line.level) == ("NOT_REQUIRED", Reason.COOLDOWN, Level.QUIET)
+    assert shown(line, "outcome", "reason", "level") == ("NOT_REQUIRED", Reason.COOLDOWN, Level.QUIET)
     assert line.took_ms == 10.0
 
 
@@ -221,7 +226,7 @@ def test_a_refusal_for_want_of_room_keeps_its_reason_when_the_event_is_told() ->
     end = status(Phase.DONE, ActionOutcome.REJECTED, Reason.INSUFFICIENT_CPU)
     line = the_one(folded([*CHAIN[:5], refused, end, outcome(EventOutcome.REJECTED)]))
 
-    assert (line.outcome, line.reason) == ("REJECTED", Reason.INSUFFICIENT_CPU)
+    assert shown(line, "outcome", "reason") == ("REJECTED", Reason.INSUFFICIENT_CPU)
     assert line.steps[5].text == "INSUFFICIENT_CPU needs 3 more"
 
 
@@ -230,20 +235,20 @@ def test_an_action_by_hand_has_a_line_without_an_event() -> None:
         folded([action(None, "by-hand", CauseType.CLI), status(Phase.ACCEPTED, action_id="by-hand")][:1])
     )
 
-    assert (line.key, line.cause, line.event_id) == ("by-hand", "CLI", None)
+    assert (*shown(line, "key", "cause"), line.event) == ("by-hand", "CLI", None)
 
 
 def test_a_return_to_the_baseline_is_a_line_of_its_own_and_not_of_the_recovery_before() -> None:
     lines = folded([degraded(), outcome(EventOutcome.NOT_REQUIRED), action("e-1", "back", CauseType.RESTORE)])
 
-    assert [line.cause for line in lines] == ["RESTORE", "PERF"]
+    assert [timeline_row(line)["cause"] for line in lines] == ["RESTORE", "PERF"]
 
 
 def test_a_listener_that_comes_late_begins_with_what_it_hears_first() -> None:
     line = the_one(folded(CHAIN[10:]))
 
     assert line.steps[0].title == "updating"
-    assert line.outcome == "COMPLETED"
+    assert line.end.outcome == "COMPLETED"
 
 
 def test_answers_and_states_that_belong_to_nothing_known_are_left_out() -> None:

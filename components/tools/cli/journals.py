@@ -16,11 +16,11 @@ from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.cli.errors import CliError
-from components.tools.cli.past import KillNotes, read_kill_notes
+from components.tools.cli.past import read_episodes, read_kills
 from components.tools.episodes.store import Filter
+from components.tools.overview.actions import Action
 from components.tools.overview.overview import Overview
-from schemas.enums import Phase, TaskState
-from schemas.scaling import ScalingStatus, read_action
+from schemas.scaling import read_action
 from schemas.topics import Role
 
 _OPEN: Final = "SELECT accepted_ms, action FROM actions WHERE final IS NULL ORDER BY seq LIMIT ?"
@@ -62,51 +62,32 @@ def add_journals(overview: Overview, settings: Settings) -> None:
     An unreadable journal adds nothing. The picture then says what it does not know.
     """
     settings = as_kept(settings)
-    for role, add in (
-        (Role.ACTION_CONTROLLER, _add_open_actions),
-        (Role.ACTION_CONTROLLER, _add_endings),
-        (Role.POLICY_MANAGER, _add_pauses),
-    ):
+    if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
+        with suppress(CliError):
+            _add_history(overview, settings.history_file)
+    for role, add in ((Role.ACTION_CONTROLLER, _add_actions), (Role.POLICY_MANAGER, _add_pauses)):
         ours = belongs_to_broker(settings, getattr(settings, role).database)
         with suppress(StorageError, ValueError, PermissionError):  # `history` says why
             if ours and (path := database_of(role, settings)).exists():
                 add(overview, path)
-    if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
-        with suppress(CliError):
-            _add_missed_raises(overview, settings.history_file)
 
 
-def _add_missed_raises(overview: Overview, path: Path) -> None:
-    for key, health in overview.health.items():
+def _add_history(overview: Overview, path: Path) -> None:
+    for key in {*overview.degraded, *overview.record.kills.newest}:
         wanted = Filter(limit=1, node=key[0], workload=key[1])
-        notes = read_kill_notes(path, wanted) if health.oom_kills else {}
-        if missed := notes.get(health.killed_at, KillNotes()).missed_raise:
-            overview.missed_raises[key] = missed.text
+        episodes, kills = read_episodes(path, wanted), read_kills(path, wanted)
+        overview.recall(key, episodes[0] if episodes else None, kills[0] if kills else None)
 
 
-def _add_open_actions(overview: Overview, path: Path) -> None:
+def _add_actions(overview: Overview, path: Path) -> None:
+    """The open actions, and the scalings of each open episode. The history may lack the newest, or be absent."""
     for accepted_ms, body in read_rows(path, _OPEN, _OPEN_MAX):
-        action = read_action(str(body))
-        status = ScalingStatus(
-            action_id=action.action_id,
-            node=action.node,
-            workload_id=action.workload_id,
-            state=TaskState.PENDING,
-            phase=Phase.ACCEPTED,
-            message="accepted, and not ended",
-            dry_run=action.dry_run,
-            cause=action.cause,
-            asked_by=action.asked_by,
-        )
-        overview.actions.accepted(action, int(str(accepted_ms)), status)
-
-
-def _add_endings(overview: Overview, path: Path) -> None:
-    """The scalings of each degraded workload since its episode began."""
+        overview.actions.accepted(read_action(str(body)), int(str(accepted_ms)))
     for ending in reversed(read_endings(path, _OPEN_MAX, None, None) if overview.degraded else []):
         episode = overview.degraded.get((ending.final.node, ending.final.workload_id))
         if episode is not None and ending.at_ms >= episode.since:
-            overview.recall(episode, ending.action, ending.final)
+            request = Action.of_request(ending.action, ending.at_ms)
+            overview.record.add_action(Action.of_status(ending.final, ending.at_ms, request))
 
 
 def _add_pauses(overview: Overview, path: Path) -> None:

@@ -22,16 +22,15 @@ from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table
 from components.tools.episodes.causes import cause_of
-from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import describe_cause, how_long, raises_of, sparkline, utc, verdict_of
-from components.tools.episodes.kills import MissedRaise, describe_kills
 from components.tools.episodes.peaks import describe_peak, duration_of
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
+from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
+from components.tools.overview.kills import Kill, describe_kills
 from components.tools.overview.words import describe_indicators
-from schemas.allocation import Leak
 from schemas.limits import Limits
-from schemas.performance import OomKill, PerfEffect, PerfOutcome, WorkloadHealth
+from schemas.performance import OomKill, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
@@ -60,16 +59,8 @@ class _Scaling(BaseModel):
     final: ScalingStatus
 
     def ending(self, at_ms: int) -> Ending:
-        about = self.final.model_dump(include={"action_id", "node", "workload_id"})
+        about = self.final.model_dump(include={"action_id", "node", "workload_id", "dry_run", "cause"})
         return Ending(at_ms, self.final, ScalingAction(**about, current=self.current, target=self.target))
-
-
-class KillNotes(BaseModel):
-    """What the recorder has stored beside the report of an OOM kill."""
-
-    killed_at: int | None = None
-    missed_raise: MissedRaise | None = None
-    leak: Leak | None = None
 
 
 class ListedKill(OomKill):
@@ -107,11 +98,13 @@ def read_file(path: Path, read: Callable[[], T]) -> T | None:
         raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error
 
 
+def _read(path: Path, kind: Kind, wanted: Filter, parse: Callable[[str], T]) -> list[T] | None:
+    return read_file(path, lambda: [parse(body) for _, body in read_entries(path, kind, wanted)])
+
+
 def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[Episode] | None:
     """The newest episodes; None: no history is kept here. No episode of a copy is open. Raises CliError."""
-    found = read_file(
-        path, lambda: [Episode.model_validate_json(body) for _, body in read_entries(path, Kind.EPISODE, wanted)]
-    )
+    found = _read(path, Kind.EPISODE, wanted, Episode.model_validate_json)
     for one in found or ():
         if is_copy and one.state is EpisodeState.OPEN:
             one.state = EpisodeState.INTERRUPTED
@@ -120,30 +113,21 @@ def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[
 
 def read_peaks(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[MemoryPeak]:
     """The newest memory peaks. No peak of a copy goes on. Raises CliError."""
-    parse = MemoryPeak.model_validate_json
-    found = read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.PEAK, wanted)]) or []
+    found = _read(path, Kind.PEAK, wanted, MemoryPeak.model_validate_json) or []
     for one in found:
         one.interrupted |= is_copy and one.lasted_ms is None
     return found
 
 
-def read_kills(path: Path, wanted: Filter) -> list[WorkloadHealth]:
+def read_kills(path: Path, wanted: Filter) -> list[Kill]:
     """The newest reports of OOM kills. Raises CliError."""
-    parse = WorkloadHealth.model_validate_json
-    return read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)]) or []
-
-
-def read_kill_notes(path: Path, wanted: Filter) -> dict[int | None, KillNotes]:
-    """What explains the newest OOM kills, by the time of each kill. Raises CliError."""
-    parse = KillNotes.model_validate_json
-    kills = read_file(path, lambda: [parse(body) for _, body in read_entries(path, Kind.KILL, wanted)])
-    return {one.killed_at: one for one in kills or ()}
+    return _read(path, Kind.KILL, wanted, Kill.of_stored) or []
 
 
 def read_each_kill(path: Path, wanted: Filter) -> list[ListedKill]:
     """The newest OOM kills, each once. A report repeats the kills of the last minutes. Raises CliError."""
     found: dict[tuple[str, str, int], ListedKill] = {}
-    for report in read_kills(path, wanted):
+    for report in (kill.report for kill in read_kills(path, wanted)):
         # If the clock was set, only `killed_at` was corrected in the file.
         step_ms = (report.killed_at or 0) - report.each_kill[-1].at if report.each_kill else 0
         for one in reversed(report.each_kill):
@@ -155,11 +139,12 @@ def read_each_kill(path: Path, wanted: Filter) -> list[ListedKill]:
 
 def read_last_instant(path: Path, wanted: Filter) -> Ending | None:
     """The newest instant change, unless many scalings have followed it. Raises CliError."""
-    latest, parse = replace(wanted, limit=LATEST_SCALINGS), _Scaling.model_validate_json
-    endings = read_file(
-        path, lambda: [parse(body).ending(at) for at, body in read_entries(path, Kind.SCALING, latest)]
-    )
+    endings = read_file(path, lambda: _endings(path, replace(wanted, limit=LATEST_SCALINGS)))
     return next((one for one in endings or () if is_instant(one.final)), None)
+
+
+def _endings(path: Path, wanted: Filter) -> list[Ending]:
+    return [_Scaling.model_validate_json(body).ending(at) for at, body in read_entries(path, Kind.SCALING, wanted)]
 
 
 def incomplete(path: Path) -> str:
@@ -172,9 +157,7 @@ def incomplete(path: Path) -> str:
 
 def read_kept(path: Path, wanted: Filter, action_ids: Iterable[str]) -> Kept:
     """Scalings and decisions, with their effects and those of further actions. Raises StorageError, ValueError."""
-    endings = [
-        _Scaling.model_validate_json(body).ending(at) for at, body in read_entries(path, Kind.SCALING, wanted)
-    ]
+    endings = _endings(path, wanted)
     decisions = [
         Decision(at, PerfOutcome.model_validate_json(body))
         for at, body in read_entries(path, Kind.DECISION, wanted)

@@ -19,18 +19,17 @@ from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
-from components.tools.episodes.recorder import RECORDED, Recorder, in_memory
-from components.tools.overview.exposition import attention_gauge
+from components.tools.episodes.recorder import Recorder, in_memory
 from components.tools.overview.instant import OF_INSTANT
-from components.tools.overview.overview import SUBSCRIBED, Overview
+from components.tools.overview.overview import SUBSCRIBED
 from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
-from schemas.codec import Decoded, decode_once
+from schemas.codec import Decoded
 from schemas.enums import CauseType
 from schemas.limits import MEMORY
 from schemas.metrics import NodeMetrics
 from schemas.performance import OomKill
-from schemas.scaling import ScalingAction, ScalingStatus, proved, signed
+from schemas.scaling import ScalingAction, ScalingStatus, signed
 from schemas.topics import TOPICS, Role
 
 SHOW_EVERY_S: Final = 0.5
@@ -47,7 +46,7 @@ MARKS_MAX: Final = 20
 CLOCK_SET_MS: Final = 1000
 """A difference of this size means that the machine's clock was set."""
 
-_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, *RECORDED, NodeMetrics))
+_SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, NodeMetrics))
 
 
 class FineClock:
@@ -107,12 +106,12 @@ class Dashboard(Component):
         self._signs = signs
         self._recorder = recorder or in_memory(signs=signs)
         self._episodes = EpisodeRows(self._recorder)
-        self._overview = Overview()
+        self._overview = self._recorder.overview
         self._timelines = Timelines()
         self._requested = FormActions()
         self._shown: Sections = {}
         self._viewers: set[Callable[[bytes], None]] = set()
-        self._connections = 0
+        self._was_connected = False
         self._clock = FineClock()
         self._received_ms = 0
         self._show_at = self._beat_at = 0.0
@@ -134,17 +133,14 @@ class Dashboard(Component):
 
     def connected(self, now: Instant) -> list[Output]:
         """Repeat the open actions. After a lost connection, messages may have been missed."""
-        if self._connections:
-            self._overview.reconnected(now.epoch_ms)
-        self._connections += 1
-        self._show_at = now.monotonic
+        self._recorder.connected(now)
+        self._was_connected, self._show_at = True, now.monotonic
         return list(self._requested.again(now.monotonic))
 
     def disconnected(self, now: Instant) -> None:
         """Mark the picture as outdated. The next tick shows that."""
-        self._recorder.disconnected(now)
-        if self._connections:
-            self._overview.disconnected(now.epoch_ms)
+        if self._was_connected:
+            self._recorder.disconnected(now)
             self._show_at = now.monotonic
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
@@ -172,25 +168,20 @@ class Dashboard(Component):
 
     def samples(self) -> Iterable[Metric]:
         """What needs attention, how many browsers watch, and what they asked for."""
-        yield attention_gauge(self._overview, self._received_ms)
+        yield from self._recorder.samples()
         yield GaugeMetricFamily(
             "piriscale_dashboard_watching", "Browsers that watch the web page now", len(self._viewers)
         )
         yield from from_zero(self._actions_total, (["dry_run"], ["scaling"]))
 
     def _on_delivery(self, delivery: Delivery, now: Instant) -> list[Output]:
-        message: Decoded | None = decode_once(delivery.topic, delivery.payload)
-        if self._signs and isinstance(message, ScalingAction):
-            message = proved(message)
-        if message is None:
+        if (message := self._recorder.take(delivery, now)) is None:
             return []
-        retained = delivery.retained
-        self._overview.update(message, now.epoch_ms, retained=retained)
-        self._timelines.update(message, self._sent_ms(message, now), retained=retained)
+        self._timelines.update(message, self._sent_ms(message, now), retained=delivery.retained)
         if isinstance(message, ScalingStatus):
             self._requested.update(message)
         self._received_ms = now.epoch_ms
-        return self._recorder.handle(delivery, now)
+        return []
 
     def _sent_ms(self, message: Decoded, now: Instant) -> float:
         """Messages are read in batches. So the sender's stamp counts, unless its clock differs from ours."""
@@ -210,7 +201,6 @@ class Dashboard(Component):
 
     def _show(self, now: Instant) -> None:
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._overview.workloads) / LARGE)
-        self._overview.missed_raises = {key: one.text for key, one in self._recorder.missed.newest.items()}
         sections = sections_of(self._overview, self._timelines, self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
         sections |= self._episodes.sections()
@@ -272,7 +262,8 @@ class Dashboard(Component):
         if (line := self._timelines.get(key)) is None:
             raise QueryError("this scaling is not known, or not any more", 404)
         steps = [asdict(step) | first_release.of_step(step) for step in line.steps]
-        return {**timeline_row(line), "timings_ms": line.timings_ms, "left_out": line.left_out, "steps": steps}
+        timings_ms = line.action.status.timings_ms if line.action else {}
+        return {**timeline_row(line), "timings_ms": timings_ms, "left_out": line.left_out, "steps": steps}
 
     def _scale(self, now: Instant, form: Document) -> ScalingAction:
         if self._form_use is FormUse.NOTHING:

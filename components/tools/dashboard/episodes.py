@@ -7,11 +7,11 @@ from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.dashboard.items import Document
 from components.tools.episodes.causes import cause_of, coincides
-from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import describe_cause, how_long, lines_of
 from components.tools.episodes.peaks import beside_peaks, describe_peak, lines_of_peak
 from components.tools.episodes.recorder import Recorder
 from components.tools.episodes.store import Filter
+from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.events import Level
 
 EPISODES_SHOWN: Final = 100

@@ -6,7 +6,7 @@ Where the second release changed a type (`desired` of a workload, `simulated` of
 from typing import Any, Final
 
 from components.common.settings.http import FormUse
-from components.tools.overview.actions import OpenAction
+from components.tools.overview.actions import Action
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -63,7 +63,7 @@ def of_workload(overview: Overview, key: Key) -> Keys:
     }
 
 
-def of_action(action: OpenAction) -> Keys:
+def of_action(action: Action) -> Keys:
     """A row of the section `actions`."""
     status = action.status
     return {
@@ -84,11 +84,12 @@ def of_action(action: OpenAction) -> Keys:
 
 def of_timeline(line: Timeline) -> Keys:
     """For the section `timelines`, the marks of a series, and one time line."""
+    action, before = line.action, line.action.before if line.action else line.event and line.event.limits
     return {
-        "action_id": line.action_id,
-        "before_text": line.before and describe(line.before),
-        "target_text": line.target and describe(line.target),
-        "actual_text": line.actual and describe_actual(line.actual, line.target),
+        "action_id": action and action.status.action_id,
+        "before_text": describe(before) if before and not before.empty else None,
+        "target_text": action and describe(action.target),
+        "actual_text": action and action.status.actual and describe_actual(action.status.actual, action.target),
         "repeats": line.repeats,
     }
 

@@ -7,17 +7,28 @@ from typing import Any, Final
 from components.common.settings.http import FormUse
 from components.tools.dashboard import first_release
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
+from components.tools.overview.codes import refusal_in
 from components.tools.overview.conditions import presence_of
-from components.tools.overview.decisions import changed, for_whom, result_of, why_of, would
+from components.tools.overview.decisions import (
+    changed,
+    for_whom,
+    is_observed,
+    proposal_of,
+    result_of,
+    why_of,
+    would,
+)
+from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.sharing import cpu_stacks_of, stacks_of
-from components.tools.overview.steps import name_of_outcome
+from components.tools.overview.steps import level_of_effect, level_of_outcome, name_of_outcome
 from components.tools.overview.timeline import Timeline, Timelines
 from components.tools.overview.words import describe_indicators, dotted
 from schemas.enums import Reason, SyncState
 from schemas.limits import KINDS, ROOMS
+from schemas.performance import PerfDegraded, PerfOutcome
 from schemas.wording import for_people
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
@@ -120,40 +131,59 @@ def _shown(overview: Overview) -> Iterable[Key]:
 
 def timeline_row(line: Timeline) -> dict[str, Any]:
     """One scaling at a glance: what was changed and whether it helped, or why not. The page fetches its steps."""
-    done, target = changed(line.before, line.actual, line.target), changed(line.before, line.target, line.target)
-    reason, cause = line.root_reason, line.asked_for
-    why = reason.short if reason else ""
-    done = "" if line.dry_run else done
-    text = dotted(
-        for_whom(done or (target and f"asked {target}"), cause),
-        result_of(line.effect) or describe_indicators(line.indicators),
-    )
-    if line.observed:
-        text = would(line.before, line.target, cause) if line.target and cause else line.proposal
-        why = "only observed" if reason is Reason.PAUSED else why
+    action, end = line.action, line.end
+    status = action.status if action else None
+    cause, dry_run = status.cause if status else None, bool(status and status.dry_run)
+    reason = refusal_in(end).root_reason if end else None
+    proposal = proposal_of(end) if isinstance(end, PerfOutcome) else ""
+    if action and is_observed(action.status):
+        proposal = would(action.before, action.target, action.status.cause)
     return {
         "key": line.key,
         "node": line.node,
         "workload": line.workload,
-        "cause": line.cause,
+        "cause": _cause_of(line),
         "began": round(line.began_ms, 2),
         "in_force": line.in_force_ms and round(line.in_force_ms, 2),
         "took_ms": None if line.took_ms is None else round(line.took_ms, 2),
-        "outcome": line.outcome,
-        "ended": line.outcome and name_of_outcome(line.outcome, line.reason),
-        "level": line.level,
+        "outcome": end and str(end.outcome),
+        "ended": end and name_of_outcome(str(end.outcome), end.reason),
+        "level": Level.QUIET if proposal else _level_of(line),
         "reason": reason,
-        "why": why,
+        "why": "only observed" if proposal and reason is Reason.PAUSED else reason.short if reason else "",
         "because": why_of(cause),
         "for_workload": cause and cause.for_workload,
         "preallocation": bool(cause and cause.preallocation),
-        "observed": line.observed,
-        "message": for_people(line.message),
-        "dry_run": line.dry_run,
-        "scaled": line.action_id is not None and not line.dry_run,
-        "change": done,
+        "observed": bool(proposal),
+        "message": for_people(end.message) if end else "",
+        "dry_run": dry_run,
+        "scaled": action is not None and not dry_run,
+        "change": changed(action.before, action.after, action.target) if action else "",
         "judged_episode": line.effect and line.effect.episode_id,
-        "text": text,
+        "text": proposal or _summary_of(line),
         "steps": len(line.steps),
         **first_release.of_timeline(line),
     }
+
+
+def _cause_of(line: Timeline) -> str:
+    if line.action is None:
+        return "PERF" if isinstance(line.event, PerfDegraded) else "RECOVERED"
+    return "INSTANT" if line.action.status.cause.instant_from else line.action.status.cause.type
+
+
+def _level_of(line: Timeline) -> Level:
+    if line.effect is not None and level_of_effect(line.effect) is Level.WARN:
+        return Level.WARN
+    if line.end is None or line.end.outcome is None:
+        return Level.BUSY
+    return level_of_outcome(line.end.outcome, line.end.reason, line.action.status.cause if line.action else None)
+
+
+def _summary_of(line: Timeline) -> str:
+    done, action = "", line.action
+    if action is not None:
+        asked = changed(action.before, action.target, action.target)
+        done = action.change or for_whom(asked and f"asked {asked}", action.status.cause)
+    late = (one for one in (line.event.indicators if line.event else ()) if one.is_app_metric and one.over)
+    return dotted(done, result_of(line.effect) or describe_indicators(late))

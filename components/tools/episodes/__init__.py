@@ -1,6 +1,6 @@
 """Episodes: each time that a workload was late, kept for days, and explained. Decides nothing.
 
-    messages ─▶ tracker ─▶ episode ─▶ store ─▶ causes ─▶ explanation, remedies ─▶ `why`, `history`, the page
+    messages ─▶ overview.record ─▶ store ─▶ causes ─▶ explanation, remedies ─▶ `why`, `history`, the page
 
 `recorder` connects them. It runs inside the dashboard, which may hear every topic in every deployment, and alone
 under the dashboard's identity where `up` serves no page. `causes` alone ranks PolicyManager's diagnoses, OOM

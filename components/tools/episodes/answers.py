@@ -2,8 +2,7 @@
 
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.episodes.causes import RECENT_KILL_MS, Cause, Facts, Subject, cause_of, coincides, is_part_of
-from components.tools.episodes.deployed import BY_HAND, Remedy, give_heap
-from components.tools.episodes.episode import Episode, EpisodeState
+from components.tools.episodes.deployed import Remedy, give_heap
 from components.tools.episodes.explanation import (
     advice_on,
     advise,
@@ -19,6 +18,7 @@ from components.tools.episodes.peaks import describe_peak, lines_of_peak
 from components.tools.episodes.present import Answer, is_seen, notes_on_limits, present_answer
 from components.tools.episodes.remedies import against_leak, remedy_for
 from components.tools.overview.bursts import CrowdedBursts, crowded_bursts
+from components.tools.overview.episode import BY_HAND, Episode, EpisodeState
 from components.tools.overview.heaps import HeapCrash
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import describe_restarts
@@ -31,7 +31,7 @@ from schemas.wording import for_people
 def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     """The answer for a cause. Without `overview`, nothing is known about the present."""
     found = _of_cause(key, facts, cause, overview, now_ms)
-    if overview and (loop := overview.measures.restarts_of(key)):
+    if overview and (loop := overview.measures.report_of(key).restarts):
         found.add_line("restarts", describe_restarts(loop))
     if overview and (crowded := crowded_bursts(overview, key)):
         _add_bursts(found, crowded)

@@ -4,8 +4,8 @@ from typing import Final
 
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy
-from components.tools.episodes.episode import Episode
-from components.tools.episodes.kills import NoBrake
+from components.tools.overview.episode import Episode
+from components.tools.overview.kills import NoBrake
 from schemas._brake import START_S
 
 TOO_EARLY: Final = f"the brake cannot hold a peak in the first {START_S:g} s of a run"

@@ -12,11 +12,11 @@ from components.common import _refusals
 from components.common.measurement._collector import Collector, suspect_collector
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.measurement._ramps import is_short_ramp
-from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.kills import KILL_SLACK_MS, MEMORY_LIMIT, Obstacle
 from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
+from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.heaps import HeapCrash
+from components.tools.overview.kills import KILL_SLACK_MS, MEMORY_LIMIT, Obstacle
 from schemas.allocation import Leak
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.metrics import OomCause

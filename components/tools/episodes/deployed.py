@@ -6,8 +6,6 @@ from typing import Final, NamedTuple
 from components.tools.overview.heaps import HeapCrash
 from schemas.node import Deployment
 
-BY_HAND: Final = Deployment(tool="podman")
-"""Stands for a container of which nothing is known."""
 _FORMATS: Final = ("pullpiri", "quadlet", "compose")
 _RESTART_UNIT: Final = "reload systemd, and restart the unit"
 

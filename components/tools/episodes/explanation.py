@@ -7,12 +7,12 @@ from typing import Any, Final
 from components.tools.episodes.brake import brake_switch_for, too_early_for_brake
 from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
-from components.tools.episodes.episode import Change, Episode, EpisodeState
 from components.tools.episodes.preallocation import switch_for, what_it_had
 from components.tools.episodes.raise_on import raise_on_switch_for
 from components.tools.episodes.remedies import remedy_for
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
+from components.tools.overview.episode import Change, Episode, EpisodeState
 from components.tools.overview.pullpiri import NO_NEXT_RUN
 from components.tools.overview.words import lasting, listed, measure
 from schemas.limits import MEMORY
@@ -92,7 +92,8 @@ def _ending_of(episode: Episode) -> str:
         return "it has ended, but the history does not have its end yet"
     if episode.killed and episode.state is EpisodeState.RECOVERED:
         return "the episode ended after the kill"  # a killed program is not slow any more, but has not recovered
-    return episode.ending.words if episode.ending else _WITHOUT_ENDING[episode.state]
+    ending = episode.ending.words if episode.ending else _WITHOUT_ENDING[episode.state]
+    return f"{ending} after a restart" if episode.restarted_after_ms is not None and not episode.killed else ending
 
 
 def sparkline(episode: Episode) -> str:
@@ -205,6 +206,11 @@ def _actions(episode: Episode, memory_limit: int | None) -> Iterator[Line]:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
     if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):
         yield "by hand", text
+    if episode.restarted_after_ms is not None and not episode.killed:
+        yield (
+            "restart",
+            f"its container was restarted {lasting(episode.restarted_after_ms)} after the episode began",
+        )
 
 
 def next_run(episode: Episode, memory_limit: int | None) -> str:

@@ -3,7 +3,8 @@
 import json
 
 from components.common.measurement.signs import DEFAULT_SIGNS, rereads_its_files
-from components.tools.episodes.deployed import BY_HAND, Remedy, give_label, switch_on
+from components.tools.episodes.deployed import Remedy, give_label, switch_on
+from components.tools.overview.episode import BY_HAND
 from components.tools.overview.words import listed, within
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Limits

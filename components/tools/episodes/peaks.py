@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.episodes.causes import is_part_of
-from components.tools.episodes.episode import Episode
 from components.tools.episodes.explanation import Line
-from components.tools.episodes.kills import describe_kills
+from components.tools.overview.episode import Episode
+from components.tools.overview.kills import describe_kills
 from components.tools.overview.words import lasting
 from schemas.limits import MEMORY
 

@@ -2,10 +2,10 @@
 
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy
-from components.tools.episodes.episode import Episode
-from components.tools.episodes.kills import MEMORY_LIMIT, Obstacle
 from components.tools.episodes.remedies import label_for
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
+from components.tools.overview.episode import Episode
+from components.tools.overview.kills import MEMORY_LIMIT, Obstacle
 from schemas.limits import ROOMS
 from schemas.wording import for_people
 

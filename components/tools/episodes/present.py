@@ -3,11 +3,9 @@
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from components.common.component import Instant
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.presence import CONTROL_PLANE, away
-from components.tools.episodes.deployed import BY_HAND, Remedy, describe_switch, give_label
-from components.tools.episodes.episode import Change, Episode
+from components.tools.episodes.deployed import Remedy, describe_switch, give_label
 from components.tools.episodes.explanation import (
     Line,
     advise,
@@ -20,11 +18,11 @@ from components.tools.episodes.kernel import (
     remedies_for_unwatched,
 )
 from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
-from components.tools.episodes.tracker import Tracker
 from components.tools.overview.bursts import crowded_bursts
 from components.tools.overview.conditions import RESTARTS, condition_of, describe_silent_sources, remarks_on
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
+from components.tools.overview.episode import BY_HAND, Change, Episode
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import on_usage
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
@@ -75,22 +73,19 @@ class Answer:
         }
 
 
-def open_episode(overview: Overview, key: Key, last: Episode | None, now_ms: int) -> Episode:
-    """The stored episode, brought up to date by the retained messages. Those alone do if it is not stored."""
-    state, demand, now = overview.degraded[key], overview.demands.get(key), Instant(0.0, now_ms)
-    if last is None or last.episode_id != state.episode_id:
-        last = Episode(
-            episode_id=state.episode_id, node=key[0], workload_id=key[1], since=state.since, partial=True
-        )
-        last.refusal = refusal_of(state) if state.last_reason else ""
+def open_episode(overview: Overview, key: Key, stored: Episode | None, now_ms: int) -> Episode | None:
+    """The episode that the broker shows as open. Unless it is stored, its plan stands for its raises."""
+    state, demand, found = overview.degraded[key], overview.demands.get(key), overview.record.episode_of(key)
+    if found is None:
+        return None
+    if found is not stored:
+        found = found.model_copy(deep=True, update={"partial": True})
+        found.refusal = refusal_of(state) if state.last_reason else ""
         if demand is not None and not (raised := _raised_limits(demand)).empty:
-            last.raised[key[1]] = Change(before=demand.baseline, after=raised)
-    tracker = Tracker(lambda _: last, lambda *_: None)
-    for message in (*overview.demands.values(), state):
-        tracker.update(message, now)
-    if last.is_late and not last.resumed and is_seen(overview, key, now_ms):
-        last.late_ms = max(last.late_ms, now.epoch_ms - state.since)
-    return last
+            found.raised[key[1]] = Change(before=demand.baseline, after=raised)
+    if found.is_late and not found.resumed and is_seen(overview, key, now_ms):
+        found.late_ms = max(found.late_ms, now_ms - state.since)
+    return found
 
 
 def _raised_limits(demand: WorkloadDemand) -> Limits:
@@ -113,7 +108,7 @@ def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
 
 def _note_on_ending(overview: Overview, key: Key) -> list[Line]:
     """For a container that does not run. One that has finished its work needs no advice."""
-    is_full = overview.measures.ended_with_full_shm(key) and overview.measures.exit_code_of(key) != 0
+    is_full = overview.measures.ended_with_full_shm(key) and overview.measures.report_of(key).exit_code != 0
     return [("note", ENDED_WITH_FULL_SHM)] * is_full
 
 
@@ -132,7 +127,11 @@ def _absence(overview: Overview, key: Key, now_ms: int) -> str:
     if key not in overview.workloads:
         return "no container of that name runs"
     condition = condition_of(overview, key, now_ms)
-    return "frozen by podman" * overview.measures.is_frozen(key) if condition.in_force else condition.word
+    return (
+        "frozen by podman" * bool(overview.measures.report_of(key).paused)
+        if condition.in_force
+        else condition.word
+    )
 
 
 def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:

@@ -4,8 +4,8 @@ from typing import Final
 
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy
-from components.tools.episodes.episode import Change, Episode
 from components.tools.episodes.remedies import label_for
+from components.tools.overview.episode import Change, Episode
 from schemas.diagnosis import Bottleneck
 from schemas.enums import RaiseOn
 

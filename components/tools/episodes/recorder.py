@@ -1,11 +1,12 @@
-"""The recorder: hears the bus, and writes the history in few, small transactions."""
+"""The recorder: keeps an overview of the bus, and writes its record to the history in few, small transactions."""
 
 import logging
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from prometheus_client import Metric
 from pydantic import ValidationError
 from pydantic_core import to_json
 
@@ -15,23 +16,15 @@ from components.common.component import Component, Instant, Output
 from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
 from components.common.settings import Settings
-from components.tools.episodes.episode import Episode, EpisodeState
-from components.tools.episodes.kills import MissedRaise
-from components.tools.episodes.missed_raises import MissedRaises
 from components.tools.episodes.store import Entry, Filter, Kind, Store
-from components.tools.episodes.tracker import Tracker
-from components.tools.overview.instant import OF_INSTANT, as_status, is_instant, only_records, writes_of
-from components.tools.overview.newest import Key, RecentIds
-from schemas.allocation import WorkloadDemand
+from components.tools.overview.episode import Episode, EpisodeState
+from components.tools.overview.exposition import attention_gauge
+from components.tools.overview.instant import OF_INSTANT, is_instant
+from components.tools.overview.newest import Key
+from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
-from schemas.instant import InstantChange, Permit, PermitStatus
-from schemas.limits import Limits
-from schemas.message import Message
-from schemas.metrics import AppMetrics, AppValue, ContainerMetrics
-from schemas.node import NodeSnapshot
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
-from schemas.resources import ResourceState
-from schemas.scaling import ScalingAction, ScalingStatus, SignedAction, proved
+from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
+from schemas.scaling import ScalingAction, ScalingStatus, proved
 from schemas.topics import Role, may_be_retained, topic_of
 from schemas.units import BYTES_PER_MIB
 
@@ -40,18 +33,13 @@ _log = logging.getLogger(__name__)
 NEWS_WITHIN_S: Final = 1.0
 """An episode's start, cause, raise, verdict or end is on disk after this time."""
 REST_WITHIN_S: Final = 30.0
-"""Other changes wait this long, to spare flash memory. The components' journals have the newest scalings."""
+"""Other changes wait up to this long, to spare flash memory. The components' journals have the newest scalings."""
 PRUNE_S: Final = 600.0
 """The time between two prunings. The first waits as long, so that a vehicle can set its clock before it."""
 BATCH: Final = 200
 """When this many entries are pending, they are written at once."""
 PENDING_MAX: Final = 5_000
-"""The bound on entries that wait for a full disk, and on actions that wait for their end."""
-RECORDED: Final[tuple[type[Message], ...]] = (
-    *(PerfDegraded, PerfRecovered, PerfState, PerfOutcome, PerfEffect, WorkloadHealth, WorkloadDemand),
-    *(ScalingAction, SignedAction, ScalingStatus, AppMetrics, AppValue, NodeSnapshot),
-    *(InstantChange, Permit, PermitStatus, ContainerMetrics, ResourceState),
-)
+"""The bound on entries that wait for a full disk."""
 
 
 class Recorder(Component):
@@ -61,7 +49,6 @@ class Recorder(Component):
     observes_only = True
     batch_s = 0.2
     raw = True  # it leaves dead letters to the other components
-    heard = RECORDED
 
     def __init__(self, store: Store, keep_s: float, *, signs: bool = False) -> None:
         """`signs`: the broker proves who sent an action."""
@@ -75,12 +62,7 @@ class Recorder(Component):
         self._store = store
         self._keep_s = keep_s
         self._signs = signs
-        self._tracker = Tracker(self._find, self._note_change)
-        self._actions: dict[str, ScalingAction] = {}
-        self._ended: RecentIds[str] = RecentIds(PENDING_MAX)
-        self._instant: RecentIds[tuple[str, str, str, int]] = RecentIds(PENDING_MAX)
-        """The instant changes that are in the history, so that the reconciles which record them stay out."""
-        self.missed = MissedRaises()
+        self.overview = Overview(self._find)
         self._memory = MemoryPeaks()
         self._peaks: dict[str, MemoryPeak] = {}
         self._episodes: dict[str, Episode] = {}
@@ -97,17 +79,23 @@ class Recorder(Component):
         """Why the history is not complete."""
         if self._failure is not None:
             return f"the history is not written, and has lost {self._lost} entries so far: {self._failure}"
-        left_out = self._tracker.left_out
+        left_out = self.overview.left_out
         return f"there are too many workloads: the history left out {left_out} messages" if left_out else None
 
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the history is made of."""
-        topics = map(topic_of, self.heard)
+        topics = map(topic_of, SUBSCRIBED)
         return [Subscription(one.filter(), one.qos, optional=one.message in OF_INSTANT) for one in topics]
 
     def start(self, now: Instant) -> list[Output]:
         """Plan the first pruning."""
         self._now, self._prune_at = now, now.monotonic + min(PRUNE_S, self._keep_s)
+        return []
+
+    def connected(self, now: Instant) -> list[Output]:
+        """After a lost connection, messages may have been missed."""
+        if self.overview.lost_ms is not None:
+            self.overview.reconnected(now.epoch_ms)
         return []
 
     def disconnected(self, now: Instant) -> None:
@@ -142,6 +130,28 @@ class Recorder(Component):
         self._write()
         self._store.close()
 
+    def samples(self) -> Iterable[Metric]:
+        """What needs attention."""
+        yield attention_gauge(self.overview, self._now.epoch_ms)
+
+    def take(self, delivery: Delivery, now: Instant) -> Decoded | None:
+        """Fold a message into the overview, and record what it changes. Returns it, unless it does not count."""
+        message: Decoded | None = decode_once(delivery.topic, delivery.payload)
+        if self._signs and isinstance(message, ScalingAction):
+            message = proved(message)
+        if message is None or (delivery.retained and not may_be_retained(delivery.topic)):
+            return None
+        self._advance(now)
+        self.overview.update(message, self._now.epoch_ms, retained=delivery.retained, monotonic=now.monotonic)
+        self._note_changes()
+        for peak in self._memory.update(message, self._now):
+            self._note_peak(peak)
+        if isinstance(message, PerfOutcome):
+            self._add(Kind.DECISION, message.event_id, message, message)
+        elif isinstance(message, PerfEffect):
+            self._add(Kind.EFFECT, message.action_id, message, message)
+        return message
+
     def episodes(self, wanted: Filter) -> list[Episode]:
         """The newest stored episodes, the open ones as they are now. Raises StorageError."""
         return [episode for episode in map(self._restored, self._store.bodies(Kind.EPISODE, wanted)) if episode]
@@ -155,12 +165,12 @@ class Recorder(Component):
         return found
 
     def _interrupt(self) -> None:
-        self._tracker.interrupt()
+        self.overview.disconnected(self._now.epoch_ms)
+        self._note_changes()
         for peak in self._memory.open_peaks:
             peak.interrupted = True
             self._note_peak(peak)
         self._memory = MemoryPeaks()
-        self.missed.interrupt()
 
     def _advance(self, now: Instant) -> None:
         """Follow the clock. If it is set forward, it was wrong before, so the times of this run are corrected.
@@ -180,7 +190,7 @@ class Recorder(Component):
 
     def _shift(self, step_ms: int, now_ms: int) -> None:
         self._entries = [one._replace(at_ms=one.at_ms + step_ms) for one in self._entries]
-        for episode in (self._episodes | self._tracker.fix_starts()).values():
+        for episode in (self._episodes | self.overview.record.fix_starts()).values():
             episode.since = corrected(episode.since, step_ms, now_ms)
         for peak in (self._peaks | {one.peak_id: one for one in self._memory.open_peaks}).values():
             peak.since = corrected(peak.since, step_ms, now_ms)
@@ -188,47 +198,28 @@ class Recorder(Component):
         self._store.shift(step_ms, now_ms)
 
     def _on_delivery(self, delivery: Delivery, now: Instant) -> list[Output]:
-        if delivery.retained and not may_be_retained(delivery.topic):
-            return []
-        self._advance(now)
-        message: Decoded = decode_once(delivery.topic, delivery.payload)
-        self._tracker.update(message, self._now)
-        self._follow_memory(message, retained=delivery.retained)
-        match message:
-            case ScalingAction() if action := proved(message) if self._signs else message:
-                self._actions.setdefault(action.action_id, action)
-                if len(self._actions) > PENDING_MAX:
-                    del self._actions[next(iter(self._actions))]
-            case ScalingStatus(final=True):
-                self._on_final(message)
-            case InstantChange():
-                self._on_final(as_status(message, now.epoch_ms))
-                self._write_within(NEWS_WITHIN_S)  # no journal has its reason
-            case PerfOutcome():
-                self._add(Kind.DECISION, message.event_id, message, message)
-            case PerfEffect():
-                self._add(Kind.EFFECT, message.action_id, message, message)
+        self.take(delivery, now)
         return []
 
-    def _follow_memory(self, message: Decoded, *, retained: bool) -> None:
-        """Record memory peaks, OOM kills, and what kept an instant raise from preventing those."""
-        for peak in self._memory.update(message, self._now):
-            self._note_peak(peak)
-        if isinstance(message, WorkloadHealth) and message.oom_kills:
-            self._add_kill(message, None)
-        if isinstance(message, WorkloadDemand) and message.leak:
-            key = (message.node, message.workload_id)
-            if kill := self._tracker.explain_by_leak(key):
-                self._add_kill(kill, self.missed.newest.get(key))
-        for kill, missed in self.missed.update(message, self._now.monotonic, retained=retained):
-            self._add_kill(kill, missed)
-            self._tracker.explain_kill(kill, missed)
-
-    def _add_kill(self, kill: WorkloadHealth, missed: MissedRaise | None) -> None:
-        notes = {"missed_raise": missed, "leak": self._tracker.leak_of((kill.node, kill.workload_id))}
-        body = kill.model_dump(mode="json", exclude_none=True) | {key: one for key, one in notes.items() if one}
-        self._add(Kind.KILL, f"{kill.node}/{kill.workload_id}/{kill.killed_at}", kill, body)
-        self._write_within(NEWS_WITHIN_S)
+    def _note_changes(self) -> None:
+        changes = self.overview.record.changes
+        for key, episode in changes.episodes.items():
+            if len(self._episodes) >= PENDING_MAX and key not in self._episodes:
+                self._lost += changes.has_news
+            else:
+                self._episodes[key] = episode
+                # The stored chart lacks at most its newest step. The steps grow, so a long episode writes rarely.
+                step_s = min(max(NEWS_WITHIN_S, episode.chart.step_ms / 1000), REST_WITHIN_S)
+                self._write_within(NEWS_WITHIN_S if changes.has_news else step_s)
+        for kill in changes.kills:
+            report = kill.report
+            self._add(Kind.KILL, f"{report.node}/{report.workload_id}/{report.killed_at}", report, kill.stored())
+            self._write_within(NEWS_WITHIN_S)
+        if (action := changes.action) is not None:
+            final, current = action.status, {} if action.before.empty else {"current": action.before}
+            self._add(Kind.SCALING, final.action_id, final, {**current, "target": action.target, "final": final})
+            if is_instant(final):  # no journal has its reason
+                self._write_within(NEWS_WITHIN_S)
 
     def _note_peak(self, peak: MemoryPeak) -> None:
         if len(self._peaks) >= PENDING_MAX and peak.peak_id not in self._peaks:
@@ -237,24 +228,6 @@ class Recorder(Component):
         self._peaks[peak.peak_id] = peak
         creeps = peak.lasted_ms is None and peak.grew_ms > 1000 * STEADY_S  # a leak must not write every second
         self._write_within(REST_WITHIN_S if creeps else NEWS_WITHIN_S)
-
-    def _on_final(self, final: ScalingStatus) -> None:
-        action = self._actions.pop(final.action_id, None) or ScalingAction(
-            action_id=final.action_id,
-            node=final.node,
-            workload_id=final.workload_id,
-            current=final.cause.instant_from,
-            target=final.target or final.desired or Limits(),
-        )
-        if is_instant(final):
-            for write in writes_of(final):
-                self._instant.add(write)
-        elif only_records(final) and all(write in self._instant for write in writes_of(final)):
-            return
-        if self._ended.add(final.action_id):
-            self._tracker.add_scaling(action, final)
-            asked = action.model_dump(include={"current", "target"}, exclude_none=True)
-            self._add(Kind.SCALING, final.action_id, final, {**asked, "final": final})
 
     def _add(
         self, kind: Kind, key: str, about: ScalingStatus | PerfOutcome | PerfEffect | WorkloadHealth, body: object
@@ -267,14 +240,9 @@ class Recorder(Component):
         self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
 
     def _entry(self, kind: Kind, key: str, workload: Key, body: str) -> Entry:
-        return Entry(kind, key, self._now.epoch_ms, *workload, body, self._tracker.names.stable_name_of(workload))
-
-    def _note_change(self, episode: Episode, is_news: bool) -> None:
-        if len(self._episodes) >= PENDING_MAX and episode.episode_id not in self._episodes:
-            self._lost += is_news
-            return
-        self._episodes[episode.episode_id] = episode
-        self._write_within(NEWS_WITHIN_S if is_news else REST_WITHIN_S)
+        return Entry(
+            kind, key, self._now.epoch_ms, *workload, body, self.overview.measures.stable_name_of(workload)
+        )
 
     def _write_within(self, seconds: float) -> None:
         self._write_at = min(self._write_at, self._now.monotonic + seconds)
@@ -313,7 +281,7 @@ class Recorder(Component):
         except ValidationError:
             _log.warning("an episode of the history is damaged, and left out")
             return None
-        tracked = self._tracker.open_episode((episode.node, episode.workload_id))
+        tracked = self.overview.record.episode_of((episode.node, episode.workload_id))
         if tracked is not None and tracked.episode_id == episode.episode_id:
             return tracked
         if episode.state is EpisodeState.OPEN:
@@ -325,14 +293,10 @@ def _body_of(entry: Episode | MemoryPeak) -> str:
     return entry.model_dump_json(exclude_none=True)
 
 
-def store_of(settings: Settings) -> Store:
-    """The history's file as it is configured. Raises StorageError."""
-    return Store(settings.history_file, settings.history.max_size * BYTES_PER_MIB)
-
-
 def build(settings: Settings, post: Callable[[object], None]) -> Recorder:
     """The recorder as it is configured. Raises StorageError."""
-    return Recorder(store_of(settings), settings.history.keep, signs=settings.broker.names_identities)
+    store = Store(settings.history_file, settings.history.max_size * BYTES_PER_MIB)
+    return Recorder(store, settings.history.keep, signs=settings.broker.names_identities)
 
 
 def in_memory(*, signs: bool = False) -> Recorder:

@@ -6,9 +6,9 @@ from typing import Final
 from components.common.measurement._collector import Collector
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, give_variable, switch_on
-from components.tools.episodes.episode import Change, Episode, EpisodeState
-from components.tools.episodes.kills import MEMORY_LIMIT
 from components.tools.overview.codes import detail_of, overcommit_of
+from components.tools.overview.episode import Change, Episode, EpisodeState
+from components.tools.overview.kills import MEMORY_LIMIT
 from schemas.allocation import Leak
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import CPU, ROOMS

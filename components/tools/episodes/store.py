@@ -32,6 +32,7 @@ _MIGRATIONS: Final = (
     # In the same version, an episode and a kill may have a leak and the limit of each kill.
     "SELECT 1",  # a missed raise may say why no brake held the peak
     # In the same version, a leak may have paused, or have grown while CPU was short.
+    "SELECT 1",  # an episode may say when its container was restarted
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

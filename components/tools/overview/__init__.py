@@ -7,7 +7,9 @@ It does no I/O: messages and the time go in. Times are UTC epoch ms of the viewe
         overview.update(delivery.decoded, now_ms, retained=delivery.retained)
         lines.update(delivery.decoded, now_ms, retained=delivery.retained)
 
-- What is known: `overview`, with `measures`, `history` (charts), `actions`, `relief`; and `timeline`.
+- What is known: `overview`, with `measures` and `history` (charts).
+- What has happened: `record` is the one fold into an `episode`, with its `actions` and `kills`. A `timeline` lists
+  the messages of one scaling.
 - What it means: `conditions` and `notes` of one workload, `attention` for all, `sharing` and `preallocation` of
   nodes, and `rows` for every table.
 - How it is told: `steps` (each message), `decisions`, `words`. Limits are worded in `schemas.wording`.

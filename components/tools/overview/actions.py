@@ -1,83 +1,152 @@
-"""Actions under way."""
+"""The record of one action, and the actions that are under way."""
 
 from collections import deque
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Self
 
+from components.tools.overview.decisions import changed, for_whom
+from components.tools.overview.instant import is_instant, is_listed, marks_of
 from components.tools.overview.newest import Key, RecentIds
-from schemas.enums import Phase
+from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
 
 OPEN_MAX: Final = 10_000
 """As many as ActionController takes."""
 
-ENDED_MAX: Final = 200
+ENDED_MAX: Final = 5_000
 LATEST_MAX: Final = 20
 STALE_MS: Final = 60_000
 """After a lost connection, an action without news is shown for this long."""
 
-_WAITING: Final = (Phase.ACCEPTED, Phase.WAITING)
+WAITING: Final = (Phase.ACCEPTED, Phase.WAITING)
 
 
 @dataclass(frozen=True)
-class OpenAction:
-    """One action: its latest status, its start (own clock, UTC epoch ms), and its target if that is known."""
+class Action:
+    """An action or an instant change. Every view takes from here what it asked for, and what it changed."""
 
     status: ScalingStatus
+    """The latest one."""
+    target: Limits
+    current: Limits
+    """The limits that it found, as far as they are known."""
     began_ms: int
-    target: Limits | None = None
-    since_ms: int = 0
-    """When its phase began."""
+    since_ms: int
+    """When its phase began. Both times are UTC epoch ms of the viewer's clock."""
     stale_ms: int | None = None
     """When the connection came back, if there was no news of the action since."""
+
+    @classmethod
+    def of_request(cls, request: ScalingAction, at_ms: int, in_force: Limits | None = None) -> Self:
+        """An action without a status so far. `in_force` counts if the request does not name the limits."""
+        status = ScalingStatus(
+            **request.model_dump(include={"action_id", "node", "workload_id", "dry_run"}),
+            state=TaskState.PENDING,
+            phase=Phase.ACCEPTED,
+            message="accepted, and not ended",
+            cause=request.cause,
+            asked_by=request.asked_by,
+        )
+        is_correction = request.cause.type is CauseType.RECONCILE  # it finds other limits than the last known ones
+        current = request.current or (None if is_correction or request.dry_run else in_force)
+        return cls(status, request.target, current or Limits(), at_ms, at_ms)
+
+    @classmethod
+    def of_status(cls, status: ScalingStatus, at_ms: int, known: "Action | None" = None) -> Self:
+        """The action after a status. Its request and its earlier statuses may have been missed."""
+        known = known or cls(status, Limits(), Limits(), at_ms - round(sum(status.timings_ms.values())), at_ms)
+        target = (status.target or status.desired or Limits()) if known.target.empty else known.target
+        since_ms = known.since_ms if known.status.phase is status.phase else at_ms
+        return cls(status, target, known.current, known.began_ms, since_ms)
 
     @property
     def waiting(self) -> bool:
         """Whether it waits: behind another action, or for capacity."""
-        return self.status.phase in _WAITING
+        return self.status.phase in WAITING
+
+    @property
+    def completed(self) -> bool:
+        """Whether it has set its limits."""
+        return self.status.outcome is ActionOutcome.COMPLETED and not self.status.dry_run
+
+    @property
+    def before(self) -> Limits:
+        """The earlier values of the limits that it asks for, as far as they are known."""
+        found, instant_from = self.current, self.status.cause.instant_from
+        if instant_from is not None:
+            found = self.target.merged(found).merged(instant_from)
+        elif found.empty and self.status.dry_run:
+            found = self.status.actual or found
+        return found.only(self.target.by_name)
+
+    @property
+    def after(self) -> Limits:
+        """The limits that it has left. If the agent goes beyond a raise, that is a change of its own."""
+        if not self.completed:
+            return (Limits() if self.status.dry_run else self.status.actual or Limits()).only(self.target.by_name)
+        raised = self.target.only(self.before.by_name).at_least(self.before).unlike(self.before)
+        return self.target.merged(self.status.actual or Limits()).only(self.target.by_name).at_most(raised)
+
+    @property
+    def change(self) -> str:
+        """What it has changed, and for whom: "CPU 1.6 → 1, for camera"; empty: nothing."""
+        return for_whom(changed(self.before, self.after, self.target), self.status.cause)
 
 
 class Actions:
-    """All known actions that have not ended."""
+    """The actions that have not ended, and the last ones that have."""
 
     def __init__(self) -> None:
-        self._open: dict[str, OpenAction] = {}
+        self._requested: dict[str, Action] = {}
+        """Those that ActionController has not answered yet."""
+        self._open: dict[str, Action] = {}
         self._on: dict[Key, str] = {}
         self._ended: RecentIds[str] = RecentIds(ENDED_MAX)
-        self.latest: deque[OpenAction] = deque(maxlen=LATEST_MAX)
-        """The last that ended, the latest first."""
+        self._instant: RecentIds[object] = RecentIds(ENDED_MAX)
+        self.latest: deque[Action] = deque(maxlen=LATEST_MAX)
+        """The last that ended, the latest first. Instant changes are not among them."""
 
-    def update(self, status: ScalingStatus, now_ms: int) -> None:
-        """Record an action's progress."""
+    def request(self, request: ScalingAction, now_ms: int, in_force: Limits | None = None) -> None:
+        """Note what an action asks for. It is under way from its first status on."""
+        if request.action_id not in self._ended and request.action_id not in self._open:
+            self._requested.setdefault(request.action_id, Action.of_request(request, now_ms, in_force))
+        if len(self._requested) > ENDED_MAX:
+            del self._requested[next(iter(self._requested))]
+
+    def update(self, status: ScalingStatus, now_ms: int) -> Action | None:
+        """Note an action's progress. Returns the action when it ends, unless it only records instant changes."""
+        if status.action_id in self._ended:
+            return None
         known = self._open.get(status.action_id)
-        began_ms = known.began_ms if known else now_ms - round(sum(status.timings_ms.values()))
-        since_ms = known.since_ms if known and known.status.phase is status.phase else now_ms
-        action = OpenAction(
-            status, began_ms, (known and known.target) or status.target or status.desired, since_ms
-        )
-        if status.final:
-            self._forget(status)
-            if self._ended.add(status.action_id):
-                self.latest.appendleft(action)
-        elif status.action_id not in self._ended and (known or len(self._open) < OPEN_MAX):
-            self._put(action)
+        action = Action.of_status(status, now_ms, known or self._requested.pop(status.action_id, None))
+        if not status.final:
+            if known or len(self._open) < OPEN_MAX:
+                self._put(action)
+            return None
+        self._forget(status)
+        self._ended.add(status.action_id)
+        for mark in marks_of(status, now_ms):
+            self._instant.add(mark)
+        if not is_instant(status):
+            self.latest.appendleft(action)
+        return None if is_listed(status, now_ms, self._instant) else action
 
-    def accepted(self, action: ScalingAction, at_ms: int, status: ScalingStatus) -> None:
+    def accepted(self, request: ScalingAction, at_ms: int) -> None:
         """Take an open action from ActionController's journal."""
-        if action.action_id not in self._open and len(self._open) < OPEN_MAX:
-            self._put(OpenAction(status, at_ms, action.target, at_ms))
+        if request.action_id not in self._open and len(self._open) < OPEN_MAX:
+            self._put(Action.of_request(request, at_ms))
 
     def mark_stale(self, now_ms: int) -> None:
         """Final statuses may have been missed. Actions without news are dropped after a while."""
         for action_id, action in self._open.items():
             self._open[action_id] = replace(action, stale_ms=now_ms)
 
-    def on(self, key: Key) -> OpenAction | None:
+    def on(self, key: Key) -> Action | None:
         """The open action of a workload. Of several, the one with the latest status."""
         return self._open.get(self._on.get(key, ""))
 
-    def present(self, now_ms: int = 0) -> list[OpenAction]:
+    def present(self, now_ms: int = 0) -> list[Action]:
         """The running actions, then the waiting ones; the oldest first."""
         for action in list(self._open.values()):
             if action.stale_ms is not None and now_ms - action.stale_ms > STALE_MS:
@@ -87,7 +156,7 @@ class Actions:
     def __len__(self) -> int:
         return len(self._open)
 
-    def _put(self, action: OpenAction) -> None:
+    def _put(self, action: Action) -> None:
         status = action.status
         self._open[status.action_id] = action
         self._on[status.node, status.workload_id] = status.action_id

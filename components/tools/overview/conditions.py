@@ -6,9 +6,9 @@ from signal import SIGBUS
 from typing import Final
 
 from components.common.messaging.presence import away
-from components.tools.overview.actions import OpenAction
+from components.tools.overview.actions import Action
 from components.tools.overview.codes import refusal_in
-from components.tools.overview.decisions import proposal_of, would_meet
+from components.tools.overview.decisions import changed, proposal_of, result_of, would_meet
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck, some_of
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.heaps import heap_crash_of
@@ -17,7 +17,6 @@ from components.tools.overview.notes import describe_restarts, notes_on
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
-from components.tools.overview.relief import Relief
 from components.tools.overview.words import describe_indicators, describe_unreadable, dotted, joined, lasting
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
@@ -109,9 +108,9 @@ def condition_of(overview: Overview, key: Key, now_ms: int) -> Condition:
     waits = action is not None and action.waiting and not action.status.cause.preallocation
     if action is not None and waits and now_ms - action.began_ms >= WAITS_LONG_MS:
         return Condition("waiting", Level.WARN, _waits(action, now_ms), "waiting")
-    last = overview.reliefs.get(key)
-    if last is not None and last.outcome is ActionOutcome.INCONSISTENT and found.level is not Level.GOOD:
-        return Condition(last.outcome, Level.BAD, f"its last action ended {last.outcome}", last.outcome)
+    outcome = last.status.outcome if (last := overview.record.last_action_on(key)) else None
+    if outcome is ActionOutcome.INCONSISTENT and found.level is not Level.GOOD:
+        return Condition(outcome, Level.BAD, f"its last action ended {outcome}", outcome)
     return found
 
 
@@ -141,7 +140,8 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     broken = [source for source in sources if source.error and source.workload_id == key[1]]
     if key in overview.health:
         silence = describe_silent_sources(overview, key, now_ms)
-        missed = overview.missed_raises.get(key, "")
+        kill = overview.record.kills.newest.get(key)
+        missed = kill.missed_raise.text if kill and kill.missed_raise else ""
         yield from _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken))
     yield from _on_restarts(overview, key)
     if demand is not None and demand.attention:
@@ -150,7 +150,7 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
         gives = "gives no reliable" if source.kind == "probe" and source.value is not None else "gives no"
         text = f"its {source.kind} source {source.address} {gives} {source.metric}: {source.error}"
         yield Remark(f"source {source.metric} {source.address}", text, "a source gives no value")
-    unit = overview.measures.unit_of(key)
+    unit = overview.measures.report_of(key).unit
     if state and unit and unit.scaled and (remedy := override_remedy(unit, state.desired)):
         yield Remark("override", remedy, "an override hides a unit's limit")
     if state is not None and state.policy is not None:
@@ -186,7 +186,7 @@ def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_
 
 def _on_restarts(overview: Overview, key: Key) -> Iterator[Remark]:
     """Runs that succeed may be a job that is repeated on purpose. OOM kills have a remark of their own."""
-    code, loop = overview.measures.exit_code_of(key), overview.measures.restarts_of(key)
+    code, loop = overview.measures.report_of(key).exit_code, overview.measures.report_of(key).restarts
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         often = f" {loop.number} times in a row" if loop else ""
         text = f"it crashed with exit code {code}, and was started again{often}: see its log"
@@ -214,7 +214,7 @@ def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
 
 def _crashed(overview: Overview, key: Key) -> bool:
     """Whether its last run failed. An exit code that is no signal counts only for a container that is watched."""
-    state, code = overview.workloads.get(key), overview.measures.exit_code_of(key)
+    state, code = overview.workloads.get(key), overview.measures.report_of(key).exit_code
     if state is None or code is None or code in ASKED_TO_END:
         return False
     health = overview.health.get(key)
@@ -226,7 +226,7 @@ def _absent(overview: Overview, key: Key, absence: str) -> Condition:
 
     A job that has finished does not, and neither does a container that somebody has removed.
     """
-    state, code = overview.workloads[key], overview.measures.exit_code_of(key)
+    state, code = overview.workloads[key], overview.measures.report_of(key).exit_code
     code = state.exit_code if code is None else code  # the container is gone
     told = for_people(state.message or "") if state.actual is None else ""
     told = told or (absence if code is None else f"{absence} with exit code {code}")
@@ -248,12 +248,23 @@ def _only_preallocated(overview: Overview, key: Key) -> bool:
     return demand is not None and is_preallocating(demand) and demand.extra == Amount()
 
 
+def last_done(overview: Overview, key: Key) -> tuple[str, str]:
+    """The raises of a workload's newest episode and their verdict, or else the change that has followed them."""
+    episode, last = overview.record.episode_of(key), overview.record.last_action_on(key)
+    if last is not None and last.change and not (episode and last.status.action_id == episode.last_raise_id):
+        return last.change, ""
+    if episode is None:
+        return "", ""
+    raised = episode.raised.get(key[1])
+    change = changed(raised.before, raised.after, raised.after.merged(episode.asked)) if raised else ""
+    return change, result_of(episode.trusted_effect)
+
+
 def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Condition:
     """What is slow or short, what was done, whether it helped, and why no more is done."""
-    episode, relief, action = overview.degraded[key], overview.reliefs.get(key, Relief()), overview.actions.on(key)
-    if relief.episode_id not in (None, episode.episode_id):
-        relief = Relief()
-    common, reason = "", _obstacle(episode, relief)
+    episode, action = overview.degraded[key], overview.actions.on(key)
+    change, result = last_done(overview, key)
+    common, reason = "", _obstacle(episode, overview.record.last_action_on(key))
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
     demand = overview.demands.get(key)
     diagnosis = demand.diagnoses[0] if demand and demand.diagnoses else None
@@ -269,23 +280,24 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     elif reason is not None and not recovers:
         why = common = f"stuck: {reason.short}"
     else:
-        why = relief.result or (Reason.COOLDOWN.short if episode.last_reason is Reason.COOLDOWN else "")
+        why = result or (Reason.COOLDOWN.short if episode.last_reason is Reason.COOLDOWN else "")
     over = describe_indicators(episode.indicators) or "no new samples"
     over = f"recovering: {over}" if recovers else over  # it must stay so for a while
-    line = dotted(over, relief.change, why, found.trouble)
+    line = dotted(over, change, why, found.trouble)
     if found.trouble:
         return replace(found, trouble=line)
     return Condition(DEGRADED, Level.WARN, line, dotted(DEGRADED, common))
 
 
-def _obstacle(episode: PerfState, relief: Relief) -> Reason | None:
+def _obstacle(episode: PerfState, last: Action | None) -> Reason | None:
     """Why nothing more is done. A cooldown passes by itself, so then the end of the last action counts."""
     reason = refusal_in(episode).root_reason
-    reason = relief.reason if reason is Reason.COOLDOWN else reason
+    if reason is Reason.COOLDOWN:
+        reason = refusal_in(last.status).root_reason if last else None
     return None if reason is Reason.SUPERSEDED else reason
 
 
-def _waits(action: OpenAction, now_ms: int, earlier: Reason | None = None) -> str:
+def _waits(action: Action, now_ms: int, earlier: Reason | None = None) -> str:
     reason = action.status.reason or earlier
     return f"waits {lasting(now_ms - action.began_ms)}" + (f": {reason.short}" if reason else "")
 

@@ -45,7 +45,7 @@ class HeapCrash(NamedTuple):
 
 def heap_crash_of(overview: Overview, key: Key) -> HeapCrash | None:
     """The last crash of a container, if its exit code points to its heap and the kernel did not kill it."""
-    heap, code = overview.measures.heap_of(key), overview.measures.exit_code_of(key)
+    heap, code = overview.measures.report_of(key).heap, overview.measures.report_of(key).exit_code
     if heap is None or code is None or heap.runtime not in _RUNTIMES or overview.has_oom_kills(key):
         return None
     runtime, state, demand = _RUNTIMES[heap.runtime], overview.workloads.get(key), overview.demands.get(key)

@@ -1,5 +1,6 @@
 """Instant changes in words. The agent's message is the scaling; the reconcile that records it is no second one."""
 
+from collections.abc import Container
 from typing import Final
 
 from components.tools.overview.decisions import changed, for_whom
@@ -12,6 +13,8 @@ from schemas.scaling import Cause, ScalingStatus
 
 OF_INSTANT: Final[tuple[type[Message], ...]] = (PermitRequest, Permit, PermitStatus, InstantChange)
 """Access rules of releases up to 0.5.0 deny these topics, so a subscription to them must be optional."""
+RECORDED_WITHIN_MS: Final = 120_000
+"""A reconcile records an instant change within this time, also after a short absence of the control plane."""
 _ID: Final = "instant:"
 
 
@@ -81,7 +84,20 @@ def only_records(status: ScalingStatus) -> bool:
     return status.cause.instant_from is not None and harmless and not is_instant(status)
 
 
-def writes_of(status: ScalingStatus) -> set[tuple[str, str, str, int]]:
-    """Node, workload, limit and value of each instant change that a status reports or records."""
+def marks_of(status: ScalingStatus, at_ms: int) -> set[object]:
+    """By these, `is_listed` recognises the reconcile that records an instant change. Other statuses have none."""
+    return {(write, at_ms // RECORDED_WITHIN_MS) for write in _writes_of(status)} if is_instant(status) else set()
+
+
+def is_listed(status: ScalingStatus, at_ms: int, marks: Container[object]) -> bool:
+    """Whether a status only records instant changes that are known, or will be recorded by a newer reconcile."""
+    if not only_records(status):
+        return False
+    periods = [at_ms // RECORDED_WITHIN_MS + step for step in (-1, 0, 1)]
+    known = (any((write, period) in marks for period in periods) for write in _writes_of(status))
+    return status.reason is Reason.SUPERSEDED or all(known)
+
+
+def _writes_of(status: ScalingStatus) -> set[tuple[str, str, str, int]]:
     limits = (status.actual or Limits()).only((status.cause.instant_from or Limits()).by_name)
     return {(status.node, status.workload_id, *limit) for limit in limits.numbers.items()}

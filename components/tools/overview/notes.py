@@ -44,7 +44,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
-    if (loop := overview.measures.restarts_of(key)) and not loop.exit_code and overview.is_service(key):
+    if (loop := overview.measures.report_of(key).restarts) and not loop.exit_code and overview.is_service(key):
         yield Note(describe_restarts(loop), "a service keeps ending without an error")
     if crowded := crowded_bursts(overview, key):
         yield Note(str(crowded), "the limits that their bursts need do not fit together")

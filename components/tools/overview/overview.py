@@ -2,22 +2,26 @@
 
 import contextlib
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import Any, Final, TypeVar
 
 from components.common._service import is_service
+from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
 from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
 from components.common.messaging.presence import supersedes
 from components.tools.overview.actions import Actions
 from components.tools.overview.decisions import is_observed
+from components.tools.overview.episode import Episode
 from components.tools.overview.events import Event
 from components.tools.overview.history import History
 from components.tools.overview.instant import as_status
+from components.tools.overview.kills import Kill
 from components.tools.overview.measures import Measures
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key, RecentIds
-from components.tools.overview.relief import Relief, relieved
+from components.tools.overview.record import Changes, Record
 from components.tools.overview.steps import event_of
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
@@ -109,7 +113,8 @@ class Overview:
     All times are UTC epoch milliseconds of the listener's own clock, given with each message.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, find: Callable[[str], Episode | None] = lambda _: None) -> None:
+        """`find` returns an episode of the history by its id."""
         self.nodes: dict[str, NodeCapacity] = {}
         self._stated = StatedLatency()
         self.infos: dict[str, NodeInfo] = {}
@@ -120,17 +125,15 @@ class Overview:
         """A workload without one has just its own limits."""
         self.health: dict[Key, WorkloadHealth] = {}
         """Thresholds and OOM kills. The kills of a job outlive its container."""
-        self.missed_raises: dict[Key, str] = {}
-        """Why no instant raise prevented a workload's last kill. Only the history knows that."""
         self.recommendations: dict[Key, Recommendation] = {}
         self.sources: dict[str, NodeSources] = {}
         self.permits: dict[str, PermitStatus] = {}
         """As the broker retains them. `permit_of` leaves out those of an earlier boot."""
-        self.reliefs: dict[Key, Relief] = {}
-        """What was done last for each workload, and whether it helped."""
         self.loans: dict[str, NodeLoans] = {}
         """Who lends capacity to whom, by node."""
         self.measures = Measures()
+        self.record = Record(self.measures, self.demands, find)
+        """What has happened to each workload: its newest episode, its last action, and its last OOM kill."""
         self.history = History(thresholds_of=self.thresholds_of)
         """What was measured of workloads over the last minutes."""
         self.components: dict[tuple[str, str], ComponentStatus] = {}
@@ -172,23 +175,27 @@ class Overview:
         """States from before a lost connection that have not come again."""
         self._settles_ms = 0
 
-    def update(self, message: Decoded, now_ms: int = 0, *, retained: bool = False) -> Event | None:
+    def update(
+        self, message: Decoded, now_ms: int = 0, *, retained: bool = False, monotonic: float | None = None
+    ) -> Event | None:
         """Take one message in. Other types are ignored. Returns an event, if the message is worth a line.
 
-        A `retained` message tells how things are, not that something happened now.
+        A `retained` message tells how things are, not that something happened now. With `monotonic`,
+        in seconds, the length of an episode survives a step of the clock.
         """
         if not 0 <= now_ms - self._swept_ms < SWEEP_MS:
             self._swept_ms = now_ms
             self.measures.expire(now_ms)
             self.history.expire(now_ms)
-        if isinstance(message, AppValue):
-            message = message.metrics
-        if isinstance(message, AppMetrics):
-            name = self.measures.name_of(message.node, message.workload_id)
-            message = self._stated.first(message, name, now_ms / 1000)
-            message = message if name == message.workload_id else message.model_copy(update={"workload_id": name})
+        now = Instant(now_ms / 1000 if monotonic is None else monotonic, now_ms)
+        self.record.changes = Changes()
+        if isinstance(message, AppMetrics | AppValue):
+            message = self._take_samples(message.metrics if isinstance(message, AppValue) else message, now)
         event = event_of(message, now_ms) if self._is_news(message, retained=retained) else None
         self._take(message, now_ms)
+        self.record.update(message, now, retained=retained)
+        if isinstance(message, Cleared):
+            self._take_deletion(message)
         while self._unconfirmed and now_ms >= self._settles_ms:
             self._forget(*self._unconfirmed.pop())
         self.history.update(message, now_ms)
@@ -199,6 +206,7 @@ class Overview:
     def disconnected(self, now_ms: int) -> None:
         """The connection was lost. From now on the picture is out of date."""
         self.lost_ms = now_ms
+        self.record.interrupt(now_ms)
 
     def reconnected(self, now_ms: int) -> None:
         """The connection is back. Messages may have been missed.
@@ -217,11 +225,15 @@ class Overview:
         with contextlib.suppress(TooManyPausesError):  # then PolicyManager refused it, too
             self.pauses = pauses if self.control is None else after(pauses, self.control)
 
-    def recall(self, episode: PerfState, action: ScalingAction, final: ScalingStatus) -> None:
-        """Take a scaling of an open episode from ActionController's journal."""
-        key = (episode.node, episode.workload_id)
-        known = self.reliefs.get(key, Relief(episode.episode_id))
-        self.reliefs[key] = relieved(relieved(known, action, None), final, None)
+    def recall(self, key: Key, episode: Episode | None, kill: Kill | None) -> None:
+        """Take a workload's last episode and kill from the history, if they are those that the broker shows."""
+        shown, state = self.record.kills.newest.get(key), self.degraded.get(key)
+        if kill and shown and kill.report.killed_at == shown.report.killed_at:
+            shown.missed_raise, shown.leak = shown.missed_raise or kill.missed_raise, kill.leak or shown.leak
+        for known in (episode, self.record.episode_of(key)):
+            if known and state and known.episode_id == state.episode_id:
+                self.record.resume(known, state)
+                break
 
     def instances(self, role: Role) -> dict[str, ComponentStatus]:
         """The status of each instance of a component. An agent's instance is its node."""
@@ -258,8 +270,10 @@ class Overview:
 
     def ended_by_oom_kill(self, key: Key) -> bool:
         """Whether a container does not run because the kernel killed it for lack of memory."""
-        state = self.workloads.get(key)
-        return self.measures.was_oom_killed(key) or bool(state and state.oom_killed and state.actual is None)
+        state, report = self.workloads.get(key), self.measures.report_of(key)
+        return bool(
+            (report.oom_killed and not report.running) or (state and state.oom_killed and not state.actual)
+        )
 
     def has_oom_kills(self, key: Key) -> bool:
         """Whether a container, or one of its processes, was lately killed for lack of memory."""
@@ -281,18 +295,26 @@ class Overview:
             "components": [_plain(one) for one in self.components.values()],
         }
 
+    def _take_samples(self, message: AppMetrics, now: Instant) -> AppMetrics:
+        """Give the record all samples of a payload. Returns the newest one, under its container's name."""
+        name = self.measures.name_of(message.node, message.workload_id)
+        samples = [self._stated.first(one, name, now.monotonic) for one in message.samples]
+        for one in samples:
+            self.record.add_sample((message.node, name), one.measures, now)
+        return samples[-1] if name == message.workload_id else samples[-1].model_copy(update={"workload_id": name})
+
     def _take(self, message: Decoded, now_ms: int) -> None:
         match message:
             case ContainerMetrics() | AppMetrics() | NodeMetrics() | NodeSnapshot():
                 self.left_out += not self.measures.update(message, now_ms)
-            case PerfDegraded() | PerfEffect() | ScalingAction():
-                self._take_relief(message)
-            case ScalingStatus():
-                self.actions.update(message, now_ms)
-                self._take_relief(message)
+            case ScalingAction():
+                state = self.workloads.get((message.node, message.workload_id))
+                self.actions.request(message, now_ms, state.actual if state else None)
+            case ScalingStatus() if ended := self.actions.update(message, now_ms):
+                self.record.add_action(ended)
             case InstantChange():
                 self.measures.add_unrecorded(message)
-                self._take_relief(as_status(message, now_ms))
+                self._take(as_status(message, now_ms), now_ms)
             case ScalingControl():
                 self._take_control(message)
             case DeadLetter():
@@ -301,8 +323,6 @@ class Overview:
                 self._put(self.dead_letters, message.component, letters, DEAD_LETTERS_MAX)
             case VehicleMode():
                 self.mode = message.mode
-            case Cleared():
-                self._take_deletion(message)
             case Message() if type(message) in self._states:
                 self._take_state(message)
 
@@ -320,18 +340,8 @@ class Overview:
         kept, most = self._states[type(state)]
         key = attrgetter(*topic_of(type(state)).fields)(state)
         self._unconfirmed.discard((type(state), key))
-        if isinstance(state, WorkloadHealth) and key in kept and kept[key].killed_at != state.killed_at:
-            self.missed_raises.pop(key, None)
         if not isinstance(state, ComponentStatus) or supersedes(kept.get(key), state):
             self._put(kept, key, state, most)
-
-    def _take_relief(self, message: PerfDegraded | PerfEffect | ScalingAction | ScalingStatus) -> None:
-        key = (message.node, message.workload_id)
-        state = self.workloads.get(key)
-        known = self.reliefs.get(key, Relief())
-        found = relieved(known, message, state.actual if state else None)
-        if found is not known:
-            self._put(self.reliefs, key, found, WORKLOADS_MAX)
 
     def _take_control(self, control: ScalingControl) -> None:
         missed, self._controls_missed = self._controls_missed and control != self.control, False
@@ -348,12 +358,11 @@ class Overview:
     def _forget(self, kind: type, key: Any) -> None:
         self._states[kind][0].pop(key, None)
         if kind is ResourceState:
-            self.reliefs.pop(key, None)
             self.measures.forget(key)
-        elif kind is WorkloadHealth:
-            self.missed_raises.pop(key, None)
         elif kind is NodeInfo:
             self.measures.forget_node(key)
+        if not any(key in kept for kept in (self.workloads, self.health, self.demands, self.degraded)):
+            self.record.forget(key)
 
     def _put(self, kept: dict[K, V], key: K, value: V, most: int) -> None:
         if key in kept or len(kept) < most:
@@ -385,8 +394,8 @@ class Overview:
         """What the messages that make one event have in common. An observed decision is told once an episode."""
         match message:
             case ScalingAction() | ScalingStatus(outcome=ActionOutcome.COMPLETED) if is_observed(message):
-                relief = self.reliefs.get((message.node, message.workload_id), Relief())
-                episode = relief.episode_id if message.cause.type is CauseType.PERF else None
+                known = self.record.episode_of((message.node, message.workload_id))
+                episode = known.episode_id if known and message.cause.type is CauseType.PERF else None
                 return ("observed", episode or message.action_id, str(message.target))
             case PerfDegraded() | PerfRecovered() | PerfOutcome():
                 return (type(message), message.event_id)

@@ -13,6 +13,7 @@ from components.tools.overview.conditions import (
     Remark,
     care_of,
     condition_of,
+    last_done,
     presence_of,
     remarks_on,
 )
@@ -166,15 +167,11 @@ def _allocated(kind: Kind, node: NodeCapacity) -> Part:
 
 def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     """One workload that is known."""
-    state, condition, relief = (
-        overview.workloads[key],
-        condition_of(overview, key, now_ms),
-        overview.reliefs.get(key),
-    )
+    state, condition = overview.workloads[key], condition_of(overview, key, now_ms)
     use, app = overview.measures.uses.get(key), overview.measures.apps.get(key)
     actual = state.actual if condition.in_force else None
     limits = actual or Limits()
-    done = dotted(relief.change, relief.result) if relief is not None and not condition.trouble else ""
+    done = "" if condition.trouble else dotted(*last_done(overview, key))
     loans = describe_loans(overview.loans.get(key[0]), key[1])
     strain = describe_strain(use) if isinstance(use, Strain) else ""
     share = share_of(overview.demands.get(key), actual)
@@ -213,7 +210,7 @@ def _need(overview: Overview, key: Key) -> dict[str, str]:
 
 
 def _holds(overview: Overview, key: Key, share: Share) -> str:
-    if overview.measures.is_frozen(key):
+    if overview.measures.report_of(key).paused:
         return "frozen by podman"
     if (own := overview.workloads[key].policy) is not None and own.untouchable:
         return "switched off"

@@ -1,7 +1,7 @@
 """The time line of one scaling: each message of the chain, from the degradation to the verdict.
 
 Messages belong together by event_id and action_id. An answer belongs to its request.
-A state of the workload belongs to the action that is running on it.
+A state of the workload belongs to the action that is running on it. What was changed is said by `Action`.
 """
 
 from collections import OrderedDict
@@ -9,16 +9,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from components.tools.overview.codes import refusal_in
-from components.tools.overview.decisions import BY_PEOPLE, proposal_of
-from components.tools.overview.events import Level
-from components.tools.overview.instant import as_status, only_records
-from components.tools.overview.steps import ChainMessage, Step, ids_of, level_of_effect, level_of_outcome, step_of
+from components.tools.overview.actions import WAITING, Action
+from components.tools.overview.instant import as_status, is_instant
+from components.tools.overview.steps import ChainMessage, Step, ids_of, step_of
 from schemas.codec import Decoded
-from schemas.enums import ActionOutcome, EventOutcome, Phase, Reason
+from schemas.enums import CauseType
 from schemas.instant import InstantChange
 from schemas.limits import Limits
-from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import Reconcile, ResourceState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 
@@ -27,8 +25,6 @@ STEPS_MAX: Final = 100
 """The most steps of one time line. Later ones are counted. The end is always kept."""
 AFTER_END: Final = 10
 """Steps that may follow the end."""
-
-INSTANT: Final = "INSTANT"
 
 IDS_MAX: Final = 300
 """The most ids that lead to one time line."""
@@ -43,35 +39,16 @@ class Timeline:
     node: str
     workload: str
     began_ms: float
-    cause: str
-    """The type of its cause, INSTANT for an instant change, or RECOVERED for the end of a degradation."""
-    asked_for: Cause | None = None
-    """Why and for whom its action was asked for."""
-    event_id: str | None = None
-    action_id: str | None = None
-    target: Limits | None = None
-    before: Limits | None = None
-    """Limits in force when it began, as its first message says."""
-    actual: Limits | None = None
-    """Limits in force at its end."""
-    indicators: tuple[Indicator, ...] = ()
-    """The application's own metrics that were beyond their thresholds."""
-    effect: PerfEffect | None = None
-    """Whether it helped."""
-    dry_run: bool = False
-    proposal: str = ""
-    """What would be done, as the outcome of an observed event tells it."""
-    outcome: str | None = None
-    """COMPLETED, REJECTED, FAILED, INCONSISTENT or NOT_REQUIRED; None: not ended."""
-    reason: Reason | None = None
-    root_reason: Reason | None = None
-    """The reason to show, which may be the shortage behind `reason`."""
-    message: str = ""
+    event: PerfDegraded | PerfRecovered | None = None
+    parts: dict[str, Action] = field(default_factory=dict)
+    """Its actions by id. After a refusal, PolicyManager asks for a part of the first target, and then the rest."""
+    action: Action | None = None
+    """These actions as one. It has ended as the last completed one did, or else as the first."""
+    end: ScalingStatus | PerfOutcome | None = None
     ended_ms: float | None = None
     in_force_ms: float | None = None
     """When its first action was completed. That may be long after a refusal."""
-    timings_ms: dict[Phase, float] = field(default_factory=dict)
-    """Time spent in each phase by ActionController's own measure."""
+    effect: PerfEffect | None = None
     steps: list[Step] = field(default_factory=list)
     left_out: int = 0
     """Steps that there was no room for."""
@@ -81,37 +58,51 @@ class Timeline:
     """The ids that lead to it."""
 
     @property
-    def observed(self) -> bool:
-        """Whether it is an automatic decision that was only shown."""
-        return bool(self.proposal) or (self.dry_run and self.cause not in BY_PEOPLE)
-
-    @property
-    def level(self) -> Level:
-        """What its end means."""
-        if self.observed:
-            return Level.QUIET
-        if self.effect is not None and level_of_effect(self.effect) is Level.WARN:
-            return Level.WARN
-        return (
-            Level.BUSY
-            if self.outcome is None
-            else level_of_outcome(EventOutcome(self.outcome), self.reason, self.asked_for)
-        )
-
-    @property
     def took_ms(self) -> float | None:
         """From its first message to its end; None: not ended."""
         return None if self.ended_ms is None else self.ended_ms - self.began_ms
 
     def add(self, new: Step, at_ms: float) -> None:
         """Append a step."""
-        if len(self.steps) >= STEPS_MAX + (0 if self.outcome is None else AFTER_END):
+        if len(self.steps) >= STEPS_MAX + (0 if self.end is None else AFTER_END):
             self.left_out += 1
             return
         last_ms = self.steps[-1].at_ms if self.steps else at_ms
         at_ms = max(at_ms, last_ms)
         since_start, since_last = at_ms - self.began_ms, at_ms - last_ms
         self.steps.append(replace(new, at_ms=at_ms, since_start_ms=since_start, since_last_ms=since_last))
+
+    def take(self, message: ChainMessage, now_ms: float) -> None:
+        """Keep what a message adds to its event, its actions, its end or its verdict."""
+        at_ms, in_force = round(now_ms), self.event.limits if self.event else None
+        message = as_status(message, at_ms) if isinstance(message, InstantChange) else message
+        match _as_request(message) if isinstance(message, Reconcile) else message:
+            case PerfDegraded() | PerfRecovered() as event:
+                self.event = event
+            case ScalingAction() as request if request.action_id not in self.parts:
+                self._take_action(Action.of_request(request, at_ms, in_force), now_ms)
+            case ScalingStatus() as status:
+                self._take_action(Action.of_status(status, at_ms, self.parts.get(status.action_id)), now_ms)
+            case PerfEffect() as effect:
+                self.effect = effect
+            case PerfOutcome() as outcome if self.end is None:
+                self.end, self.ended_ms = outcome, now_ms
+
+    def _take_action(self, new: Action, now_ms: float) -> None:
+        # An instant change has been in force since the agent made it, whatever becomes of its recording.
+        is_recording = self.action is not None and is_instant(self.action.status)
+        if is_recording or (new.status.action_id not in self.parts and len(self.parts) >= IDS_MAX):
+            return
+        self.parts[new.status.action_id] = new
+        first, *later = self.parts.values()
+        decisive = next((one for one in reversed(later) if one.completed), first)
+        self.action = replace(
+            decisive, current=decisive.current.merged(first.current), target=decisive.target.merged(first.target)
+        )
+        if decisive is new and new.status.final:
+            self.end, self.ended_ms = new.status, now_ms
+        if new.completed and self.in_force_ms is None:
+            self.in_force_ms = now_ms
 
 
 class Timelines:
@@ -158,8 +149,12 @@ class Timelines:
         if _is_repeat(line, step := step_of(message), message):
             line.repeats += 1
         else:
-            self._apply(line, message, now_ms)
+            line.take(message, now_ms)
             line.add(step, now_ms)
+        if isinstance(message, ScalingStatus) and message.final:
+            self._stop_running(line)
+        elif isinstance(message, ScalingStatus) and message.phase not in WAITING:
+            self._running[line.node, line.workload] = line
         return line
 
     def _recorded_by(self, message: ChainMessage) -> Timeline | None:
@@ -168,40 +163,33 @@ class Timelines:
             return None
         if (message.instant_from if isinstance(message, Reconcile) else message.cause.instant_from) is None:
             return None
-        found = (line for line in self.of(message.node, message.workload_id) if line.cause == INSTANT)
-        line = next(found, None)
-        desired = message.desired or Limits()
-        return line if line and line.target and desired.only(line.target.by_name) == line.target else None
+        lines = self.of(message.node, message.workload_id)
+        line = next((one for one in lines if one.action and one.action.status.cause.instant_from), None)
+        target = line.action.target if line and line.action else Limits()
+        return line if (message.desired or Limits()).only(target.by_name) == target else None
 
     def _begin(self, message: ChainMessage, now_ms: float) -> Timeline | None:
         """A new time line; None: none begins with such a message."""
         match message:
             case PerfDegraded() | PerfRecovered():
-                key, cause = message.event_id, "PERF" if isinstance(message, PerfDegraded) else "RECOVERED"
-                line = Timeline(key, message.node, message.workload_id, now_ms, cause, before=message.limits)
-            case ScalingAction() | ScalingStatus():
-                event_id = next((one for kind, one in ids_of(message) if kind == "event"), None)
-                key = event_id or message.action_id
-                line = Timeline(key, message.node, message.workload_id, now_ms, message.cause.type)
-            case Reconcile():
-                cause = "RECONCILE" if message.instant_from is None else INSTANT
-                line = Timeline(message.action_id, message.node, message.workload_id, now_ms, cause)
+                key = message.event_id
+            case ScalingAction() | ScalingStatus() | Reconcile():
+                key = dict(ids_of(message)).get("event", message.action_id)
             case InstantChange():
                 key = as_status(message, round(now_ms)).action_id
-                line = Timeline(key, message.node, message.workload_id, now_ms, INSTANT)
             case _:
                 return None
-        if line.key in self._lines:  # a stranger gave an action the id of an event
-            self._forget(line.key)
-        self._lines[line.key] = line
+        if key in self._lines:  # a stranger gave an action the id of an event
+            self._forget(key)
+        self._lines[key] = line = Timeline(key, message.node, message.workload_id, now_ms)
         while len(self._lines) > self._most:
             self._drop()
         return line
 
     def _drop(self) -> None:
         newest = next(reversed(self._lines))
-        ended = [key for key, line in self._lines.items() if line.outcome is not None and key != newest]
-        idle = [key for key in ended if self._lines[key].action_id is None]  # a stuck workload makes many
+        ended = [key for key, line in self._lines.items() if line.end is not None and key != newest]
+        idle = [key for key in ended if self._lines[key].action is None]  # a stuck workload makes many
         self._forget(next(iter(idle if len(idle) > self._most // 2 else ended or self._lines)))
 
     def _forget(self, key: str) -> None:
@@ -210,61 +198,19 @@ class Timelines:
             self._by_id.pop(one, None)
         self._stop_running(line)
 
-    def _apply(self, line: Timeline, message: ChainMessage, now_ms: float) -> None:
-        match message:
-            case PerfDegraded() | PerfRecovered():
-                line.event_id = message.event_id
-                line.indicators = tuple(one for one in message.indicators if one.is_app_metric and one.over)
-            case ScalingAction():
-                if line.outcome is None or line.action_id is None:  # later ones ask for a part, or for the rest
-                    line.action_id, line.target, line.dry_run = message.action_id, message.target, message.dry_run
-                line.target = message.target.merged(line.target or message.target)
-                line.event_id = message.cause.event_id or line.event_id
-                line.before, line.asked_for = line.before or message.current, line.asked_for or message.cause
-            case InstantChange():
-                self._apply_status(line, as_status(message, round(now_ms)), now_ms)
-            case Reconcile() if message.instant_from is not None:
-                line.action_id, line.before = message.action_id, line.before or message.instant_from
-                line.target = line.target or message.desired.only(message.instant_from.by_name)
-            case Reconcile():
-                line.action_id, line.target = message.action_id, message.desired
-                line.before = line.before or message.actual
-            case ScalingStatus():
-                self._apply_status(line, message, now_ms)
-            case PerfEffect():
-                line.effect = message
-            case PerfOutcome() if line.outcome is None:
-                line.proposal = proposal_of(message)
-                self._end(line, str(message.outcome), message, now_ms)
-
-    def _apply_status(self, line: Timeline, status: ScalingStatus, now_ms: float) -> None:
-        line.action_id, line.dry_run = status.action_id, status.dry_run
-        line.cause, line.asked_for = status.cause.type, line.asked_for or status.cause
-        if status.cause.instant_from is not None:
-            line.cause, line.before = INSTANT, line.before or status.cause.instant_from
-        line.timings_ms = dict(status.timings_ms) or line.timings_ms
-        line.target = line.target or status.target or status.desired
-        if status.dry_run:
-            line.before = line.before or status.actual
-        if status.phase not in (Phase.ACCEPTED, Phase.WAITING, Phase.DONE):
-            self._running[line.node, line.workload] = line
-        got_more = status.outcome is ActionOutcome.COMPLETED and status.actual != line.actual
-        if status.outcome is ActionOutcome.COMPLETED and line.in_force_ms is None:
-            line.in_force_ms = now_ms
-        if line.outcome is not None and only_records(status):
-            self._stop_running(line)  # the change has been in force since the agent made it
-        elif status.outcome is not None and (line.outcome is None or got_more or status.dry_run):
-            line.actual = status.actual
-            self._end(line, str(status.outcome), status, now_ms)
-
-    def _end(self, line: Timeline, outcome: str, final: ScalingStatus | PerfOutcome, now_ms: float) -> None:
-        line.outcome, line.reason, line.message, line.ended_ms = outcome, final.reason, final.message, now_ms
-        line.root_reason = refusal_in(final).root_reason
-        self._stop_running(line)
-
     def _stop_running(self, line: Timeline) -> None:
         if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
+
+
+def _as_request(reconcile: Reconcile) -> ScalingAction:
+    """A reconcile that records instant changes is about the limits of those alone."""
+    return ScalingAction(
+        **reconcile.model_dump(include={"action_id", "node", "workload_id"}),
+        current=reconcile.actual,
+        target=reconcile.desired.only((reconcile.instant_from or reconcile.desired).by_name),
+        cause=Cause(type=CauseType.RECONCILE, instant_from=reconcile.instant_from),
+    )
 
 
 def _is_repeat(line: Timeline, new: Step, message: ChainMessage) -> bool:

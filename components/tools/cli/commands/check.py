@@ -30,8 +30,9 @@ from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
 from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node, without_room
 from components.tools.cli.screen import console, show_table
-from components.tools.episodes.deployed import BY_HAND, describe_switch
+from components.tools.episodes.deployed import describe_switch
 from components.tools.overview.diagnoses import some_of
+from components.tools.overview.episode import BY_HAND
 from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import describe_unreadable, natural
 from schemas.labels import OwnPolicy

@@ -90,7 +90,7 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
         overview = session.overview()
         state = state_of(overview, node, workload)
         node, workload = state.node, state.workload_id
-        unit = overview.measures.unit_of((node, workload))
+        unit = overview.measures.report_of((node, workload)).unit
         hidden = f"\n{printable(override_remedy(unit, None))}" if unit and unit.overrides else ""
         if state.desired is None:
             print(f"{workload} on {node} has no desired limits; nothing to release{hidden}")

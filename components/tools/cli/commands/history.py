@@ -1,7 +1,6 @@
 """`history`: how scalings ended and what was decided, read from the components' databases on this machine."""
 
 import json
-from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -39,12 +38,11 @@ from components.tools.cli.past import (
     show_peaks,
 )
 from components.tools.cli.screen import console, show_table, styled
-from components.tools.episodes.episode import Episode
 from components.tools.episodes.explanation import document_of, utc
 from components.tools.episodes.peaks import beside_peaks
 from components.tools.episodes.store import Filter, read_dropped
+from components.tools.overview.actions import Action
 from components.tools.overview.decisions import (
-    changed,
     for_whom,
     is_observed,
     name_of_cause,
@@ -54,10 +52,11 @@ from components.tools.overview.decisions import (
     why_of,
     would,
 )
-from components.tools.overview.instant import is_instant, only_records, writes_of
+from components.tools.overview.episode import Episode
+from components.tools.overview.instant import is_listed, marks_of
 from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import joined, listed
-from schemas.enums import ActionOutcome, CauseType, EventOutcome, Reason
+from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Limits
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import OURS, Cause, ScalingStatus
@@ -80,8 +79,6 @@ LIMIT: Final = 20
 LIMIT_SINCE: Final = 200
 LIMIT_MAX: Final = 10_000
 """The most rows that are read from a journal."""
-RECORDED_WITHIN_MS: Final = 120_000
-"""A reconcile records an instant change within this time, also after a short absence of the control plane."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -265,7 +262,7 @@ def _read_journals(settings: Settings, selection: Selection) -> dict[str, Any]:
         )
     notices = _notices((controller, manager, database_of(Role.RESOURCE_MANAGER, settings)), selection)
     return {
-        "actions": endings and selection.apply(_scalings(_once_each(endings), known, effects)),
+        "actions": endings and selection.apply(_scalings(endings, known, effects)),
         "decisions": outcomes and selection.apply(_decisions(outcomes, effects)),
     } | ({"notices": notices} if notices else {})
 
@@ -357,75 +354,40 @@ def _notices(paths: Sequence[Path], selection: Selection) -> list[Notice]:
     return sorted(found, key=lambda one: -one.at_ms)[: selection.limit]
 
 
-def _once_each(endings: Sequence[Ending]) -> list[Ending]:
-    """Leave out the reconciles that only record instant changes which are listed themselves."""
-    times: defaultdict[object, list[int]] = defaultdict(list)
-    for one in endings:
-        for write in writes_of(one.final) if is_instant(one.final) else ():
-            times[write].append(one.at_ms)
-
-    def is_listed(record: Ending) -> bool:
-        return record.final.reason is Reason.SUPERSEDED or all(
-            any(abs(record.at_ms - at_ms) <= RECORDED_WITHIN_MS for at_ms in times[write])
-            for write in writes_of(record.final)
-        )
-
-    return [one for one in endings if not (only_records(one.final) and is_listed(one))]
-
-
 def _scalings(
     endings: Sequence[Ending], known: Mapping[str, bool], effects: Mapping[str, PerfEffect]
 ) -> list[Entry]:
     """The latest endings. If an action does not name the limits before it, the previous ending does."""
-    latest: dict[tuple[str, str], Limits] = {}
+    marks = {mark for one in endings for mark in marks_of(one.final, one.at_ms)}
+    in_force: dict[tuple[str, str], Limits] = {}
     found = []
     for ending in reversed(endings):
-        final, action = ending.final, ending.action
-        before = _before(ending, latest.get((final.node, final.workload_id))).only(action.target.by_name)
-        limits = f"asked {describe(action.target)}"
+        final, key = ending.final, (ending.final.node, ending.final.workload_id)
+        if not is_listed(final, ending.at_ms, marks):
+            request = Action.of_request(ending.action, ending.at_ms, in_force.get(key))
+            action = Action.of_status(final, ending.at_ms, request)
+            found.append(_entry_of(action, known.get(final.action_id), effects.get(final.action_id)))
         if final.actual is not None and not final.dry_run:
-            key = (final.node, final.workload_id)
-            latest[key] = latest.get(key, Limits()).merged(final.actual) if is_instant(final) else final.actual
-            stays = f"stays {describe(final.actual.only(action.target.by_name))}"
-            limits = changed(before, _after(ending, before), action.target) or stays
-        more: dict[str, Any] = {} if before.empty else {"before": _plain(before)}
-        warning = None
-        if final.action_id in known:
-            more["event_known"] = known[final.action_id]
-            if not more["event_known"]:
-                warning = f"not from PolicyManager, though it names event {final.cause.event_id}"
-        observed = is_observed(final)
-        entry = Entry(
-            ending.at_ms,
-            final,
-            effects.get(final.action_id) if effects and not final.dry_run else None,
-            limits=for_whom(limits, final.cause),
-            why=would(before, action.target, final.cause) if observed else why_of(final.cause),
-            asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),
-            observed=observed,
-            more=more,
-        )
-        found.append(entry)
+            in_force[key] = in_force.get(key, Limits()).merged(final.actual)
     return found[::-1]
 
 
-def _before(ending: Ending, previous: Limits | None) -> Limits:
-    """The limits before an action. Before a correction they were not those that the previous ending left."""
-    if (instant_from := ending.final.cause.instant_from) is not None:
-        return (ending.action.current or ending.action.target).merged(instant_from)
-    if ending.action.current is not None:
-        return ending.action.current
-    if ending.final.cause.type is CauseType.RECONCILE:
-        return Limits()
-    return (ending.final.actual if ending.final.dry_run else None) or previous or Limits()
-
-
-def _after(ending: Ending, before: Limits) -> Limits | None:
-    """The limits that an action set. The agent may go beyond a raise before it ends, which is a row of its own."""
-    actual, target = ending.final.actual, ending.action.target
-    if actual is None or ending.final.outcome is not ActionOutcome.COMPLETED:
-        return actual
-    return actual.at_most(target.only(before.by_name).at_least(before).unlike(before))
+def _entry_of(action: Action, is_event_known: bool | None, effect: PerfEffect | None) -> Entry:
+    final, observed = action.status, is_observed(action.status)
+    has_limits = final.actual is not None and not final.dry_run
+    unchanged = f"stays {describe(action.after)}" if has_limits else f"asked {describe(action.target)}"
+    more = {"before": None if action.before.empty else _plain(action.before), "event_known": is_event_known}
+    warning = f"not from PolicyManager, though it names event {final.cause.event_id}" * (is_event_known is False)
+    return Entry(
+        action.began_ms,
+        final,
+        None if final.dry_run else effect,
+        limits=action.change or for_whom(unchanged, final.cause),
+        why=would(action.before, action.target, final.cause) if observed else why_of(final.cause),
+        asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),
+        observed=observed,
+        more={name: value for name, value in more.items() if value is not None},
+    )
 
 
 def _plain(message: BaseModel) -> dict[str, Any]:

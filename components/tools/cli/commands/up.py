@@ -239,9 +239,9 @@ def _keep_components(process: Process, roles: Sequence[Role], settings: Settings
         if role in roles_of(settings):
             process.keep(role, lazy_builder_of(role, settings))
         elif _may_record(settings):  # the page is switched off
-            from components.tools.episodes import standalone
+            from components.tools.episodes import recorder
 
-            process.keep(role, partial(standalone.build, settings))
+            process.keep(role, partial(recorder.build, settings))
     if not process.shells:
         process.stop()
         raise CliError("; ".join(process.problems()))
@@ -346,10 +346,10 @@ def _add(process: Process, role: Role, settings: Settings, *, optional: bool) ->
 
 def _add_recorder(process: Process, settings: Settings) -> None:
     """The page records the history. Without a page, the recorder runs alone."""
-    from components.tools.episodes import standalone
+    from components.tools.episodes import recorder
 
     try:
-        process.add(lambda post: standalone.build(settings, post), needed=False)
+        process.add(lambda post: recorder.build(settings, post), needed=False)
     except Exception as error:  # noqa: BLE001 - scaling goes on without it, whatever the cause
         _log.warning("no history is recorded: %s", error)
 

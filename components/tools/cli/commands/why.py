@@ -2,13 +2,13 @@
 
 import json
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
 from textwrap import wrap
-from typing import Final, NamedTuple
+from typing import Final
 
 from rich.console import Console
 from rich.text import Text
@@ -24,13 +24,11 @@ from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
 from components.tools.cli.past import (
-    KillNotes,
     Until,
     incomplete,
     no_history,
     read_episodes,
     read_file,
-    read_kill_notes,
     read_kills,
     read_last_instant,
     read_peaks,
@@ -39,7 +37,6 @@ from components.tools.cli.past import (
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.answers import render
 from components.tools.episodes.causes import Facts, find_cause
-from components.tools.episodes.episode import Episode, EpisodeState
 from components.tools.episodes.explanation import (
     utc,
 )
@@ -53,8 +50,10 @@ from components.tools.episodes.raise_on import RAISE_ON
 from components.tools.episodes.recorder import NEWS_WITHIN_S
 from components.tools.episodes.store import Filter, read_workloads
 from components.tools.overview.diagnoses import some_of
+from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.instant import describe_instant
+from components.tools.overview.kills import Kill
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.words import listed
@@ -62,18 +61,11 @@ from schemas.enums import RaiseOn
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import ContainerReport
-from schemas.performance import WorkloadHealth
 
 INDENT: Final = 12
 RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
-
-
-class Memory(NamedTuple):
-    """What the history has about a workload's memory, beside its episodes and kills."""
-
-    kills: Mapping[int | None, KillNotes] = {}
-    """What explains a kill, by its time."""
-    peak: MemoryPeak | None = None
+WAITS_MAX: Final = 3
+"""On a busy machine the recorder may take longer. `why` waits for it this many times."""
 
 
 def why(
@@ -99,17 +91,17 @@ def why(
     key = _find(workload, node, overview, path, settings)
     wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
     kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
-    if kept and kept[0].state is EpisodeState.OPEN and data is None:
-        if overview is not None and key not in overview.degraded:
-            # The episode has just ended or just begun, between the look at the broker and the look at the file.
-            time.sleep(RECORDED_WITHIN_S)
-            overview = _present(settings, workload)
-            kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
-        elif until is not None:
-            overview = _present(settings, workload)
-    memory, instant = _about_instant_raises(path, wanted, is_copy=data is not None)
-    found = answer(key, overview, kept[0] if kept else None, kill, settings, memory=memory)
-    if (peak := memory.peak) is not None and found.peak is None:
+    if kept and kept[0].state is EpisodeState.OPEN and data is None and until is not None:
+        overview = _present(settings, workload)
+    for waits in range(WAITS_MAX if kept is not None and until is None else 0):
+        if overview is None or not _history_lags(overview, key, kept[0] if kept else None, kill, waited=waits > 0):
+            break
+        time.sleep(RECORDED_WITHIN_S)
+        overview = _present(settings, workload)
+        kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
+    peak, instant = _about_instant_raises(path, wanted, is_copy=data is not None)
+    found = answer(key, overview, kept[0] if kept else None, kill, settings, peak=peak)
+    if peak is not None and found.peak is None:
         found.peak = peak
         found.add_line("peak", f"from {utc(peak.since)} UTC it {describe_peak(peak)}")
     if instant is not None:
@@ -125,9 +117,27 @@ def why(
         show(found, console())
 
 
+def _history_lags(overview: Overview, key: Key, last: Episode | None, kill: Kill | None, *, waited: bool) -> bool:
+    """Whether the recorder is about to write what the broker shows already.
+
+    The history can lack a raise without any sign. So the first wait needs no more than a recent message.
+    """
+    state, health = overview.degraded.get(key), overview.health.get(key)
+    messages = (state, health, overview.demands.get(key), overview.workloads.get(key))
+    age_s = (now_ms() - max((one.ts or 0 for one in messages if one), default=0)) / 1000
+    stored_open = last.episode_id if last and last.state is EpisodeState.OPEN else None
+    differs = stored_open != (state.episode_id if state else None)
+    if not waited and (age_s < RECORDED_WITHIN_S or (stored_open and differs)):
+        return True
+    lacks_kill = bool(health and health.oom_kills) and (kill and kill.report.killed_at) != (
+        health and health.killed_at
+    )
+    return (differs or lacks_kill) and age_s < WAITS_MAX * RECORDED_WITHIN_S
+
+
 def _recorded(
     path: Path | None, wanted: Filter, given_name: str, *, optional: bool
-) -> tuple[list[Episode] | None, WorkloadHealth | None]:
+) -> tuple[list[Episode] | None, Kill | None]:
     """The last episode in a list, which is None without a history, and the last OOM kill.
 
     Raises CliError if the history cannot be read, unless it is `optional`.
@@ -144,29 +154,31 @@ def _recorded(
         return None, None
 
 
-def _about_instant_raises(path: Path | None, wanted: Filter, *, is_copy: bool) -> tuple[Memory, Ending | None]:
-    """Why the last kill was not prevented, the last peak, and the last instant change."""
+def _about_instant_raises(
+    path: Path | None, wanted: Filter, *, is_copy: bool
+) -> tuple[MemoryPeak | None, Ending | None]:
+    """The last peak, and the last instant change."""
     with suppress(CliError):  # `_recorded` has reported a history that cannot be read
         if path is not None:
             peak = next(iter(read_peaks(path, wanted, is_copy=is_copy)), None)
-            return Memory(read_kill_notes(path, wanted), peak), read_last_instant(path, wanted)
-    return Memory(), None
+            return peak, read_last_instant(path, wanted)
+    return None, None
 
 
 def answer(
     key: Key,
     overview: Overview | None,
     last: Episode | None,
-    kill: WorkloadHealth | None = None,
+    kill: Kill | None = None,
     settings: Settings | None = None,
     *,
-    memory: Memory | None = None,
+    peak: MemoryPeak | None = None,
 ) -> Answer:
     """Explain the open episode. Without one, explain the last episode or OOM kill, or else the present state.
 
     `last` and `kill` are from the history, and stay as they are. Without `overview`, the present is not known.
     """
-    facts = _gather(key, overview, last, kill, settings, memory=memory or Memory())
+    facts = _gather(key, overview, last, kill, settings, peak=peak)
     return render(key, facts, find_cause(facts), overview, now_ms())
 
 
@@ -174,32 +186,33 @@ def _gather(
     key: Key,
     overview: Overview | None,
     stored: Episode | None,
-    kill: WorkloadHealth | None,
+    kill: Kill | None,
     settings: Settings | None,
     *,
-    memory: Memory,
+    peak: MemoryPeak | None,
 ) -> Facts:
     """Join the history with the present, in episodes of their own."""
-    last = _as_of_now(key, overview, stored and stored.model_copy(deep=True))
+    last, apart = stored and stored.model_copy(deep=True), None
     health, demand = (overview.health.get(key), overview.demands.get(key)) if overview else (None, None)
-    kill = health if health and health.oom_kills else kill
-    leak, apart = demand.leak if demand else None, None
+    if overview is not None:
+        overview.recall(key, last, kill)
+        kill = overview.record.kills.newest.get(key, kill)
+    last, leak = _as_of_now(key, overview, last), demand.leak if demand else None
     if kill is not None:
-        notes, killed_at = memory.kills.get(kill.killed_at, KillNotes()), kill.killed_at or 0
-        its_leak = notes.leak or (leak if kill is health else None)
+        kill, killed_at = replace(kill, number=None), kill.report.killed_at or 0
+        kill.leak = kill.leak or (leak if health and health.oom_kills else None)
         is_later = last is None or (killed_at > last.since and not last.covers(killed_at))
-        if last is not None and not is_later and (last.oom_kills or last.has_kill(kill)):
-            last.add_kills(kill, 0 if last.oom_kills else 1, last.missed_raise or notes.missed_raise)
-            last.leak = its_leak or last.leak
+        if last is not None and not is_later and (last.oom_kills or last.has_kill(kill.report)):
+            last.add_kill(kill)
         else:
-            apart = Episode.of_kill(kill, notes.missed_raise, its_leak)
+            apart = Episode.of_kill(kill)
     for episode in filter(None, (last, apart)):
         _note_remedies_taken(episode, overview, settings)
     return Facts(
         episode=last,
         kill=apart,
-        killed_at=None if kill is None else kill.killed_at or 0,
-        peak=memory.peak,
+        killed_at=None if kill is None else kill.report.killed_at or 0,
+        peak=peak,
         crash=heap_crash_of(overview, key) if overview else None,
         leak=leak,
         starving=bool(health and health.starving and not health.oom_kills),

@@ -137,7 +137,7 @@ class Story:
         self._rest()
         second_peak, rested = self._second_peak()
         again = _summary(second_peak, rested)
-        completed = [line for line in self._timelines if line.outcome == ActionOutcome.COMPLETED]
+        completed = [line for line in self._timelines if line.action and line.action.completed]
         first, self._is_over = completed[-1] if completed else None, True
         return {
             "runtime": self._application.runtime,
@@ -149,7 +149,7 @@ class Story:
             "job": {"before": self._job_most, "after": self._job_cpu, "borrowed": self._borrowed},
             "sync_state": self._state.sync_state,
             "event_to_verified_ms": first and first.took_ms,
-            "action_id": first and first.action_id,
+            "action_id": first and first.action and first.action.status.action_id,
             "threshold_ms": THRESHOLD_MS,
             "problems": list(self._problems(before, after, again)),
         }

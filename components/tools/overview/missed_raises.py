@@ -1,16 +1,19 @@
-"""Pairs each OOM kill with the watcher's refusal, which the agent publishes in the status of its permit."""
+"""Pairs each OOM kill with its leak, and with the watcher's refusal in the status of the agent's permit."""
 
 import math
 from collections import deque
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
 from components.common._refusals import describe
-from components.tools.episodes.kills import MEMORY_LIMIT, MissedRaise, NoBrake, Obstacle
-from components.tools.episodes.unrefused_kills import without_refusal
+from components.common.component import Instant
+from components.tools.overview.kills import MEMORY_LIMIT, Kill, MissedRaise, NoBrake, Obstacle
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
+from components.tools.overview.unrefused_kills import without_refusal
 from schemas._brake import START_S as BRAKE_AFTER_S
 from schemas._room import Bound
+from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
 from schemas.instant import PermitStatus
 from schemas.metrics import OomCause
@@ -24,6 +27,8 @@ SLACK_S: Final = 1.0
 KEPT_S: Final = REPORTED_S + SLACK_S
 START_MS: Final = 2000
 """A kill this soon after a start comes before any raise through the chain, including a preallocation."""
+LEAK_WITHIN_MS: Final = 10_000
+"""PolicyManager reports within this time that a kill has ended a leak."""
 STATUSES_MAX: Final = 200
 
 
@@ -87,53 +92,69 @@ def _refused(name: str, limit: int, statuses: list[PermitStatus]) -> MissedRaise
     return None
 
 
-class MissedRaises:
-    """The obstacle of each workload's newest kill."""
+class Kills:
+    """The newest OOM kill of each workload."""
 
     def __init__(self) -> None:
         self._agents: dict[str, _Agent] = {}
-        self._kills: dict[Key, tuple[float, WorkloadHealth]] = {}
-        self.newest: dict[Key, MissedRaise] = {}
+        self._witnessed: dict[Key, float] = {}
+        """The monotonic times of the kills that the agents may still explain."""
+        self.newest: dict[Key, Kill] = {}
 
     def interrupt(self) -> None:
         """Forget the last seconds, because messages will be missed."""
         self._agents.clear()
 
     def update(
-        self, message: Decoded, now: float, *, retained: bool = False
-    ) -> list[tuple[WorkloadHealth, MissedRaise]]:
-        """Take one message in. Returns the kills that it explains, or explains better than before."""
-        keys = []
+        self, message: Decoded, now: Instant, demands: Mapping[Key, WorkloadDemand], *, retained: bool
+    ) -> list[Kill]:
+        """Take one message in. Returns the kills that are new, or that it explains better than before."""
         match message:
             case NodeSnapshot(node=node) | PermitStatus(node=node):
                 if node in self._agents or len(self._agents) < NODES_MAX:
-                    self._agents.setdefault(node, _Agent()).hear(message, now)
+                    self._agents.setdefault(node, _Agent()).hear(message, now.monotonic)
                 # A refusal can arrive after its kill, and the agent notices a hung watcher only after seconds.
-                keys = [key for key, (at, _) in self._kills.items() if key[0] == node and now - at <= REPORTED_S]
+                recent = self._witnessed.items()
+                self._witnessed = {key: at for key, at in recent if now.monotonic - at <= REPORTED_S}
+                return [self.newest[key] for key in self._witnessed if self._explain(key, now.monotonic)]
             case WorkloadHealth():
-                key = (message.node, message.workload_id)
-                if key in self._kills and self._kills[key][1].killed_at == message.killed_at:
-                    return []
-                self._forget(key)
-                if message.killed_at and len(self._kills) < WORKLOADS_MAX:
-                    age_s = math.inf if retained else max(0, (message.ts or 0) - message.killed_at) / 1000
-                    self._kills[key], keys = (now - age_s, message), [] if retained else [key]
+                return self._on_health(message, now.monotonic, demands, retained=retained)
+            case WorkloadDemand(leak=leak) if kill := self.newest.get((message.node, message.workload_id)):
+                if leak and leak.killed and now.epoch_ms - (kill.report.killed_at or 0) <= LEAK_WITHIN_MS:
+                    kill.leak = leak
+                    return [kill]
             case Cleared() if message.message is WorkloadHealth:
                 self._forget((message.values["node"], message.values["workload_id"]))
             case Cleared() if message.message is NodeSnapshot:
                 self._agents.pop(message.values["node"], None)
-        return [(self._kills[key][1], missed) for key in keys if (missed := self._explain(key, now))]
+        return []
+
+    def _on_health(
+        self, health: WorkloadHealth, now: float, demands: Mapping[Key, WorkloadDemand], *, retained: bool
+    ) -> list[Kill]:
+        key = (health.node, health.workload_id)
+        known = self.newest.get(key)
+        if known and health.oom_kills and known.report.killed_at == health.killed_at:
+            return []
+        self._forget(key)
+        if not health.oom_kills or len(self.newest) >= WORKLOADS_MAX:
+            return []
+        leak = demands[key].leak if key in demands else None
+        number = max(1, health.oom_kills - (known.report.oom_kills if known else 0))
+        self.newest[key] = Kill(health, leak=leak, number=None if retained and not known else number)
+        if health.killed_at and not retained:
+            self._witnessed[key] = now - max(0, (health.ts or 0) - health.killed_at) / 1000
+            self._explain(key, now)
+        return [self.newest[key]]
 
     def _forget(self, key: Key) -> None:
-        self._kills.pop(key, None)
+        self._witnessed.pop(key, None)
         self.newest.pop(key, None)
 
-    def _explain(self, key: Key, now: float) -> MissedRaise | None:
-        """Store the obstacle of a kill that has no definite one yet. Returns it if it is new."""
-        (at, kill), known = self._kills[key], self.newest.get(key)
-        is_open = known is None or known.obstacle in (Obstacle.TOO_FAST, Obstacle.UNKNOWN)
-        missed = self._agents[key[0]].answer(kill, at, now) if is_open and key[0] in self._agents else None
-        if missed is None or missed == known:
-            return None
-        self.newest[key] = missed
-        return missed
+    def _explain(self, key: Key, now: float) -> bool:
+        """Store the obstacle of a kill that has no definite one yet. Returns whether it is new."""
+        kill, agent = self.newest[key], self._agents.get(key[0])
+        known = kill.missed_raise
+        if agent and (known is None or known.obstacle in (Obstacle.TOO_FAST, Obstacle.UNKNOWN)):
+            kill.missed_raise = agent.answer(kill.report, self._witnessed[key], now) or known
+        return kill.missed_raise != known

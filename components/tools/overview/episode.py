@@ -1,18 +1,14 @@
 """The record of one episode."""
 
+from dataclasses import replace
 from enum import StrEnum
 from typing import Final
 
 from pydantic import BaseModel, Field
 
-from components.tools.episodes.deployed import BY_HAND
-from components.tools.episodes.kills import (
-    KILL_SLACK_MS,
-    MissedRaise,
-    Obstacle,
-    describe_kills,
-)
+from components.tools.overview.actions import Action
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
+from components.tools.overview.kills import KILL_SLACK_MS, Kill, MissedRaise, Obstacle, describe_kills
 from components.tools.overview.measures import Measures
 from schemas.allocation import Leak, WorkloadDemand
 from schemas.diagnosis import Bottleneck, Diagnosis
@@ -23,12 +19,17 @@ from schemas.performance import (
     KILLS_LISTED,
     Ending,
     Indicator,
+    PerfDegraded,
     PerfEffect,
     PerfEvent,
     WorkloadHealth,
 )
 from schemas.wording import for_people
 
+BY_HAND: Final = Deployment(tool="podman")
+"""Stands for a container of which nothing is known."""
+CHANGED_MAX: Final = 64
+"""The most workloads that one episode lists as raised, and as lowered."""
 CHART_POINTS_MAX: Final = 40
 CHART_STEP_MS: Final = 250
 DEPLOYMENTS_MAX: Final = 16
@@ -107,6 +108,8 @@ class Episode(BaseModel):
     """Whether the broker shows that it has ended, while the history still has it as open."""
     resumed: bool = False
     """Whether the recording was interrupted, and went on later."""
+    restarted_after_ms: int | None = None
+    """The time from `since` to the newest restart of its container within the episode; None: there was none."""
     partial: bool = False
     """Whether it is made from retained messages alone. Those do not show whose limits were lowered for it."""
     worst: Indicator | None = None
@@ -166,21 +169,23 @@ class Episode(BaseModel):
     """The raises of this workload and of its dependencies, by workload."""
     lowered: dict[str, Change] = Field(default_factory=dict)
     """The limits of other workloads that were lowered to make room, by workload."""
+    asked: Limits = Field(Limits(), exclude=True)
+    """The highest limits that its raises asked for. After a refusal, PolicyManager asks for a part of them."""
+    last_raise_id: str = Field("", exclude=True)
+    """The newest action among the raises of its own limits."""
     by_hand: Change | None = None
     refusal: str = ""
     """Why the newest event led to no scaling."""
     effect: PerfEffect | None = None
 
     @classmethod
-    def of_kill(
-        cls, health: WorkloadHealth, missed: MissedRaise | None = None, leak: Leak | None = None
-    ) -> "Episode":
+    def of_kill(cls, kill: Kill) -> "Episode":
         """An OOM kill outside any episode, such as in a container that nothing watches."""
-        at_ms = health.killed_at or 0
+        health, at_ms = kill.report, kill.report.killed_at or 0
         about = {"node": health.node, "workload_id": health.workload_id, "since": at_ms}
         episode = cls.model_validate({"episode_id": f"kill-{at_ms}", "state": EpisodeState.ENDED, **about})
-        episode.add_kills(health, health.oom_kills, missed)
-        episode.leak, episode.reported_as = leak, "" if health.oom_cause else for_people(health.attention or "")
+        episode.add_kill(replace(kill, number=health.oom_kills))
+        episode.reported_as = "" if health.oom_cause else for_people(health.attention or "")
         return episode
 
     @property
@@ -262,10 +267,14 @@ class Episode(BaseModel):
         began_it = self.killed and self.covers(health.ts or 0) and (health.killed_at or 0) < self.since
         return began_it or self.covers(health.killed_at or 0)
 
-    def add_kills(self, health: WorkloadHealth, number: int, missed: MissedRaise | None = None) -> None:
-        """Add so many of the OOM kills that the workload's health reports."""
+    def add_kill(self, kill: Kill) -> None:
+        """Take the newest OOM kill, or a better explanation of it. A report counts all kills of some minutes."""
+        health = kill.report
+        is_new = not self.oom_kills or (kill.number is not None and health.killed_at != self.killed_at)
+        number = (kill.number or 1) if is_new else 0
         self.oom_kills = (self.oom_kills or 0) + number
-        self.oom_cause, self.oom_likely, self.missed_raise = health.oom_cause, health.oom_likely, missed
+        self.missed_raise = kill.missed_raise or (None if is_new else self.missed_raise)
+        self.oom_cause, self.oom_likely, self.leak = health.oom_cause, health.oom_likely, kill.leak or self.leak
         self.killed_at, self.killed_under_mib = health.killed_at, health.oom_limit or self.killed_under_mib
         limits = [one.limit for one in health.each_kill for _ in range(min(one.number, KILLS_LISTED)) if one.limit]
         if number and limits:
@@ -280,7 +289,50 @@ class Episode(BaseModel):
         if self.preallocation_target.empty and demand.preallocation_target is not None:
             self.preallocation_target, self.not_preallocated = demand.preallocation_target, demand.not_preallocated
 
-    def note_raise(self) -> None:
+    def add_event(self, event: PerfDegraded) -> bool:
+        """Take the limits and the usage that an event reports. Returns whether it reports an OOM kill."""
+        limits = event.limits or Limits()
+        self.limits, self.began_with = limits.merged(self.limits), limits.merged(self.began_with)
+        self.memory_used = event.usage.memory if event.usage else self.memory_used
+        self.add_trends(event)
+        killed_under_mib = limits.memory_limit if event.strain and event.strain.oom_kills else None
+        self.killed_under_mib = killed_under_mib or self.killed_under_mib
+        return killed_under_mib is not None
+
+    def add_limits(self, action: Action, *, by_hand: bool) -> None:
+        """Take the limits that an action has given the workload, whatever its cause."""
+        self.limits = self.limits.merged(action.after)
+        if by_hand:
+            known = self.by_hand or Change()
+            self.by_hand = Change(
+                before=action.before.merged(known.before), after=known.after.merged(action.after)
+            )
+
+    def add_action(self, action: Action) -> bool:
+        """Take an action that was made for the episode, on any workload. Returns whether it changed a limit."""
+        name, before, after = action.status.workload_id, action.before, action.after
+        if name == self.workload_id:
+            self.asked = self.asked.merged(action.target.at_least(self.asked))
+        if not action.completed:
+            return False
+        rises, falls = after.at_least(before).unlike(before), after.at_most(before).unlike(before)
+        falls = Limits() if name == self.workload_id else falls.only(before.by_name)
+        for changes, moved, furthest in (
+            (self.raised, rises, Limits.at_least),
+            (self.lowered, falls, Limits.at_most),
+        ):
+            if not moved.empty and (name in changes or len(changes) < CHANGED_MAX):
+                known = changes.get(name, Change())
+                changes[name] = Change(
+                    before=before.only(moved.by_name).merged(known.before),
+                    after=known.after.merged(furthest(moved, known.after)),
+                )
+        if not rises.empty:
+            self._note_raise()
+            self.last_raise_id = action.status.action_id if name == self.workload_id else self.last_raise_id
+        return not (rises.empty and falls.empty)
+
+    def _note_raise(self) -> None:
         """Remember the main bottleneck at the moment when a raise came into force. None cures busy threads."""
         short = (one for one in self.findings if one is not Bottleneck.NONE)
         self.raised_for = max(
@@ -288,14 +340,11 @@ class Episode(BaseModel):
         )
 
     def add_effect(self, effect: PerfEffect) -> None:
-        """Take a verdict on the raises. If it confirms the previous verdict, the earlier `before` is kept."""
+        """Take a verdict on the raises. It replaces the previous one whole: its doubt is about its own figures."""
         known = self.effect
         if known is not None and known.helped and not effect.helped and known.workload_id != effect.workload_id:
             return  # the raise of another workload in the chain has helped
-        self.cured = effect.helped and self.state is EpisodeState.RECOVERED
-        if known is not None and (known.helped, known.metric) == (effect.helped, effect.metric):
-            effect = effect.model_copy(update={"before": known.before})
-        self.effect = effect
+        self.effect, self.cured = effect, effect.helped and self.state is EpisodeState.RECOVERED
 
     def add_trends(self, event: PerfEvent) -> None:
         """Take what an event reports about the noise of the episode's metric."""

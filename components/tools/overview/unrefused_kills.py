@@ -5,7 +5,7 @@ That is so with `instant = false`, with an agent before 0.8.0, and when the watc
 
 from collections.abc import Sequence
 
-from components.tools.episodes.kills import MissedRaise, Obstacle
+from components.tools.overview.kills import MissedRaise, Obstacle
 from schemas.instant import PermitStatus
 from schemas.limits import MEMORY
 

@@ -1,14 +1,17 @@
 """OOM kills in words, and the obstacles to the raises that would have prevented them."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Final, Self
 
 from pydantic import BaseModel
 
 from components.common._kill_limits import earlier_limits
+from schemas.allocation import Leak
 from schemas.limits import MEMORY
 from schemas.metrics import OomCause
+from schemas.performance import WorkloadHealth
 
 MEMORY_LIMIT: Final = "memory_limit"
 KILL_SLACK_MS: Final = 2000
@@ -49,6 +52,33 @@ class MissedRaise(BaseModel):
     """True if its run had only just begun."""
     no_brake: NoBrake | None = None
     """With TOO_FAST; None: the brake was on, the node can have none, or the age of the run is not known."""
+
+
+class _Notes(BaseModel):
+    missed_raise: MissedRaise | None = None
+    leak: Leak | None = None
+
+
+@dataclass
+class Kill:
+    """The report of a workload's newest OOM kill, and what explains it."""
+
+    report: WorkloadHealth
+    missed_raise: MissedRaise | None = None
+    leak: Leak | None = None
+    number: int | None = None
+    """How many kills the report adds to the one before; None: it is retained or stored, and may be a repeat."""
+
+    @classmethod
+    def of_stored(cls, body: str) -> Self:
+        """A kill from the history, which has the notes among the keys of the report. Raises ValueError."""
+        notes = _Notes.model_validate_json(body)
+        return cls(WorkloadHealth.model_validate_json(body), notes.missed_raise, notes.leak)
+
+    def stored(self) -> dict[str, object]:
+        """The kill as the history has it."""
+        notes = _Notes(missed_raise=self.missed_raise, leak=self.leak).model_dump(mode="json", exclude_none=True)
+        return self.report.model_dump(mode="json", exclude_none=True) | notes
 
 
 def describe_kills(
