@@ -4912,6 +4912,9 @@ components:
           minimum: 0
           type: integer
           description: what is set aside for containers without a limit
+        has_real_time:
+          type: boolean
+          description: 'true: `for_unlimited` covers real-time threads too'
         ts:
           maximum: 9007199254740992
           minimum: 0
@@ -6206,6 +6209,9 @@ components:
           description: what `ceiling` leaves for containers without a limit
           allOf:
           - $ref: '#/components/schemas/Amount'
+        has_real_time:
+          type: boolean
+          description: 'true: `for_unlimited` covers real-time threads too'
       type: object
       required:
       - boot_id

@@ -140,6 +140,7 @@ class Permit(LongMessage):
         None, max_length=HOLDS_MAX, description="what `ceiling` leaves for containers that do not run"
     )
     for_unlimited: Amount | None = Field(None, description="what `ceiling` leaves for containers without a limit")
+    has_real_time: bool | None = Field(None, description="true: `for_unlimited` covers real-time threads too")
 
 
 class InstantRefusal(Frozen):
@@ -159,6 +160,7 @@ class InstantRefusal(Frozen):
     holders: dict[Name, Count] = Field({}, max_length=16, description="who holds most of it, and how much")
     stopped: tuple[Name, ...] | None = Field(None, max_length=16, description="the `holders` that do not run")
     for_unlimited: Count | None = Field(None, description="what is set aside for containers without a limit")
+    has_real_time: bool | None = Field(None, description="true: `for_unlimited` covers real-time threads too")
     ts: Count | None = Field(None, description="when it was refused, UTC epoch ms; absent: it has not asked")
 
 

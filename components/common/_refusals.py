@@ -23,6 +23,11 @@ def kind_of_parent(path: str) -> str:
     return "unit" if name.endswith(".service") and not name.startswith("user@") else "slice"
 
 
+def unbound(*, has_real_time: bool | None) -> str:
+    """Whose usage counts although no limit binds it."""
+    return f"{'real-time threads and any ' if has_real_time else ''}containers without a limit"
+
+
 def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
     """Such as "its pod of 128 MiB is full: map holds 64 MiB"."""
     words, (is_, holds) = ROOMS[refusal.limit].words, ("was", "held") if past else ("is", "holds")
@@ -36,7 +41,8 @@ def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
         f"{name}{stopped.get(name, '')} {holds} {words(allocated)}" for name, allocated in refusal.holders.items()
     ]
     if refusal.for_unlimited:
-        holders.append(f"{words(refusal.for_unlimited)} {is_} set aside for containers without a limit")
+        users = unbound(has_real_time=refusal.has_real_time)
+        holders.append(f"{words(refusal.for_unlimited)} {is_} set aside for {users}")
     if refusal.bound == Bound.HOST:
         holders.append(f"the host {'needed' if past else 'needs'} the rest")
     return f"{what} {is_} full{': ' * bool(holders)}{', '.join(holders)}"

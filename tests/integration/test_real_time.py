@@ -4,10 +4,14 @@ from dataclasses import replace
 
 import pytest
 
+from components.common._refusals import describe
+from components.common.component import Call
 from components.tools.overview.notes import notes_on
 from components.tools.overview.overview import Overview
 from components.tools.overview.rows import workload_row
+from components.tools.overview.sharing import stacks_of
 from schemas.enums import Reason
+from schemas.instant import PermitStatus
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot
@@ -36,17 +40,22 @@ def allocated(vehicle):
     return vehicle.retained[f"resources/capacity/{NODE}"].allocated.cpu
 
 
-def screen(vehicle, name):
-    """The CPU column of `status` and the page, and the notes."""
+def overview_of(vehicle):
+    """What a tool knows after the next sample."""
     overview, agent, samples = Overview(), vehicle.components[-1], []
     while not samples:
         vehicle.seconds += 0.25
-        calls = [one for one in agent.tick(vehicle.now) if hasattr(one, "run")]
+        calls = [one for one in agent.tick(vehicle.now) if isinstance(one, Call)]
         said = [one for call in calls for one in agent.handle(call.run(), vehicle.now)]
         samples = [one for one in said if isinstance(one, ContainerMetrics)]
     for message in (*vehicle.retained.values(), *samples):
         overview.update(message, vehicle.now.epoch_ms)
-    part = workload_row(overview, (NODE, name), vehicle.now.epoch_ms).rooms["cpu_limit"]
+    return overview
+
+
+def screen(overview, name):
+    """The CPU column of `status` and the page, and the notes."""
+    part = workload_row(overview, (NODE, name), 0).rooms["cpu_limit"]
     return part.text, [one.why for one in notes_on(overview, (NODE, name))]
 
 
@@ -60,7 +69,11 @@ def test_their_usage_is_shown_and_counted_and_the_watcher_does_not_give_it_away(
     web.load = 3.5
     vehicle.wait(4)
     assert 1300 <= vehicle.cpu("web") <= 3600 - 1800 and vehicle.cpu("loop") == 300
-    assert screen(vehicle, "loop") == ("1.8 of 0.3", ["real-time threads ignore the CPU limit"])
+    refusal = [one for status in vehicle.all(PermitStatus) for one in status.refusals or ()][-1]
+    assert "set aside for real-time threads" in describe(refusal)
+    overview = overview_of(vehicle)
+    assert screen(overview, "loop") == ("1.8 of 0.3", ["real-time threads ignore the CPU limit"])
+    assert any(one.text.startswith("real-time threads") for one in stacks_of(overview)[NODE]["cpu_limit"])
 
 
 def test_the_node_gets_their_cpu_back_when_they_rest(queues):
@@ -84,7 +97,7 @@ def test_ordinary_threads_that_read_above_the_limit_count_with_the_limit(queues,
     vehicle.idle(35)
     assert vehicle.all(NodeSnapshot)[-1].containers[0].usage.cpu >= 590
     assert allocated(vehicle) == pytest.approx(300 + real_time, abs=1)
-    text, notes = screen(vehicle, "web")
+    text, notes = screen(overview_of(vehicle), "web")
     assert text in ("0.3 of 0.3", "0.31 of 0.3") and not notes
 
 
@@ -134,3 +147,14 @@ def test_its_ordinary_threads_get_what_they_need_when_they_are_throttled(queues,
     loop.load = 0.5
     vehicle.wait(8)
     assert vehicle.cpu("loop") > 500 and loop.queued_at < vehicle.seconds - 4, vehicle.history()
+
+
+def test_a_raise_for_its_ordinary_threads_is_not_sized_by_the_real_time_ones(queues):
+    vehicle = queues(8, policy_manager={"instant": False})
+    loop = vehicle.serve("loop", 300, **SERVICE)
+    add_usage(vehicle, "loop", 1800)
+    vehicle.wait(3)
+    loop.load = 0.4
+    vehicle.wait(15)
+    assert 400 < vehicle.cpu("loop") <= 1000, vehicle.history()
+    assert vehicle.plan("loop").peak_need == pytest.approx(550, abs=150)

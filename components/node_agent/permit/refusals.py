@@ -73,6 +73,7 @@ def with_all_holders(refusal: InstantRefusal, permit: Permit) -> InstantRefusal:
         "holders": stopped | refusal.holders,
         "stopped": tuple(stopped) or None,
         "for_unlimited": for_unlimited,
+        "has_real_time": permit.has_real_time if refusal.limit == CPU else None,
     }
     return refusal.model_copy(update=more)
 

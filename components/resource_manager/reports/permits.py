@@ -78,6 +78,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         host_margin=capacity.host_margin,
         held=largest(held),
         for_unlimited=None if for_unlimited == Amount() else for_unlimited,
+        has_real_time=any(one.real_time_cpu for one in running.values()) or None,
     )
     last = work.live.permits.get(node)
     generation = work.now.epoch_ms if last is None else last.generation + (terms != last.terms)

@@ -4,6 +4,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
+from components.common._refusals import unbound
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import describe_preallocation, explain_preallocation
 from components.tools.overview.words import dotted, listed, natural
@@ -142,21 +143,25 @@ class _Parts(NamedTuple):
 def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """The slices of each node, for each kind in `ROOMS`. They add up to what the node has, with its overcommit."""
     parts = {name: _parts(overview, name) for name in ROOMS}
+    real_time = _with_real_time(overview)
     return {
-        node: {name: _stack(kind, capacity, parts[name][node]) for name, kind in ROOMS.items()}
+        node: {name: _stack(kind, capacity, parts[name][node], real_time) for name, kind in ROOMS.items()}
         for node, capacity in overview.nodes.items()
     }
 
 
 def cpu_stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """Each node's CPU twice: as it is allocated, and as it is used, with what is borrowed."""
-    parts = _parts(overview, "cpu_limit")
+    parts, real_time = _parts(overview, "cpu_limit"), _with_real_time(overview)
     uses: defaultdict[str, dict[str, int]] = defaultdict(dict)
     for node, name in overview.workloads:
         if use := overview.measures.uses.get((node, name)):
             uses[node][name] = use.usage.cpu
     return {
-        node: {"allocated": _stack(CPU, capacity, parts[node]), "used": _used(overview, node, uses[node])}
+        node: {
+            "allocated": _stack(CPU, capacity, parts[node], real_time),
+            "used": _used(overview, node, uses[node]),
+        }
         for node, capacity in overview.nodes.items()
     }
 
@@ -189,6 +194,10 @@ def busy_millicores(load: NodeMetrics) -> int:
     return round(min(load.cpu_usage, 100) * load.cpu_count) * 10
 
 
+def _with_real_time(overview: Overview) -> set[str]:
+    return {node for (node, _), use in overview.measures.uses.items() if use.real_time_cpu}
+
+
 def _parts(overview: Overview, name: str) -> defaultdict[str, dict[str, _Parts]]:
     """By node and workload."""
     kind = ROOMS[name]
@@ -204,7 +213,7 @@ def _parts(overview: Overview, name: str) -> defaultdict[str, dict[str, _Parts]]
     return parts
 
 
-def _stack(kind: Kind, node: NodeCapacity, parts: dict[str, _Parts]) -> list[Slice]:
+def _stack(kind: Kind, node: NodeCapacity, parts: dict[str, _Parts], real_time: set[str]) -> list[Slice]:
     allocated, reserved, free = map(kind.room, (node.allocated, node.reserved, left(node)))
     for_host = kind.room(node.available) - free
     reserved += for_host
@@ -224,9 +233,10 @@ def _stack(kind: Kind, node: NodeCapacity, parts: dict[str, _Parts]) -> list[Sli
     held = min(other, kind.room(node.held_for_absent or Amount()))
     unlimited = min(other - held, kind.room(node.unlimited_usage or Amount()))
     other -= held + unlimited
+    users = unbound(has_real_time=kind is CPU and node.node in real_time)
     slices += [
         Slice("other", None, other, f"others {kind.plain(other)}"),
-        Slice("other", None, unlimited, f"containers without a limit {kind.plain(unlimited)}", "unlimited"),
+        Slice("other", None, unlimited, f"{users} {kind.plain(unlimited)}", "unlimited"),
         Slice("other", None, held, f"held for absent containers {kind.plain(held)}", "held"),
         Slice("reserved", None, reserved, f"reserved {'for the host ' if for_host else ''}{kind.plain(reserved)}"),
         Slice("free", None, free, f"free {kind.plain(free)}"),
