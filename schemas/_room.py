@@ -9,6 +9,7 @@ It imports only the standard library, as the watcher must. The module is private
 - A member without a limit of its own, such as an infra container, counts there with its usage and a margin.
 - If the members' baselines exceed the parent's limit, their owner has overcommitted it. A member that has not been
   raised then counts with its usage too.
+- A set of processors bounds the CPU of its members as a parent does; `_processors.py` finds those sets.
 - The margin only guesses a member's growth. So it is minimal when a workload that has run out of memory asks.
 """
 
@@ -24,6 +25,8 @@ HOLDERS_NAMED: Final = 4
 USAGE_MARGIN: Final = 1 / 8
 LEAST_USAGE_MARGIN: Final = 4
 """In MiB or millicores. It also covers Podman's monitor of the container, which may run inside the pod."""
+SET_PREFIX: Final = "cpuset:"
+"""The id of a set of processors is this, and their list."""
 
 Parents = Sequence[tuple[str, int | None]]
 """The id and the limit of each pod, unit or slice above a container, the outermost first."""
@@ -47,6 +50,8 @@ class Holding(NamedTuple):
     parents: Parents = ()
     baseline: int | None = None
     """The limit that its owner gave it; None: `limit`."""
+    sets: Parents = ()
+    """The sets of processors to which it is confined. Unlike parents, they may overlap."""
 
 
 class Room(NamedTuple):
@@ -102,11 +107,15 @@ class Capacity:
         yield from filter(None, (self._on_host(taker), self.on_node(taker)))
 
     def in_parents(self, taker: str) -> Iterator[Room]:
-        """What the other members leave in each parent that has a limit, the innermost first."""
-        for parent, size in reversed(self.holdings[taker].parents):
+        """What the other members leave in each parent that has a limit, the innermost first, and in each set."""
+        for parent, size in (*reversed(self.holdings[taker].parents), *self.holdings[taker].sets):
             if size is not None:
                 inside = self._inside(parent, size, taker)
                 yield Room(size - inside.total + inside.taken[taker], Bound.PARENT, size, parent)
+
+    def taken_of(self, parent: str, size: int) -> Mapping[str, int]:
+        """What each member takes of a parent or a set."""
+        return self._inside(parent, size, "").taken
 
     def on_node(self, taker: str) -> Room | None:
         """What the node leaves; None: a parent is reached first, or the node counts its whole limit already."""
@@ -142,7 +151,7 @@ class Capacity:
     def having(self, limits: Mapping[str, int]) -> "Capacity":
         """The capacity in which some containers have other limits, and the same baselines."""
         changed = {
-            key: Holding(limit, one.parents, one.baseline or one.limit)
+            key: Holding(limit, one.parents, one.baseline or one.limit, one.sets)
             for key, limit in limits.items()
             for one in (self.holdings[key],)
         }
@@ -173,7 +182,7 @@ class Capacity:
         return self._insides[key]
 
     def _taken_inside(self, parent: str, size: int, margin: float) -> dict[str, int]:
-        members = {key: one for key, one in self.holdings.items() if any(parent == up for up, _ in one.parents)}
+        members = {key: one for key, one in self.holdings.items() if parent in dict((*one.parents, *one.sets))}
         baselines = {key: one.baseline or one.limit for key, one in members.items()}
         limited = {key: own for key, own in baselines.items() if own < (_lowest(members[key].parents) or size)}
         is_overcommitted = sum(limited.values()) > size
@@ -216,6 +225,16 @@ def taken_together(shares: Iterable[tuple[int, Parents]]) -> int:
         limits = (parents[0][1] for _, parents in group)
         result += min(inside, max(inside if limit is None else limit for limit in limits))
     return result
+
+
+def overlap(first: Collection[int], second: Collection[int]) -> bool:
+    """Whether containers on these processors may compete for one. Empty: they are not known."""
+    return not (first and second and set(first).isdisjoint(second))
+
+
+def set_id(processors: str) -> str:
+    """The id of a set of processors. It is no longer than a parent's."""
+    return f"{SET_PREFIX}{processors}"[:256]
 
 
 def _lowest(parents: Parents) -> int | None:

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from schemas.limits import Amount, Limits, MiB, Millicores
 from schemas.message import Count, Frozen, LongMessage, Message, Name, Text
-from schemas.resources import HOLDS_MAX
+from schemas.resources import HOLDS_MAX, SETS_MAX, ProcessorSet
 
 PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
@@ -141,6 +141,11 @@ class Permit(LongMessage):
     )
     for_unlimited: Amount | None = Field(None, description="what `ceiling` leaves for containers without a limit")
     has_real_time: bool | None = Field(None, description="true: `for_unlimited` covers real-time threads too")
+    sets: tuple[ProcessorSet, ...] | None = Field(
+        None,
+        max_length=SETS_MAX,
+        description="the sets of CPUs that are smaller than the node, the smallest first",
+    )
 
 
 class InstantRefusal(Frozen):
@@ -156,7 +161,9 @@ class InstantRefusal(Frozen):
         "later releases may add others"
     )
     size: Count = Field(description="the capacity of that bound")
-    parent: str | None = Field(None, max_length=256, description="with PARENT: its pod, unit or slice, as a path")
+    parent: str | None = Field(
+        None, max_length=256, description="with PARENT: its pod, unit or slice as a path, or such as cpuset:4-7"
+    )
     holders: dict[Name, Count] = Field({}, max_length=16, description="who holds most of it, and how much")
     stopped: tuple[Name, ...] | None = Field(None, max_length=16, description="the `holders` that do not run")
     for_unlimited: Count | None = Field(None, description="what is set aside for containers without a limit")

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Final, Self
 
 from pydantic import Field, model_validator
 
-from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, RepeatedLimits, Shares
+from schemas.limits import KERNEL_CPU_SHARES, Amount, CpuList, Limits, RepeatedLimits, Shares, parse_cpuset
 from schemas.message import Count, Frozen, Id, Message, Name
 
 VALUES_MAX: Final = 64
@@ -38,6 +38,14 @@ class NodeMetrics(Message):
     tx_bytes: Count = Field(0, description="sent since boot, bytes")
     read_bytes: Count = Field(0, description="read from disks since boot, bytes")
     write_bytes: Count = Field(0, description="written to disks since boot, bytes")
+    processor_usage: tuple[Count, ...] | None = Field(
+        None, max_length=8192, description="CPU in use on each processor, by its number, %; absent: not known"
+    )
+
+    def usage_on(self, processors: frozenset[int]) -> float:
+        """The percentage in use of some processors. Without any, or if that is not known, that of all."""
+        each = [percent for number, percent in enumerate(self.processor_usage or ()) if number in processors]
+        return round(sum(each) / len(each), 1) if 0 < len(each) < self.cpu_count else self.cpu_usage
 
 
 class OomCause(StrEnum):
@@ -126,6 +134,14 @@ class ContainerUse(Strain):
     cpu_shares_default: Shares | None = Field(
         None, description="the cpu_shares of a container on this node whose weight nobody has set; absent: 1024"
     )
+    processors: CpuList | None = Field(
+        None, description="the online CPUs on which it runs; absent: those of limits.cpuset_cpus"
+    )
+
+    @property
+    def runs_on(self) -> frozenset[int]:
+        """The numbers of its processors; empty: not known."""
+        return parse_cpuset(listed) if (listed := self.processors or self.limits.cpuset_cpus) else frozenset()
 
     @property
     def default_shares(self) -> int:

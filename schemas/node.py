@@ -8,9 +8,9 @@ from pydantic import ConfigDict, Field
 
 from schemas.enums import Reason, SnapshotTrigger, UpdateState
 from schemas.labels import OwnPolicy
-from schemas.limits import Amount, Limits, MiB, RepeatedLimits
+from schemas.limits import Amount, CpuList, Limits, MiB, RepeatedLimits
 from schemas.message import Count, Frozen, Id, LongMessage, Message, Name, Order, Reply, Request, Text
-from schemas.resources import Attempt, Fence
+from schemas.resources import Attempt, Fence, Processors
 
 CGROUP_PATH_MAX: Final = 1024
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
@@ -112,11 +112,12 @@ class Parent(Frozen):
 
 
 class CpuPlace(Frozen):
-    """Where a container's CPU weight counts: among the children of one cgroup."""
+    """Where a container competes for CPU: among the children of one cgroup, and on some of the processors."""
 
     path: str = Field("", max_length=CGROUP_PATH_MAX, description="that cgroup; empty: the top")
     shares: tuple[Count, ...] = Field((), description="the weight of each cgroup in the path, the outermost first")
     quota: Count | None = Field(None, description="the lowest CPU limit above the container, millicores")
+    processors: CpuList | None = Field(None, description="the online CPUs on which it runs; absent: not known")
 
 
 class UnitReport(Frozen):
@@ -302,6 +303,7 @@ class NodeInfo(Message):
     boot_id: Count
     machine: Name | None = None
     total: Amount
+    processors: Processors | None = Field(None, description="absent: not known")
     podman_version: str = ""
     cgroup_version: Annotated[int, Field(ge=0, le=2)] = 0
     rootless: bool = False

@@ -154,7 +154,9 @@ class PerfEvent(Message):
     usage: Amount | None = Field(None, description="what the container uses; absent: not known")
     limits: Limits | None = Field(None, description="limits in force as last sampled; absent: not known")
     strain: Strain | None = Field(None, description="signs of shortage in the window; absent: not known")
-    node_cpu_percent: Measure | None = Field(None, description="CPU in use on its node, %; absent: not known")
+    node_cpu_percent: Measure | None = Field(
+        None, description="CPU in use on those processors of its node that it runs on, %; absent: not known"
+    )
     waits_for_peers: bool | None = Field(
         None, description="true: it waits for a processor, but more weight would only make other services wait"
     )

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from schemas.enums import DesiredOperation, Reason, ReconcileCause, SyncState, UpdateResult, Verdict
 from schemas.labels import OwnPolicy
-from schemas.limits import Amount, Limits, MiB, Millicores
+from schemas.limits import Amount, CpuList, Limits, MiB, Millicores
 from schemas.message import LARGEST_INTEGER, Count, Frozen, Id, Message, Name, Reply, Request, Text
 from schemas.units import LARGEST_QUANTITY
 
@@ -14,6 +14,9 @@ ATTEMPT_MAX: Final = 1_000_000
 CREDIBLE_MAX: Final = LARGEST_INTEGER // 4
 HOLDS_MAX: Final = 200
 """The maximum number of holds that a message lists."""
+SETS_MAX: Final = 64
+"""The most sets of processors that count on one node. The smallest come first."""
+PINNED_NAMED: Final = 16
 
 Attempt = Annotated[int, Field(strict=True, ge=1, le=ATTEMPT_MAX)]
 
@@ -225,6 +228,27 @@ class ResourceState(Message):
     )
 
 
+class Processors(Frozen):
+    """The online CPUs of a node."""
+
+    shared: CpuList = Field(description="those on which the host runs, and each container that is not pinned")
+    isolated: CpuList | None = Field(
+        None, description="the others; they are part of the node's total once a container was pinned to them"
+    )
+
+
+class ProcessorSet(Frozen):
+    """Some CPUs of a node. The containers that can run on no others share them."""
+
+    processors: CpuList
+    usable: Count = Field(description="the millicores that these containers can really use together")
+    allocatable: Count = Field(description="the millicores that their limits may add up to")
+    allocated: Count | None = Field(None, description="the millicores that their limits take; absent in a permit")
+    pinned: tuple[Name, ...] | None = Field(
+        None, max_length=PINNED_NAMED, description="the first workloads that are pinned to exactly these CPUs"
+    )
+
+
 class NodeCapacity(Message):
     """Capacity of one node: available = total × overcommit − allocated − reserved, never below 0."""
 
@@ -265,6 +289,10 @@ class NodeCapacity(Message):
         (), description="workload and action_id of each action that holds capacity, at most 32"
     )
     term: Id | None = Field(None, description="changes when ResourceManager starts, or fails to store a request")
+    processors: Processors | None = Field(None, description="absent: not known")
+    sets: tuple[ProcessorSet, ...] | None = Field(
+        None, max_length=SETS_MAX, description="the smallest first; absent: all containers share the same CPUs"
+    )
 
     @property
     def grantable(self) -> Amount:

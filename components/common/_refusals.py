@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from schemas._room import Bound
+from schemas._room import SET_PREFIX, Bound
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.instant import InstantRefusal
 from schemas.limits import ROOMS
@@ -12,11 +12,14 @@ _REMEDIES: Final = {
     "pod": "give the pod more {noun}, or its members less",
     "slice": "give the slice more {noun}, or its members less",
     "unit": "give the unit more {noun}, or add the label piriscale.scale-unit=true",
+    "cpuset": "run it or its neighbours on other processors, or give them less {noun}",
 }
 
 
 def kind_of_parent(path: str) -> str:
-    """The word "pod", "unit" or "slice". A unit such as `user@1000.service` holds all containers of that user."""
+    """One of the keys of `_REMEDIES`. A unit such as `user@1000.service` holds all containers of that user."""
+    if path.startswith(SET_PREFIX):
+        return "cpuset"
     above, _, name = path.rpartition("/")
     if "libpod_pod_" in name or above.endswith("libpod_parent"):
         return "pod"
@@ -73,6 +76,8 @@ def diagnosis_of(limit: str, evidence: str, holders: tuple[str, ...], parent: st
     """The bottleneck of a workload whose node, or whose `parent`, has nothing left."""
     if parent is None:
         return Diagnosis(bottleneck=Bottleneck.NODE_FULL, evidence=evidence, limit=limit, workloads=holders)
+    if kind_of_parent(parent) == "cpuset":
+        return Diagnosis(bottleneck=Bottleneck.HARDWARE, evidence=evidence, limit=limit, workloads=holders)
     detail = Detail.UNIT if kind_of_parent(parent) == "unit" else Detail.POD_OR_SLICE
     return Diagnosis(
         bottleneck=Bottleneck.PARENT_LIMIT, evidence=evidence, limit=limit, workloads=holders, detail=detail

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import least_waiting_percent
-from schemas.limits import parse_cpuset
+from schemas._room import overlap
 from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.units import MILLICORES_PER_CPU
 
@@ -39,7 +39,7 @@ class Rank(NamedTuple):
 
     weight: int
     is_limited_service: bool
-    cpuset: str | None
+    processors: frozenset[int]
 
 
 class CpuUsage:
@@ -51,7 +51,7 @@ class CpuUsage:
 
     def add(self, use: ContainerUse, *, is_service: bool) -> None:
         """Count a container's sample in place of its earlier one."""
-        rank = Rank(weight_of(use), is_service and bool(use.limits.cpu_limit), use.limits.cpuset_cpus)
+        rank = Rank(weight_of(use), is_service and bool(use.limits.cpu_limit), use.runs_on)
         earlier_rank, earlier_cpu = self._containers.get(use.workload_id, (rank, 0))
         self._containers[use.workload_id] = (rank, use.usage.cpu)
         self._sums[earlier_rank] -= earlier_cpu
@@ -73,17 +73,23 @@ def waiting(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None) -> Wai
     pressure = use.cpu_pressure_percent or 0.0
     if node is None:
         return Waiting(pressure, 0.0)
-    own_cpus = set(parse_cpuset(use.limits.cpuset_cpus)) if use.limits.cpuset_cpus else set()
-    of_host, of_containers, of_peers, of_jobs = 10 * node.cpu_usage * node.cpu_count - use.usage.cpu, 0, 0, 0
+    cpus = min(len(use.runs_on) or node.cpu_count, node.cpu_count)
+    of_host = 10 * node.cpu_usage * node.cpu_count - use.usage.cpu
+    of_containers = of_confined = of_peers = of_jobs = 0
     for rank, cpu in usage.beside(use.workload_id):
         of_host -= cpu
-        if own_cpus and rank.cpuset and own_cpus.isdisjoint(parse_cpuset(rank.cpuset)):
+        if not overlap(use.runs_on, rank.processors):
             continue
+        of_confined += cpu if rank.processors <= use.runs_on else 0
         of_jobs += 0 if rank.is_limited_service else cpu
         if rank.weight * OUTWEIGHED > weight_of(use):
             of_containers += cpu
             of_peers += cpu if rank.is_limited_service and rank.weight <= weight_of(use) else 0
-    of_rivals, cpus = of_containers + max(0, of_host), min(len(own_cpus) or node.cpu_count, node.cpu_count)
+    of_rivals = of_containers + max(0, of_host)
+    if node.processor_usage and cpus < node.cpu_count:  # the host and unpinned containers may be busy elsewhere
+        beside = max(0, round(10 * node.usage_on(use.runs_on) * cpus) - use.usage.cpu)
+        of_rivals = min(beside, of_containers + max(0, min(of_host, beside - of_confined)))
+        of_jobs = min(beside, of_jobs)
     is_full = use.usage.cpu + of_rivals >= FULL_SHARE * MILLICORES_PER_CPU * cpus
     by_weight = max(0.0, min(pressure, of_rivals / 10) - (0 if is_full else of_peers / 10))
     return Waiting(by_weight, min(_queueing_percent(use), of_jobs / 10 / cpus) if cpus > FEW_PROCESSORS else 0.0)

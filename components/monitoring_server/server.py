@@ -337,7 +337,7 @@ class MonitoringServer(Component):
             usage=usage,
             limits=use.limits if use else None,
             strain=strain,
-            node_cpu_percent=node_metrics.cpu_usage if node_metrics else None,
+            node_cpu_percent=node_metrics.usage_on(use.runs_on if use else frozenset()) if node_metrics else None,
             waits_for_peers=workload.waits_for_peers(strain) or None,
         ).model_copy(update=more)
         self._counters.raised.labels(PerfStatus.DEGRADED if kind is PerfDegraded else PerfStatus.RECOVERED).inc()

@@ -356,7 +356,8 @@ class NodeAgent(Component):
             self._sampler.learn(seen, now)
             there = self._policies.keys() & {(one.id, one.name) for one in seen.containers}
             self._policies = {key: self._policies[key] for key in there}
-        return [*self._info.seen_total(seen.total, now), *(self._permits.seen(seen, now) if self._permits else ())]
+        info = self._info.seen_size(seen.total, seen.processors, now)
+        return [*info, *(self._permits.seen(seen, now) if self._permits else ())]
 
     def _seen(self, seen: Observation, now: Instant) -> list[Output]:
         """Containers were observed for metrics."""

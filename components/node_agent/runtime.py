@@ -24,6 +24,7 @@ from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
 from schemas.message import is_name
 from schemas.metrics import OomCause, Reached
 from schemas.node import CpuPlace, Deployment, Heap, Parent, UnitReport
+from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB
 
 DEFAULT_PERIOD_US: Final = 100_000
@@ -186,7 +187,7 @@ class Enforced:
     shared_bytes: int = 0
     """The part of `memory_bytes` that is shared memory, which includes the files in /dev/shm."""
     cpu_place: CpuPlace | None = None
-    """Where its CPU weight counts; None: not known."""
+    """Where it competes for CPU; None: not known."""
     default_shares: int = KERNEL_CPU_SHARES
     """What `limits.cpu_shares` would be if nobody had set a weight."""
     unwritten_bytes: int = 0
@@ -266,6 +267,9 @@ class Host:
     total: Amount
     cpus: frozenset[int]
     """Numbers of the CPUs that are online."""
+    processors: Processors | None = None
+    offline: frozenset[int] = frozenset()
+    """Those that a cpuset may name all the same. Only cgroup v2 allows that."""
 
     @property
     def limits(self) -> Limits:
@@ -284,6 +288,7 @@ class RuntimeInfo:
     simulated: bool = False
     unsupported: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
     """Limits that cannot be changed on this node, each with the cause and the remedy."""
+    processors: Processors | None = None
 
 
 @dataclass(frozen=True)

@@ -23,9 +23,10 @@ from components.node_agent.runtime import (
     UnknownContainerError,
     workload_name,
 )
-from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, amount_of, rooms
+from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, amount_of, ranges, rooms
 from schemas.metrics import NodeMetrics
 from schemas.node import CpuPlace
+from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 TOTAL_MIN: Final = Amount(cpu=8000, memory=16_384)
@@ -102,11 +103,18 @@ class SimulatedRuntime(ContainerRuntime):
 
     def info(self) -> RuntimeInfo:
         """The version and the size of the simulated runtime."""
-        return RuntimeInfo(version="simulated", total=self.total, cgroup_version=2, simulated=True)
+        return RuntimeInfo(
+            version="simulated",
+            total=self.total,
+            processors=self.host().processors,
+            cgroup_version=2,
+            simulated=True,
+        )
 
     def host(self) -> Host:
         """The simulated machine."""
-        return Host(self.total, frozenset(range(self._cpu_count)))
+        cpus = frozenset(range(self._cpu_count))
+        return Host(self.total, cpus, Processors(shared=ranges(cpus)))
 
     @property
     def _cpu_count(self) -> int:

@@ -16,7 +16,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
 from schemas.node import CpuPlace, HostMemory, Parent
-from schemas.resources import ATTEMPT_MAX, Baseline, Fence, LastFailure, ResourceState
+from schemas.resources import ATTEMPT_MAX, Baseline, Fence, LastFailure, Processors, ResourceState
 
 if TYPE_CHECKING:
     from dataclasses import replace as replace  # noqa: PLC0414 - so mypy checks each name and value
@@ -132,6 +132,7 @@ class NodeRecord:
     """Limits that cannot be changed on this node, with the remedy."""
     host: HostMemory | None = None
     """It is stored, so that the first capacity after a restart does not offer what the host needs."""
+    processors: Processors | None = None
 
     @property
     def reported(self) -> bool:

@@ -39,6 +39,23 @@ def test_a_service_that_waits_for_processors(own, other, late):
     assert any(monitor.use(own["cpu"], limits=limits, **sample) for _ in range(5)) == late
 
 
+@pytest.mark.parametrize("is_container", [False, True], ids=["the host", "a container that is not pinned"])
+@pytest.mark.parametrize(
+    ("usage", "late"),
+    [((100, 100, 100, 100, 60, 60, 0, 0), False), ((80, 80, 80, 80, 100, 100, 0, 0), True)],
+    ids=["elsewhere", "on its processors too"],
+)
+def test_only_load_on_its_own_processors_is_a_rival(usage, late, is_container):
+    monitor = labelled(**SERVICE)
+    busy = {"cpu_usage": sum(usage) / 8, "cpu_count": 8, "processor_usage": usage}
+    monitor.hear(NodeMetrics(node="hpc-1", used_memory=1, total_memory=2, **busy))
+    if is_container:
+        use = ContainerUse(workload_id="job", usage=Amount(cpu=4000), limits=Limits(cpuset_cpus="0-7"))
+        monitor.hear(ContainerMetrics(node="hpc-1", containers=(use,)))
+    sample = {"limits": Limits(cpu_limit=2000, cpuset_cpus="4-5"), "cpu_pressure_percent": 60, "after_s": 0.1}
+    assert any(monitor.use(1200, **sample) for _ in range(5)) == late
+
+
 @pytest.mark.parametrize(
     ("cpu", "busy_threads", "waits", "may_hang"),
     [

@@ -38,8 +38,8 @@ def _model(model: type[BaseModel]) -> st.SearchStrategy[Any]:
 
 
 def _field(name: str, info: FieldInfo) -> st.SearchStrategy[Any]:
-    if name == "cpuset_cpus":
-        return st.none() | CPU_LISTS
+    if "_valid_cpuset" in f"{info.annotation} {info.metadata}":
+        return CPU_LISTS if info.is_required() else st.none() | CPU_LISTS
     if name == "overflow":  # it exists only on the wire
         return st.none()
     if name == "v":

@@ -26,8 +26,9 @@ from components.node_agent.runtime import (
     UnknownContainerError,
 )
 from components.node_agent.watcher.throttling import Throttling
-from schemas.limits import ROOMS, Amount, Limits, mismatches
+from schemas.limits import ROOMS, Amount, Limits, mismatches, ranges
 from schemas.node import UpdateRequest
+from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB
 from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Cpu
 from tests.simulation.cgroups import INNER, Cgroups, Layout
@@ -249,11 +250,14 @@ class Kernel(ContainerRuntime):
 
     def info(self) -> RuntimeInfo:
         """What it is."""
-        return RuntimeInfo("simulated", self.total, cgroup_version=2, simulated=True)
+        return RuntimeInfo(
+            "simulated", self.total, cgroup_version=2, simulated=True, processors=self.host().processors
+        )
 
     def host(self) -> Host:
         """The machine."""
-        return Host(self.total, frozenset(range(self.total.cpu // 1000)))
+        cpus = frozenset(range(self.total.cpu // 1000))
+        return Host(self.total, cpus, Processors(shared=ranges(cpus)) if cpus else None)
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers."""

@@ -1,6 +1,7 @@
 """Invariant 39: what one container is given makes no service of a higher rank later than fixed limits would.
 
 The check has a history of its own, without faults, on a drawn node of 1 to 12 processors.
+On some nodes, the services are pinned to a part of them.
 """
 
 import math
@@ -8,7 +9,7 @@ from random import Random
 from typing import NamedTuple
 
 from components.common.settings import PolicySettings
-from schemas.limits import Amount, Limits
+from schemas.limits import Amount, Limits, ranges
 from schemas.metrics import NodeMetrics
 from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Cpu, Group
 from tests.simulation.processes import TICK_S
@@ -70,6 +71,15 @@ def _draw(rng, processors):
     return drawn
 
 
+def _pin(rng, drawn, own, processors):
+    """The services are pinned to the first `own` processors. A job may also run on others, or only there."""
+    for one in drawn.values():
+        first, end = (0, own)
+        if one.rank == JOB_RANK:
+            first, end = rng.choice(((0, own), (0, processors), (own // 2, processors), (own, processors)))
+        one.program["cpuset"] = frozenset(range(first, end))
+
+
 class SharedNode(System):
     """One node with services of several threads and priorities, and with background jobs."""
 
@@ -77,6 +87,10 @@ class SharedNode(System):
         rng = Random(f"promise {world.seed}")
         self._processors = rng.randint(1, 12)
         self._drawn = _draw(rng, self._processors)
+        self._of_services = self._processors
+        if self._processors <= 8 and rng.random() < 0.4:
+            self._processors += rng.randint(1, 4)
+            _pin(rng, self._drawn, self._of_services, self._processors)
         self._told = (0.0, 0.0)
         """When the node's usage was last measured, and its CPU time by then."""
         super().__init__(world, directory, ("enforce",), instant=True)
@@ -96,7 +110,8 @@ class SharedNode(System):
 
     def _draw_containers(self, kernel):
         for name, one in self._drawn.items():
-            limits = Limits(cpu_limit=one.limit, memory_limit=512, cpu_shares=USUAL_SHARES)
+            cpuset = ranges(one.program.get("cpuset", ())) or None
+            limits = Limits(cpu_limit=one.limit, memory_limit=512, cpu_shares=USUAL_SHARES, cpuset_cpus=cpuset)
             kernel.create(name, "image-a", limits, Amount(cpu=0, memory=100)).program = Group(**one.program)
 
     def _node_use(self, node):
@@ -151,7 +166,7 @@ class SharedNode(System):
             )
             for name, one in self._drawn.items()
         }
-        total, cpu = self.kernels["n1"].total, Cpu(self._processors)
+        total, cpu = Amount(cpu=1000 * self._of_services), Cpu(self._processors)
         grantable = total.less(self.settings.resource_manager.reserved.of(total)).cpu
         if sum(one.cpu_limit for one in programs.values()) > grantable:
             return {}

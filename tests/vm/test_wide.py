@@ -14,17 +14,21 @@ AFTER_S = 6
 
 
 @pytest.fixture(scope="module")
-def play(tmp_path_factory):
+def board(tmp_path_factory):
     require(can_build() is None, can_build() or "")
     with WideBoard(tmp_path_factory.mktemp("wide")) as board:
         board.set_up()
+        yield board
 
-        def play(scene, contender="piriscale"):
-            run = board.run_of(Play(SCENES[scene], contender, after_s=AFTER_S))
-            print(f"\n{scene}, {contender}: {run}")
-            return run
 
-        yield play
+@pytest.fixture
+def play(board):
+    def play(scene, contender="piriscale"):
+        run = board.run_of(Play(SCENES[scene], contender, after_s=AFTER_S))
+        print(f"\n{scene}, {contender}: {run}")
+        return run
+
+    return play
 
 
 def assert_is_served(run, service):
@@ -61,6 +65,53 @@ def test_lower_priorities_give_what_an_urgent_service_needs(play):
     urgent, *others = run.play.services
     assert all(run.highest_limit_cpus(one.name, 0, urgent.peak_s[0]) > 2 for one in others), run.timeline()
     assert_is_served(run, urgent)
+
+
+@pytest.mark.parametrize("scene", ["pinned", "pinned-with-job", "pinned-job-elsewhere"])
+def test_pinned_services_get_their_peaks_within_their_processors(play, scene):
+    run = play(scene)
+    for service in run.play.services:
+        assert_is_served(run, service)
+    assert (
+        max(
+            nav.limit_cpus + media.limit_cpus
+            for nav, media in zip(run.steps["nav"], run.steps["media"], strict=True)
+        )
+        <= 4.05
+    )
+    if run.play.scene.jobs:
+        assert run.used_cpus(["job"], -1, 1) > 2, run.timeline()
+        assert (run.used_cpus(["job"], 3, 6) > 3) == (scene == "pinned-job-elsewhere"), run.timeline()
+
+
+def test_a_service_leaves_a_protected_container_its_limit_and_its_weight(play):
+    run = play("protected")
+    assert run.highest_limit_cpus("web", 0, 8) == pytest.approx(0.4, abs=0.03), run.timeline()
+    assert max(one.weight for one in run.steps["web"]) <= run.steps["control"][-1].weight, run.timeline()
+    assert run.caught_up("control"), run.timeline()
+
+
+def test_offline_processors_are_less_capacity_and_no_drift(board):
+    found = board.play("sets.offline")
+    assert found["sets"] == {"4-5": 2000} and found["memory"]["succeeds"], found["log"]
+    assert "FAILED" not in found["states"], found["log"]
+
+
+def test_the_containers_in_a_partition_have_its_processors(board):
+    found = board.play("sets.partition")
+    assert found["sets"] == {"0-1": 1800, "2-7": 6000}, found["log"]
+    assert found["inside"]["succeeds"] and "INFEASIBLE" in found["outside"]["text"], found["log"]
+    assert "processors 2-7 (isolated): 5 of 6 CPU allocated; pinned: inside" in found["status"]
+
+
+def test_isolated_processors_count_only_for_those_that_are_pinned_to_them(tmp_path):
+    require(can_build() is None, can_build() or "")
+    with WideBoard(tmp_path, "isolcpus=4-7") as board:
+        board.set_up()
+        found = board.play("sets.isolated")
+    assert (found["alone"], found["sets"]) == (3600, {"0-3": 3600, "4-7": 4000}), found["log"]
+    assert [found[one]["succeeds"] for one in ("six", "pinned", "beside")] == [False, True, False], found["log"]
+    assert "processors 4-7 (isolated): 4 of 4 CPU allocated; pinned: control" in found["doctor"]
 
 
 @pytest.mark.parametrize("scene", ["six", "go"])

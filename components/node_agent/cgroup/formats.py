@@ -189,6 +189,10 @@ class V2:
         """CPUs in effect."""
         return _text(f"{directory}/cpuset.cpus.effective")
 
+    def asked_cpuset(self, directory: str) -> str | None:
+        """The CPUs that were set, with those that are offline; None: it has its parent's."""
+        return _text(f"{directory}/cpuset.cpus")
+
     def shares(self, directory: str) -> int | None:
         """CPU shares, computed from the kernel's weight."""
         weight = number(f"{directory}/cpu.weight")

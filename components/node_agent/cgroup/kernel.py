@@ -14,10 +14,11 @@ from typing import Final
 from components.common.component import Refusal
 from components.node_agent.cgroup.enclosure import Enclosure
 from components.node_agent.cgroup.formats import V1, V2, Format, number
-from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources, nearest
 from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
 from components.node_agent.cgroup.places import place_of, why_not_writable
 from components.node_agent.cgroup.pods import PodCgroup
+from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundings
 from components.node_agent.cgroup.support import missing_features
 from components.node_agent.cgroup.units import (
@@ -46,7 +47,8 @@ from components.node_agent.runtime import (
 from components.node_agent.watcher.memory_usage import KernelMemoryV1, available, machine_memory
 from components.node_agent.watcher.plan import Place
 from schemas.enums import Reason
-from schemas.limits import KINDS, Limits, amount_of, parse_cpuset
+from schemas.limits import KINDS, Limits, amount_of, ranges
+from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 _log = logging.getLogger(__name__)
@@ -84,6 +86,9 @@ class Kernel:
         self._capacity, self._scales_unit = capacity, scales_unit
         self._readers: dict[tuple[str, int], RunReader] = {}
         """By container id and pid."""
+        self._last_topology: Topology | None = None
+        self._isolated_in_use = frozenset[int]()
+        """They still count after their container's end, so that the node's size does not follow each restart."""
         self._lock = threading.Lock()
 
     # The machine.
@@ -91,15 +96,35 @@ class Kernel:
     def host(self) -> Host:
         """The least of the machine, the enclosing cgroups and the configured capacity. Raises QueryFailedError."""
         try:
-            cpus = parse_cpuset(read_text(f"{self._root}sys/devices/system/cpu/online").strip())
-            memory = machine_memory(b"MemTotal", self._meminfo)
+            topology, memory = self._topology(), machine_memory(b"MemTotal", self._meminfo)
             enclosing = self._enclosure.limits()
         except (OSError, ValueError) as error:
             raise QueryFailedError(f"cannot tell CPUs and memory of the machine: {error}") from error
-        if enclosing.cpuset_cpus:
-            cpus &= parse_cpuset(enclosing.cpuset_cpus)
-        machine = Limits(cpu_limit=len(cpus) * MILLICORES_PER_CPU, memory_limit=memory // BYTES_PER_MIB)
-        return Host(amount_of(machine.at_most(enclosing).at_most(self._capacity).numbers), cpus)
+        with self._lock:
+            if self._last_topology not in (None, topology):  # inotify does not report that
+                self._outdate_readings()
+            self._last_topology = topology
+        counted = topology.shared | (self._isolated_in_use & topology.online)
+        machine = Limits(cpu_limit=len(counted) * MILLICORES_PER_CPU, memory_limit=memory // BYTES_PER_MIB)
+        cpus = counted | topology.inherited
+        return Host(
+            amount_of(machine.at_most(enclosing).at_most(self._capacity).numbers),
+            cpus,
+            Processors(shared=ranges(topology.shared), isolated=ranges(cpus - topology.shared) or None),
+            topology.offline if self.cgroups.version == 2 else frozenset(),
+        )
+
+    def _topology(self) -> Topology:
+        return Topology.read(self._root, self._enclosure.limits().cpuset_cpus)
+
+    def _processors_of(self, placement: Placement) -> frozenset[int]:
+        """The processors on which a container runs. Isolated ones become a part of the node by that."""
+        topology, levels = self._topology(), placement.levels.get("cpuset")
+        directories = (*levels.own, *levels.above) if levels else ()
+        cpus = topology.usable_in(nearest(map(self._form.cpuset, directories)))
+        with self._lock:
+            self._isolated_in_use |= cpus - topology.shared
+        return cpus
 
     def memory(self) -> MachineMemory | None:
         """The memory of the whole machine now; None: not known."""
@@ -109,16 +134,21 @@ class Kernel:
             return None
 
     def locate(self, containers: Iterable[Container]) -> None:
-        """Learn from new runs which cgroups enclose the node."""
+        """Learn from new runs which cgroups enclose the node, and which isolated processors belong to it."""
         for container in containers:
             if container.alive and (container.id, container.pid) not in self._readers:
-                with suppress(NotRunningError, QueryFailedError), self._lock:
-                    self._enclose(self.cgroups.of(container))
+                with suppress(NotRunningError, QueryFailedError, OSError, ValueError):
+                    with self._lock:
+                        self._enclose(placement := self.cgroups.of(container))
+                    self._processors_of(placement)
 
     def _enclose(self, placement: Placement) -> None:
         if self._enclosure.include(placement):
-            for reader in self._readers.values():
-                reader.watch.written = True
+            self._outdate_readings()
+
+    def _outdate_readings(self) -> None:
+        for reader in self._readers.values():
+            reader.watch.written = True
 
     def watch_starts(self) -> None:
         """Have the cgroups of new containers reported."""
@@ -137,7 +167,11 @@ class Kernel:
             placement = self.cgroups.of(container)
             reader = self._reader(container, placement)
             around = Surroundings(
-                self._enclosure.directories, partial(self._scales_unit, container), self.unsupported
+                self._enclosure.directories,
+                partial(self._scales_unit, container),
+                self.unsupported,
+                self._topology,
+                partial(self._processors_of, placement),
             )
             seen = reader.read(around, exact=exact)
             if self.cgroups.of(container) == placement:  # else files that were gone have read as "unlimited"
@@ -317,6 +351,8 @@ class Kernel:
         Returns the old values. Raises RuntimeRefusedError if that fails; then nothing is lowered.
         """
         placement, texts = self.cgroups.of(container), dict[str, str]()
+        if changes.cpuset_cpus and (reader := self._readers.get((container.id, container.pid))):
+            reader.last_cpuset = changes.cpuset_cpus
         for name, value in changes.by_name.items():
             for directory in CGROUP_KINDS[name].own(placement):
                 CGROUP_KINDS[name].announce(self._form, directory, value)

@@ -14,11 +14,12 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.node_agent.cgroup.dirtied import dirtied_pages
-from components.node_agent.cgroup.formats import Format, number, pressure_us, throttling
+from components.node_agent.cgroup.formats import V2, Format, number, pressure_us, throttling
 from components.node_agent.cgroup.huge_pages import HugeFaults
-from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least, nearest
 from components.node_agent.cgroup.paths import Levels, Placement, read_text
 from components.node_agent.cgroup.processes import BusyThreads
+from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
@@ -27,7 +28,7 @@ from components.node_agent.watcher.memory_usage import KernelMemoryV1
 from components.node_agent.watcher.real_time import RealTimeCounter
 from components.node_agent.watcher.runqueue import RunQueue
 from components.node_agent.watcher.throttling import Throttling
-from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset
+from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset, ranges
 from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -61,6 +62,9 @@ class Surroundings(NamedTuple):
     """Whether the limits of its systemd unit are its own."""
     unsupported: Mapping[str, str]
     """The limits that the kernel lacks, each with the cause and the remedy."""
+    topology: Callable[[], Topology]
+    processors: Callable[[], frozenset[int]]
+    """Those on which the container runs."""
 
 
 class RunReader:
@@ -69,6 +73,8 @@ class RunReader:
     def __init__(self, form: Format, placement: Placement, watches: Watches, proc: str) -> None:
         self.placement = placement
         self.watch = watches.add(_limit_files(form, placement))
+        self.last_cpuset: str | None = None
+        """As it was last read or set. cgroup v1 deletes a processor that goes offline from every cpuset."""
         self._form, self._proc, self._meminfo = form, proc, f"{proc}/meminfo"
         self._cpu, self._memory = placement.levels["cpu"].own, placement.levels["memory"].own
         self._counting = placement.levels.get("cpuacct", placement.levels["cpu"]).own
@@ -114,10 +120,20 @@ class RunReader:
             self._last_counter = self._counter()
             if exact or seen is None or not self.watch.quiet or self._last_counter is None:  # it may be gone
                 self.watch.written = False
-                seen = _limits(self._form, self.placement, around)
+                seen = self._with_asked_cpuset(_limits(self._form, self.placement, around), around)
                 self._unit = (self._unit or UnitCounters(self._form, self.placement)) if seen.unit else None
             self._last = self._with_use(seen) if self._measured else seen
             return self._last
+
+    def _with_asked_cpuset(self, seen: Enforced, around: Surroundings) -> Enforced:
+        """An offline processor stays in the container's cpuset, or it would look like drift."""
+        asked, effective = self.last_cpuset, seen.limits.cpuset_cpus
+        if isinstance(self._form, V2):
+            asked = nearest(map(self._form.asked_cpuset, self.placement.levels["cpuset"].own))
+        if asked and effective and asked != effective and around.topology().explains(asked, effective):
+            seen = replace(seen, limits=seen.limits.merged(Limits(cpuset_cpus=asked)))
+        self.last_cpuset = seen.limits.cpuset_cpus
+        return seen
 
     def read_quickly(self, *, memory: bool) -> QuickReading:
         """The earliest signs of shortage."""
@@ -249,21 +265,22 @@ def _limits(form: Format, placement: Placement, around: Surroundings) -> Enforce
         memory_high=None if high is None else high // BYTES_PER_MIB,
         unchangeable={**_unchangeable(placement), **around.unsupported},
         groups=_groups(shared),
-        cpu_place=_cpu_place(form, placement.levels["cpu"].above[1 if unit else 0 :], Limits(**parents)),
+        cpu_place=_cpu_place(form, placement.levels["cpu"].above[1 if unit else 0 :], Limits(**parents), around),
         default_shares=form.default_shares,
         unit=unit.name if unit else None,
         unit_ceiling=Limits(**ceiling),
     )
 
 
-def _cpu_place(form: Format, above: tuple[str, ...], parents: Limits) -> CpuPlace | None:
+def _cpu_place(form: Format, above: tuple[str, ...], parents: Limits, around: Surroundings) -> CpuPlace | None:
     """Where a weight counts. `above`: the cgroups over the one that has it, the innermost first."""
     if len(path := above[0].removeprefix(above[-1])) > CGROUP_PATH_MAX:
         return None
     processors = len(parse_cpuset(parents.cpuset_cpus)) if parents.cpuset_cpus else os.cpu_count() or 1
     binds = parents.cpu_limit is not None and parents.cpu_limit < processors * MILLICORES_PER_CPU
     shares = tuple(CGROUP_KINDS[WEIGHT].read(form, level) or 0 for level in reversed(above[:-1]))
-    return CpuPlace(path=path, shares=shares, quota=parents.cpu_limit if binds else None)
+    quota = parents.cpu_limit if binds else None
+    return CpuPlace(path=path, shares=shares, quota=quota, processors=ranges(around.processors()))
 
 
 def _groups(shared: Mapping[str, Mapping[str, int]]) -> tuple[Parent, ...]:

@@ -20,6 +20,7 @@ from components.node_agent.runtime import (
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.node import Heap, UnitReport
+from schemas.resources import Processors
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +69,7 @@ class Observation:
     """By container id."""
     gone: frozenset[str] = frozenset()
     """Unless `complete`: the ids of the containers that were left out because they no longer run."""
+    processors: Processors | None = None
 
     @property
     def containers(self) -> Sequence[Container]:
@@ -166,5 +168,6 @@ class Observer:
                 else one
                 for one in samples
             ]
-        total, labels, heaps = self.runtime.host().total, self._members.policies, self._heaps.found
-        return Observation(seq, at, tuple(samples), total, problem, member_labels=labels, heaps=heaps), stale
+        host = self.runtime.host()
+        seen = Observation(seq, at, tuple(samples), host.total, problem, processors=host.processors)
+        return replace(seen, member_labels=self._members.policies, heaps=self._heaps.found), stale

@@ -20,7 +20,7 @@ from schemas._overflow import EXPANDED_BYTES_MAX, compressed
 from schemas.codec import MESSAGE_BYTES_MAX, pack
 from schemas.limits import KERNEL_CPU_SHARES, Amount
 from schemas.message import Wire
-from schemas.metrics import ContainerMetrics, ContainerUse
+from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import ContainerReport
 from schemas.resources import Fence
 from schemas.units import BYTES_PER_MIB
@@ -89,12 +89,12 @@ class Reporter:
         """The part of that which its real-time threads have used."""
         return round(last.real_time_cpu or 0) if (last := self._last.get(container_id)) else 0
 
-    def follow_greed(self, node_percent: float) -> None:
-        """Judge the regular samples of the containers without a CPU limit, beside the node's CPU usage."""
+    def follow_greed(self, node: NodeMetrics) -> None:
+        """Judge the regular samples of the containers without a CPU limit, beside their processors' usage."""
         unlimited = (key for key, use in self._last.items() if not use.limits.cpu_limit)
         self._greed = {key: self.greed(key) for key in unlimited}
         for key, greed in self._greed.items():
-            greed.add(self._last[key], node_percent)
+            greed.add(self._last[key], node.usage_on(self._last[key].runs_on))
 
     def greed(self, container_id: str) -> Greed:
         """What the samples of a container without a CPU limit have shown."""
@@ -206,11 +206,13 @@ class Reporter:
         strain = self._strain.strain(container, reading.counters, at, epoch_ms, reading.limits)
         usage, needed = self._usage.usage(container, reading, at, epoch_ms), reading.memory_peak
         working_set = reading.working_set_bytes // BYTES_PER_MIB
+        processors = reading.cpu_place.processors if reading.cpu_place else None
         return ContainerUse(
             workload_id=container.name,
             runtime_id=container.id,
             usage=usage,
             limits=reading.limits,
+            processors=None if processors == reading.limits.cpuset_cpus else processors,
             cpu_peak=cpu_peak or None,
             busy_threads=reading.counters.busy_threads,
             memory_peak=needed if needed > usage.memory * PEAK_ABOVE + 1 else None,

@@ -210,7 +210,7 @@ class Sampler:
             return [node, *killed, *self._peaks_between(highest, ())]
         still = self._reporter.still_running(seen)
         batches = self._reporter.uses(still, now.epoch_ms, self._cpu_peaks, highest)
-        self._reporter.follow_greed(node.cpu_usage)
+        self._reporter.follow_greed(node)
         self._cpu_peaks = {}
         if self._all_sleep:
             self._check_at = now.monotonic + ASLEEP_CHECK_S

@@ -8,10 +8,12 @@ import psutil
 
 from components.common.component import Instant, Output
 from components.node_agent.runtime import ContainerRuntime, RuntimeInfo
+from components.node_agent.watcher.kernel_text import read_text
 from components.node_agent.work import Poller, explain
 from schemas.limits import Amount, Limits
 from schemas.metrics import NodeMetrics
 from schemas.node import Capability, NodeInfo
+from schemas.resources import Processors
 
 INFO_RETRY_S: Final = 5.0
 INFO_SLOW_S: Final = 10.0
@@ -27,18 +29,19 @@ class MachineUse:
     """The use of the machine this runs on."""
 
     def __init__(self) -> None:
-        self._last = psutil.cpu_times()
+        self._last = _cpu_ticks()
 
     def __call__(self, node: str) -> NodeMetrics:
         """The current usage. CPU counts since the previous call in any thread; psutil would count per thread."""
-        last, self._last = self._last, psutil.cpu_times()
-        spent = [max(0.0, now - before) for now, before in zip(self._last[:8], last[:8], strict=True)]
-        idle, whole = spent[3] + spent[4], sum(spent)  # idle, and idle while it waits for disks
+        last, self._last = self._last, _cpu_ticks()
+        busy = {name: _busy_percent(last.get(name, ticks), ticks) for name, ticks in self._last.items()}
+        numbers = range(max(int(name or 0) for name in busy) + 1)
         memory, network = psutil.virtual_memory(), _if_counted(psutil.net_io_counters)
         disks = _if_counted(psutil.disk_io_counters)  # None where there are no disks
         return NodeMetrics(
             node=node,
-            cpu_usage=round(100 * (whole - idle) / whole, 1) if whole else 0.0,
+            cpu_usage=round(busy[""], 1),
+            processor_usage=tuple(round(busy.get(str(number), 0)) for number in numbers),
             cpu_count=psutil.cpu_count() or 1,
             used_memory=memory.total - memory.available,
             total_memory=memory.total,
@@ -47,6 +50,18 @@ class MachineUse:
             read_bytes=disks.read_bytes if disks else 0,
             write_bytes=disks.write_bytes if disks else 0,
         )
+
+
+def _cpu_ticks() -> dict[str, list[int]]:
+    """The counters of each online processor by its number, which psutil omits. Their sum has an empty name."""
+    lines = (line.split() for line in read_text("/proc/stat").splitlines() if line.startswith("cpu"))
+    return {name.removeprefix("cpu"): list(map(int, ticks[:8])) for name, *ticks in lines}
+
+
+def _busy_percent(earlier: list[int], later: list[int]) -> float:
+    spent = [max(0, now - before) for before, now in zip(earlier, later, strict=True)]
+    idle, whole = spent[3] + spent[4], sum(spent)  # idle, and idle while it waits for disks
+    return 100 * (whole - idle) / whole if whole else 0.0
 
 
 def _if_counted(read: Callable[[], Any]) -> Any:
@@ -84,9 +99,10 @@ class Info:
         self._wanted, self._poller.due_at = True, now.monotonic
         return self.tick(now)
 
-    def seen_total(self, total: Amount, now: Instant) -> list[Output]:
+    def seen_size(self, total: Amount, processors: Processors | None, now: Instant) -> list[Output]:
         """Ask again if the machine's size has changed, such as when a CPU went offline."""
-        return self.want(now) if self.last is not None and self.last.total != total else []
+        is_same = self.last is None or (self.last.total, self.last.processors) == (total, processors)
+        return [] if is_same else self.want(now)
 
     def tick(self, now: Instant) -> list[Output]:
         """Begin when due."""
@@ -124,6 +140,7 @@ class Info:
         return NodeInfo(
             **self._here,
             total=info.total,
+            processors=info.processors,
             podman_version=info.version[:256],
             cgroup_version=info.cgroup_version,
             rootless=info.rootless,

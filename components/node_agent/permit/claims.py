@@ -295,7 +295,8 @@ class SharedPool:
             return 0
         budget = self._pool.budget(state, name, now)
         most = plan["grantable"][name] - (plan["kept_for_host"] if automatic and name == MEMORY else 0)
-        return max(0, budget.having({key: wanted}).total - max(budget.total, most))
+        on_node = budget.having({key: wanted}).total - max(budget.total, most)
+        return max(on_node, budget.lacks_in_sets(key, wanted))
 
     def release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
         """End an update's claim. `recorded` has the desired limits that Podman has accepted.

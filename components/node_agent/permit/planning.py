@@ -12,9 +12,12 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked, with_all_holders
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Place, Plan
+from schemas._processors import is_confined, processors_of
+from schemas._room import set_id
 from schemas.instant import REFUSALS_MAX, InstantBounds, InstantRefusal, Permit
-from schemas.limits import ROOMS, Limits, rooms
+from schemas.limits import ROOMS, Limits, parse_cpuset, rooms
 from schemas.node import Parent
+from schemas.resources import ProcessorSet
 
 OBSTACLES_S: Final = 10.0
 """Finding a run's obstacles takes many reads, and a peak causes many plans.
@@ -64,6 +67,9 @@ class _Run(NamedTuple):
     place: Place
     limits: Limits
     parents: tuple[Parent, ...]
+    processors: frozenset[int]
+    sets: tuple[ProcessorSet, ...]
+    """Those of the whole node."""
     borrows_above: int | None
     protected_at: int | None
     """Its priority, if the lower ranks give while it waits for processors."""
@@ -126,6 +132,8 @@ class Planner:
             host_margin=permit.host_margin,
             members=members,
         )
+        if permit.sets:
+            plan["usable_in_sets"] = {set_id(one.processors): one.usable for one in permit.sets}
         if permit.protection:
             plan["usable_cpu"] = permit.protection.usable_cpu
             plan["long_waiting_share"] = permit.protection.pressure_percent / 100
@@ -169,6 +177,8 @@ class Planner:
             place=place,
             limits=reading.limits,
             parents=reading.groups,
+            processors=processors_of(reading.cpu_place, reading.limits),
+            sets=permit.sets or (),
             borrows_above=permit.borrowers.get(container.name),
             protected_at=permit.protection.priorities.get(container.name) if permit.protection else None,
             owed=_owed(permit, container.name),
@@ -248,6 +258,10 @@ def _member(
         ended=False,
         started_at=run.started_at,
     )
+    if run.sets:
+        around = (one for one in run.sets if is_confined(run.processors, parse_cpuset(one.processors)))
+        member["sets"] = {set_id(one.processors): one.allocatable for one in around}
+        member["processors"] = sorted(run.processors)
     if run.protected_at is not None:
         member["protected"] = True
     applied = bounds and _without(bounds, obstructed)

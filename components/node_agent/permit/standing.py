@@ -22,7 +22,14 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 
 _OF_NO_BOOT = {"id": "", "ts": 0, "boot_id": 0, "generation": 0, "valid_ms": 0, "seq": 0}
-_NOT_STORED = {"workloads": (), "owed": None, "held": None, "for_unlimited": None, "protection": None}
+_NOT_STORED = {
+    "workloads": (),
+    "owed": None,
+    "held": None,
+    "for_unlimited": None,
+    "protection": None,
+    "sets": None,
+}
 
 
 class StandingPermit:

@@ -293,9 +293,11 @@ class PodmanRuntime(ContainerRuntime):
         self._kernel.weights.runtime_is(*oci_runtime(host))
         with suppress(ContainerRuntimeError):  # the node's size depends on where they live
             self.containers(fresh=False)
+        node = self._kernel.host()
         return RuntimeInfo(
             version=text,
-            total=self._kernel.host().total,
+            total=node.total,
+            processors=node.processors,
             cgroup_version=self._kernel.cgroups.version,
             rootless=is_rootless(host),
             unsupported=_unsupported(text, host.get("cgroupControllers") or []) | self._kernel.unsupported,

@@ -10,7 +10,7 @@ from components.node_agent.runtime import (
 )
 from schemas.enums import Reason
 from schemas.kinds import Value
-from schemas.limits import KINDS, Limits
+from schemas.limits import KINDS, Limits, parse_cpuset, ranges
 
 
 def refuse_container(container: Container, runtime_id: str | None) -> Refusal | None:
@@ -46,6 +46,8 @@ def refuse_target(
     for limit, why in present.unchangeable.items():
         if limit in changes.by_name:
             return Refusal(Reason.UNSUPPORTED, f"{limit} cannot be changed: {why}")
+    if target.cpuset_cpus and (online := parse_cpuset(target.cpuset_cpus) - host.offline):
+        target = target.merged(Limits(cpuset_cpus=ranges(online)))
     for name, wanted in target.by_name.items():
         if name in changes.by_name or KINDS[name].within:  # a limit that others cap may change with them
             refuse = CGROUP_KINDS[name].refuse

@@ -56,7 +56,9 @@ class Budget:
     def _holding(self, key: str) -> Holding:
         member, limit = self.members[key], self.held[key]
         parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
-        return Holding(min(limit, member["counts_up_to"].get(self.name, limit)), parents, self.baselines.get(key))
+        counted = min(limit, member["counts_up_to"].get(self.name, limit))
+        sets = list(member.get("sets", {}).items()) if self.name == CPU else []
+        return Holding(counted, parents, self.baselines.get(key), sets)
 
     @property
     def total(self) -> int:
@@ -67,6 +69,17 @@ class Budget:
         """What is left for `taker`, or on the node. It may be negative."""
         capacity = self.capacity
         return capacity.room(taker).limit - capacity.holdings[taker].limit if taker else capacity.free
+
+    def lacks_in_sets(self, key: str, wanted: int) -> int:
+        """What a limit lacks in its sets of processors, if that is only because others were raised."""
+        if not (sets := self.capacity.holdings[key].sets):
+            return 0
+        rested = self.having(
+            {one: min(held, self.baselines[one]) for one, held in self.held.items() if one != key}
+        )
+        rooms = zip(self.capacity.in_parents(key), rested.capacity.in_parents(key), strict=True)
+        short = (wanted - now.limit for now, best in rooms if now.parent in dict(sets) and wanted <= best.limit)
+        return max((0, *short))
 
     def permitted(self, key: str, wanted: int) -> int:
         """An update that is under way already has its capacity, and is not undercut within the permit."""

@@ -14,6 +14,7 @@ from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
 from components.node_agent.watcher.refusals import refusal_for_waiting
 from components.node_agent.watcher.watched import Watched
+from schemas._room import overlap
 
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
@@ -35,6 +36,14 @@ def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None =
     return Party(limit, floor, member["priority"], role, usage, "most_borrowed" in member)
 
 
+def _processors(one: Watched) -> tuple[int, ...]:
+    return tuple(one.member.get("processors", ()))
+
+
+def _is_inside(one: Watched, part: str | None) -> bool:
+    return part is None or part in one.member.get("sets", ())
+
+
 class CpuControl:
     """Its methods raise OSError if the pool cannot be used."""
 
@@ -43,9 +52,11 @@ class CpuControl:
         self._watched: Mapping[str, Watched] = {}
         self._donors: list[tuple[Rank, str]] = []
         """The containers that give to a service which waits, the lowest rank first."""
-        self._waited: dict[Rank, tuple[float, str]] = {}
-        """For each rank that has waited on a full node, when it last waited at all, and the id of that service."""
-        self._full_at = self._relieved_at = -math.inf
+        self._waited: dict[tuple[Rank, tuple[int, ...]], tuple[float, str]] = {}
+        """For each rank that has waited for full processors, when it last waited at all, and which service did."""
+        self._full_at: dict[tuple[int, ...], float] = {}
+        """When some processors were too full. It is forgotten after `RETURN_AFTER_S`."""
+        self._relieved_at = -math.inf
 
     def follow(self, plan: Plan, watched: Mapping[str, Watched]) -> bool:
         """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
@@ -72,11 +83,12 @@ class CpuControl:
         used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
         if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
             self._pool.note_busy(now)
-        self._waited = {rank: one for rank, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
+        self._waited = {who: one for who, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
+        self._full_at = {cpus: at for cpus, at in self._full_at.items() if now - at < RETURN_AFTER_S}
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
-        least = RETURN_SHARE * self._usable / max(1, len(jobs))
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
+            least = RETURN_SHARE * min(self._usable(one).values()) / len(jobs)
             for change in self._pool.return_borrowed(one.key, more, least, now):
                 yield self._report(change, now)
 
@@ -102,7 +114,8 @@ class CpuControl:
             return False
         own = _party(one.member).rank
         lower = (self._watched[key] for rank, key in self._donors if rank < own)
-        return any(other.member["least"][CPU] < other.cpu.limit < math.inf for other in lower)
+        beside = (other for other in lower if overlap(_processors(one), _processors(other)))
+        return any(other.member["least"][CPU] < other.cpu.limit < math.inf for other in beside)
 
     def _raise(self, one: Watched, short: Shortage, now: float, looked_at: float) -> Iterator[Report]:
         @cache
@@ -128,7 +141,8 @@ class CpuControl:
             allowed = max(taker.floor, rounded_down(CPU, short.limit + math.floor(room)))
             if allowed < min(wanted, cpu_rule.first_step(short.limit)):
                 if short.has_queue:
-                    refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, self._usable)
+                    usable = min(self._usable(one, waiting).values())
+                    refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, usable)
                     self._pool.refusals.add(refusal, short.limit, now)
                 return
             wanted = min(wanted, allowed)
@@ -149,34 +163,42 @@ class CpuControl:
         waits_long = one.cpu.pressure.share(now) >= self._pool.plan.get("long_waiting_share", 1)
         taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
         used = self._usages(now, PEAK_S, lambda other: other is one)
-        excess = sum(used.values()) - cpu_rule.FULL_SHARE * self._usable
-        if excess > 0 or taker.rank in self._waited:
-            self._waited[taker.rank] = (now, one.key)
-        if excess <= 0:
+        cpus, parts = _processors(one), self._usable(one).items()
+        excess = {part: self._sum(used, part) - cpu_rule.FULL_SHARE * usable for part, usable in parts}
+        if (full := [part for part in excess if excess[part] > 0]) or (taker.rank, cpus) in self._waited:
+            self._waited[taker.rank, cpus] = (now, one.key)
+        if not full:
             return
 
         def decide(limits: Amounts, floors: Amounts) -> Amounts:
-            members = self._pool.plan["members"]
-            others = {key: _party(members[key], limits[key], floors[key]) for key in limits.keys() & used.keys()}
-            return cpu_rule.relief(taker, excess, others, used)
+            """The smallest full set comes first. What its members give also relieves those around it."""
+            beside = [it for key, it in self._watched.items() if key in limits and overlap(cpus, _processors(it))]
+            for part in full:
+                inside = (it for it in beside if _is_inside(it, part))
+                others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
+                if lowered := cpu_rule.relief(taker, excess[part], others, used):
+                    return lowered
+            return {}
 
-        self._full_at = now
+        self._full_at[cpus] = now
         for change in self._pool.lower_cpu(one.key, decide, now):
             self._relieved_at = now
             yield self._report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
 
     def _room(self, one: Watched, now: float) -> tuple[float, Watched | None]:
         """How much more a container may use, and the service of a higher rank whose waiting bounds that."""
-        own = _party(one.member).rank
-        at, key = max((waited for rank, waited in self._waited.items() if rank > own), default=(0.0, ""))
+        own, cpus = _party(one.member).rank, _processors(one)
+        higher = (waited for (rank, its), waited in self._waited.items() if rank > own and overlap(cpus, its))
+        at, key = max(higher, default=(0.0, ""))
         if (waiting := self._watched.get(key)) is None:
             return math.inf, None
-        if now - self._full_at < RETURN_AFTER_S:
+        if any(now - full_at < RETURN_AFTER_S and overlap(cpus, its) for its, full_at in self._full_at.items()):
             return 0, waiting
         used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
         for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
             used[key] = min(used[key], self._watched[key].member["least"][CPU])
-        return cpu_rule.room(self._usable, sum(used.values()), now - at), waiting
+        parts = self._usable(one, waiting).items()
+        return min(cpu_rule.room(usable, self._sum(used, part), now - at) for part, usable in parts), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
         """A job that only its weight holds back fills whatever the others leave, so only its baseline counts."""
@@ -189,9 +211,14 @@ class CpuControl:
             found[key] = max(used, unhindered)
         return found
 
-    @property
-    def _usable(self) -> int:
-        return self._pool.plan.get("usable_cpu", 0)
+    def _usable(self, *together: Watched) -> dict[str | None, int]:
+        """The usable CPU of each set of processors that holds all of these, and last that of the node."""
+        sets = self._pool.plan.get("usable_in_sets", {})
+        parts = (*sets.items(), (None, self._pool.plan.get("usable_cpu", 0)))
+        return {part: usable for part, usable in parts if all(_is_inside(one, part) for one in together)}
+
+    def _sum(self, used: Mapping[str, float], part: str | None) -> float:
+        return sum(cpu for key, cpu in used.items() if _is_inside(self._watched[key], part))
 
     def _report(self, change: Change, now: float) -> Report:
         if changed := self._watched.get(change.container_id):

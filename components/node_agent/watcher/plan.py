@@ -31,6 +31,10 @@ class Member(TypedDict):
     """Its limits as last observed. They count while the kernel shows none, as between two runs."""
     parents: dict[str, Amounts]
     """The limits of the pods, units and slices above it, the outermost first."""
+    processors: NotRequired[list[int]]
+    """Those on which it runs, if the node has several sets of them."""
+    sets: NotRequired[dict[str, int]]
+    """The sets of processors to which it is confined, the smallest first, with what their limits may add up to."""
     counts_up_to: Amounts
     """A background job takes capacity only up to its baseline."""
     most: Amounts
@@ -75,6 +79,8 @@ class Plan(TypedDict):
     """What the containers can really use together. It is set if a member is `protected`, and so is the next."""
     long_waiting_share: NotRequired[float]
     """When such a member waits for this share of its time, all lower ranks give, and not only background jobs."""
+    usable_in_sets: NotRequired[dict[str, int]]
+    """What the members of each set of processors can really use together."""
     members: dict[str, Member]
     """By container id."""
 

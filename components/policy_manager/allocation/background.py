@@ -17,7 +17,6 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.usage import MovingMean, Usage
 from components.policy_manager.rules.demand import BORROWS, Demand, ceiling, demand
-from schemas._capacity import usable
 from schemas.enums import CauseType, Reason
 from schemas.limits import is_lowest_weight
 
@@ -62,26 +61,36 @@ def drop_need(facts: Facts) -> Record:
     return replace(facts.record.with_accounts(cpu_limit=account), search=None)
 
 
-def use_of_others(node: Node, involved: Mapping[Workload, Facts], now: float) -> MovingMean | None:
-    """The node's mean of the millicores that all but the borrowers use; None: nobody borrows."""
+def use_of_others(
+    node: Node, involved: Mapping[Workload, Facts], now: float
+) -> dict[frozenset[int] | None, MovingMean]:
+    """The mean millicores that all but the borrowers use in each part of the node; empty: nobody borrows."""
     if not (borrowers := {one for one, facts in involved.items() if facts.borrows}):
-        return None
-    used = sum(_use(one) for one in node.workloads.values() if one not in borrowers)
-    return (node.use_of_others or MovingMean(now, now, used)).with_value(used, now, tuning.IDLE_MEAN_S)
+        return {}
+    means = {}
+    for part, (_, members) in node.parts().items():
+        used = sum(_use(one) for one in members if one not in borrowers)
+        earlier = node.use_of_others.get(part) or MovingMean(now, now, used)
+        means[part] = earlier.with_value(used, now, tuning.IDLE_MEAN_S)
+    return means
 
 
 def loans(node: Node, plans: Iterable[Plan], now: float) -> dict[Plan, Demand]:
-    """The CPU limit of each job that borrows. The jobs share the idle CPU by priority."""
+    """The CPU limit of each job that borrows. The jobs share the idle CPU of their processors by priority."""
     claims = {plan: _claim(plan) for plan in plans if plan.facts.borrows}
-    if node.capacity is None or node.use_of_others is None:
+    if not node.use_of_others:
         return {plan: Demand(plan.facts.limits[CPU_LIMIT], CauseType.LEND, BORROWS) for plan in claims}
-    capacity = usable(node.capacity).cpu
-    shares = allocate(capacity - round(node.use_of_others.value), claims.values())
-    step = tuning.LOAN_DEADBAND * capacity / max(1, len(claims))
+    shares, steps = dict[str, int](), dict[Plan, float]()
+    for part, (size, members) in node.parts().items():
+        inside = [plan for plan in claims if plan.workload in members]
+        shares |= allocate(size - round(node.use_of_others[part].value), [claims[plan] for plan in inside])
+        for plan in inside:
+            claims[plan] = claims[plan].at_most(shares[plan.facts.name])
+            steps.setdefault(plan, tuning.LOAN_DEADBAND * size / len(inside))
     period_s = tuning.LOAN_PERIOD_S if node.services_are_calm(now) else tuning.BUSY_LOAN_PERIOD_S
     return {
         plan: Demand(
-            _limit(plan, shares[plan.facts.name], step, period_s),
+            _limit(plan, shares[plan.facts.name], steps[plan], period_s),
             CauseType.LEND,
             "it does not run" if plan.workload.stopped else BORROWS,
         )

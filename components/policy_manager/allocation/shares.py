@@ -61,6 +61,7 @@ class Claim:
             search=min(self.search, limit),
             need=min(self.need, limit),
             peak=min(self.peak, limit),
+            idle=min(self.idle, max(self.baseline, limit)),
             spare=min(self.spare, limit),
             preallocation=min(self.preallocation, limit),
         )

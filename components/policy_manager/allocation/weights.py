@@ -3,12 +3,12 @@
 A weight takes an action, so one that is asked for in a peak comes too late for that peak.
 """
 
+from collections.abc import Collection
 from typing import Final
 
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
-from schemas._capacity import usable
 
 FILLING_SHARE: Final = 0.5
 """The services above a priority get their weights when it and the lower ones use this share of the node's CPU.
@@ -20,19 +20,20 @@ The usage of the higher ones does not count. The action would then come in their
 def lowest_favoured(node: Node) -> Workload | None:
     """The workload of the lowest priority that piriscale has given an advantage over the services above it.
 
-    That is a raised weight, or a CPU raise of the watcher with which the lower priorities fill the node.
+    That is a raised weight, or a CPU raise of the watcher with which the lower priorities fill their processors.
     """
-    return min(filter(None, (node.lowest_weighted(), _filling(node))), key=lambda one: one.priority, default=None)
+    filling = (_filling(node, size, members) for size, members in node.parts().values())
+    return min(filter(None, (node.lowest_weighted(), *filling)), key=lambda one: one.priority, default=None)
 
 
-def _filling(node: Node) -> Workload | None:
-    raised = {one.priority: one for one in node.workloads.values() if _uses_raise(one) and node.moves_cpu(one)}
-    if not raised or node.capacity is None:
+def _filling(node: Node, size: int, members: Collection[Workload]) -> Workload | None:
+    raised = {one.priority: one for one in members if _uses_raise(one) and node.moves_cpu(one)}
+    if not raised:
         return None
-    running = [one for one in node.workloads.values() if not (one.stopped or one.policy.background)]
+    running = [one for one in members if not (one.stopped or one.policy.background)]
     used = [(one.priority, one.used.cpu) for one in running if one.used]
     # Without this hysteresis, a usage near the bound would take the weights back and give them again each minute.
-    enough = FILLING_SHARE * usable(node.capacity).cpu / (2 if any(map(_has_more_weight, running)) else 1)
+    enough = FILLING_SHARE * size / (2 if any(map(_has_more_weight, running)) else 1)
     filling = (
         level for level in sorted(raised) if sum(cpu for priority, cpu in used if priority <= level) >= enough
     )

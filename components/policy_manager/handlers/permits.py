@@ -1,7 +1,7 @@
 """Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from components.common.measurement._threads import FEW_PROCESSORS
@@ -9,7 +9,7 @@ from components.common.measurement.signs import STARVED_PERCENT
 from components.policy_manager.allocation import displacement
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
-from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import instant
@@ -49,20 +49,20 @@ def on_status(state: State, status: PermitStatus, _work: Work) -> None:
 
 def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: float) -> Iterator[PermitRequest]:
     """The node's request if it has changed. `at` is on the journal's clock, and `now` is monotonic."""
-    sharing = _sharing_cpus(node)
+    unbounded = _unbounded(node)
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
     early = displacement.return_times(node.workloads.values(), plans, at)
     planned, room = {plan.workload for plan in plans}, usable(node.capacity) if node.capacity else None
     found = (
         (one, displacement.returning_after(bounds, early.get(one)))
         for one in watched
-        if (bounds := _bounds(state, one, room, at, shares_cpus=one in sharing, is_planned=one in planned))
+        if (bounds := _bounds(state, one, room, at, by_chain=one in unbounded, is_planned=one in planned))
     )
     ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
-    protection = _protection(node, [one for one in workloads if one.least_cpu])
+    protection = _protection(node, [one for one in workloads if one.least_cpu], unbounded)
     request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts, protection=protection)
     if request != node.permit_request:
         node.permit_request = request
@@ -74,13 +74,11 @@ def _has_many_processors(node: Node) -> bool:
     return node.capacity is not None and node.capacity.total.cpu > FEW_PROCESSORS * MILLICORES_PER_CPU
 
 
-def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | None:
-    """A pinned service is left out, because the usage of the whole node says nothing about its processors."""
+def _protection(node: Node, donors: Sequence[InstantBounds], unbounded: Collection[Workload]) -> Protection | None:
     if node.capacity is None:
         return None
-    pinned = node.pinned()
     services = (one for one in node.workloads.values() if one.is_service and one.reported and not one.stopped)
-    ranked = sorted((-one.priority, one.name) for one in services if one not in pinned)
+    ranked = sorted((-one.priority, one.name) for one in services if one not in unbounded)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
     pressure_percent = WAITING_PERCENT if _has_many_processors(node) else STARVED_PERCENT
     if not _has_many_processors(node):  # a service's weight is enough against jobs there
@@ -95,8 +93,9 @@ def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | Non
     )
 
 
-def _sharing_cpus(node: Node) -> set[Workload]:
-    pinned = node.pinned()
+def _unbounded(node: Node) -> set[Workload]:
+    """The pinned workloads that share processors, where the agent or ResourceManager is too old to know sets."""
+    pinned = node.pinned() if node.capacity and not node.capacity.processors else {}
     users = Counter(cpu for cpus in pinned.values() for cpu in cpus)
     return {one for one, cpus in pinned.items() if any(users[cpu] > 1 for cpu in cpus)}
 
@@ -174,7 +173,7 @@ def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
 
 
 def _bounds(
-    state: State, workload: Workload, room: Amount | None, at: float, *, shares_cpus: bool, is_planned: bool
+    state: State, workload: Workload, room: Amount | None, at: float, *, by_chain: bool, is_planned: bool
 ) -> InstantBounds | None:
     """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input.
 
@@ -186,7 +185,7 @@ def _bounds(
     node, second, known = state.nodes[workload.node], comes_second(workload), workload.permitted
     rereads = workload.usage.cache_need if workload.usage and MEMORY_LIMIT in workload.record.accounts else 0
     renewal = (report, at // RENEW_S) if is_planned else None
-    present = (reported, report.runtime_id, workload.record, rereads, renewal, room)
+    present = (reported, report.runtime_id, workload.record, rereads, renewal, room, runs_on(workload))
     terms = (
         workload.policy,
         workload.priority,
@@ -195,7 +194,7 @@ def _bounds(
         workload.watches_memory,
         node.policy_at_risk,
         state.pauses,
-        shares_cpus,
+        by_chain,
         second,
     )
     if known is not None and (present, terms) == (known.state, known.terms):
@@ -208,7 +207,7 @@ def _bounds(
         report.runtime_id,
         by_throttling=workload.raised_on_throttling,
         by_growth=workload.watches_memory,
-        shares_cpus=shares_cpus,
+        by_chain=by_chain,
         second=second,
         is_wide=_has_many_processors(node),
     )

@@ -201,6 +201,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
             state.settings, {one.workload_id: one.labels or {} for one in snapshot.containers}
         )
         node.policy_at_risk = at_risk or (node.policy_at_risk if snapshot.truncated else None)
+        node.protected = [one for one in node.workloads.values() if one.labels and one.labels.untouchable]
     known = state.nodes[snapshot.node].workloads.values() if found else ()
     by_container = _owners(known, found)
     peaks = {

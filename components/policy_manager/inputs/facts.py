@@ -21,12 +21,12 @@ from schemas.units import LARGEST_QUANTITY
 
 
 class Neighbourhood(NamedTuple):
-    """The CPU usage of the other containers on a workload's node."""
+    """The CPU usage of the other containers on a workload's processors."""
 
     cpu_by_name: Mapping[str, int]
     """The millicores that each other container uses."""
     node_cpu: int | None
-    """The node's size in millicores."""
+    """The size of those processors in millicores."""
     services: frozenset[str] = frozenset()
     """The names of the services among the other containers."""
     room: float = math.inf

@@ -1,6 +1,6 @@
 """A node as PolicyManager knows it: its workloads, and the capacity that they leave free."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -12,20 +12,21 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
 from schemas._capacity import allocation, kept_for_host, limits_above, margin, usable
-from schemas._room import Capacity, Holding, taken_together
+from schemas._processors import UNKNOWN, is_bound, is_confined, processors_of, sets_of
+from schemas._room import Capacity, Holding, overlap, set_id, taken_together
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
 from schemas.instant import InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
     CPU,
+    CPU_SHARES,
     KERNEL_CPU_SHARES,
     KINDS,
     ROOMS,
     Amount,
     is_lowest_weight,
-    parse_cpuset,
     rooms,
 )
-from schemas.resources import NodeCapacity
+from schemas.resources import NodeCapacity, ProcessorSet
 from schemas.scaling import NodeLoans
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
@@ -51,8 +52,10 @@ class Node:
     """The workload that started last."""
     asked_at: float = LONG_AGO
     """When the node's agent was last asked for the peak needs of lenders."""
-    use_of_others: MovingMean | None = None
-    """The mean CPU usage of all workloads that do not borrow. Background jobs can borrow only the rest."""
+    use_of_others: dict[frozenset[int] | None, MovingMean] = field(default_factory=dict)
+    """The mean CPU usage of the workloads that do not borrow, in each set of processors; None: on the node."""
+    protected: list[Workload] = field(default_factory=list)
+    """The containers that piriscale may not touch, as of the last snapshot."""
     policy_at_risk: PullpiriPolicy | None = None
     """The Policy by which Pullpiri would remove a package if background jobs made the node busy."""
     contended_at: dict[str, float] = field(default_factory=dict)
@@ -164,9 +167,13 @@ class Node:
         self, name: str, held: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
     ) -> Capacity:
         """One resource of the node, if its workloads hold these limits."""
+        sets = self.sets().items() if name == CPU_LIMIT else ()
         holdings = {
             one.name: Holding(
-                limit, limits_above(one.report.parents if one.report else None, name), (baselines or {}).get(one)
+                limit,
+                limits_above(one.report.parents if one.report else None, name),
+                (baselines or {}).get(one),
+                [(set_id(it.processors), it.allocatable) for cpus, it in sets if is_confined(runs_on(one), cpus)],
             )
             for one, limit in held.items()
         }
@@ -205,11 +212,16 @@ class Node:
         if self.capacity is not None:
             for name, most in rooms(usable(self.capacity)).items():
                 found[name] = (most, f"{self.name} has only {KINDS[name].show(most)} for containers")
-        actual = workload.reported.state.actual if workload.reported else None
-        if actual is not None and actual.cpuset_cpus:
-            most = len(parse_cpuset(actual.cpuset_cpus)) * MILLICORES_PER_CPU
+        if cpus := runs_on(workload):
+            most = len(cpus) * MILLICORES_PER_CPU
             bound = (most, f"its cpuset has only {CPU.show(most)}")
             found[CPU_LIMIT] = min(bound, found.get(CPU_LIMIT, bound))
+        for other in self.protected:
+            actual = other.reported.state.actual if other.reported else None
+            weight = (actual and actual.cpu_shares) or 0
+            if CPU_SHARES.exceeds(weight, self.default_weight) and overlap(cpus, runs_on(other)):
+                bound = (weight, f"{other.name}, which is protected, has only {weight} shares")
+                found[WEIGHT] = min(bound, found.get(WEIGHT, bound))
         return found
 
     def in_full_pod(self, workload: Workload, name: str) -> bool:
@@ -232,39 +244,48 @@ class Node:
                     yield workload.name, target - workload.holds(name, now)
 
     def neighbourhood(self, beside: Workload) -> Neighbourhood:
-        """The CPU usage of all running containers except `beside`."""
-        others = (other for other in self.workloads.values() if other is not beside and not other.stopped)
-        used = {other.name: other.used.cpu for other in others if other.used}
+        """The CPU usage of the running containers that share a processor with `beside`."""
+        others = [one for one in self.workloads.values() if one is not beside and not one.stopped]
+        cpus, usage = runs_on(beside), {one: one.used.cpu for one in others if one.used}
+        used = {one.name: cpu for one, cpu in usage.items() if overlap(cpus, runs_on(one))}
         services = frozenset(name for name in used if self.workloads[name].is_service)
         outweighs = not _has_raised_weight(beside) and self.lowest_weighted() is not None
         if self.capacity is None:
             return Neighbourhood(used, None, services, outweighs=outweighs)
-        load = {name: _unborrowed(self.workloads[name], cpu) for name, cpu in used.items()}
-        room = usable(self.capacity).cpu - sum(load.values())
-        if cpus := (pinned := self.pinned()).get(beside):
-            confined = sum(load.get(other.name, 0) for other, its in pinned.items() if its <= cpus)
-            room = min(room, len(cpus) * MILLICORES_PER_CPU - confined)
+        room = min(
+            size - sum(_unborrowed(one, usage[one]) for one in members if one in usage)
+            for size, members in self.parts().values()
+            if beside in members
+        )
+        own_cpu = min(self.capacity.total.cpu, len(cpus) * MILLICORES_PER_CPU or LARGEST_QUANTITY)
         limits = {name: sample.limits for name in used if (sample := self.workloads[name].sample)}
         unlimited = (
             name for name, its in limits.items() if not (its.cpu_limit or is_lowest_weight(its.cpu_shares))
         )
         borrowers = frozenset(name for name in used if _may_borrow(self.workloads[name]))
         unlimited_cpu = sum(used[name] for name in unlimited)
-        return Neighbourhood(used, self.capacity.total.cpu, services, room, outweighs, unlimited_cpu, borrowers)
+        return Neighbourhood(used, own_cpu, services, room, outweighs, unlimited_cpu, borrowers)
+
+    def sets(self) -> dict[frozenset[int], ProcessorSet]:
+        """The sets of processors that can be full while the node is not, the smallest first."""
+        if (capacity := self.capacity) is None:
+            return {}
+        found = sets_of(capacity, map(runs_on, self.workloads.values()))
+        return {cpus: one for cpus, one in found.items() if is_bound(capacity, one)}
+
+    def parts(self) -> dict[frozenset[int] | None, tuple[int, Collection[Workload]]]:
+        """Each of those sets and then the node, with its members and the CPU that they can really use together."""
+        everybody = self.workloads.values()
+        found: dict[frozenset[int] | None, tuple[int, Collection[Workload]]] = {
+            cpus: (part.usable, [one for one in everybody if is_confined(runs_on(one), cpus)])
+            for cpus, part in self.sets().items()
+        }
+        return found | {None: (usable(self.capacity).cpu, everybody)} if self.capacity else {}
 
     def pinned(self) -> dict[Workload, frozenset[int]]:
-        """The CPUs of each running workload that is pinned.
-
-        The kernel reports a cpuset for every container. So only one counts that somebody has set, or that is
-        smaller than another container's.
-        """
-        states = ((one, one.reported.state) for one in self.workloads.values() if one.reported)
-        written = {
-            one: state.actual.cpuset_cpus for one, state in states if state.actual and state.actual.cpuset_cpus
-        }
-        cpus = {text: frozenset(parse_cpuset(text)) for text in set(written.values())}
-        widest = max(map(len, cpus.values()), default=0)
-        return {one: cpus[text] for one, text in written.items() if len(cpus[text]) < widest or _has_cpuset(one)}
+        """The processors of each running workload that is confined to one of those sets."""
+        sets = self.sets()
+        return {one: runs_on(one) for one in self.workloads.values() if runs_on(one) in sets} if sets else {}
 
     def fair_share(self, service: Workload) -> int:
         """Divide the node's CPU equally between `service` and the other services that search or are short of CPU.
@@ -309,6 +330,12 @@ class Node:
         return min(raised, key=lambda workload: workload.priority, default=None)
 
 
+def runs_on(workload: Workload) -> frozenset[int]:
+    """The processors of a workload. They are not known while it does not run."""
+    actual = workload.reported.state.actual if workload.reported else None
+    return processors_of(workload.report.cpu_place if workload.report else None, actual) if actual else UNKNOWN
+
+
 def _total(name: str, held: Mapping[Workload, int]) -> int:
     return taken_together(
         (limit, limits_above(one.report.parents if one.report else None, name)) for one, limit in held.items()
@@ -330,9 +357,3 @@ def _may_borrow(workload: Workload) -> bool:
 
 def _unborrowed(workload: Workload, used: int) -> int:
     return allocation(CPU, (used,), workload.reported.state.cpu_baseline if workload.reported else None)
-
-
-def _has_cpuset(workload: Workload) -> bool:
-    created = workload.report and workload.report.created_with
-    desired = workload.reported and workload.reported.state.desired
-    return bool((created and created.cpuset_cpus) or (desired and desired.cpuset_cpus))

@@ -15,6 +15,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES
 from components.policy_manager.rules.demand import ceiling
+from schemas._processors import shared_of
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
@@ -51,8 +52,9 @@ class Survey:
 
     @cached_property
     def pinned(self) -> dict[Workload, frozenset[int]]:
-        """The CPUs of each workload that is pinned."""
-        return self.node.pinned()
+        """The CPUs of each workload that is pinned, and not merely kept off the isolated ones."""
+        shared = self.node.capacity and shared_of(self.node.capacity)
+        return {one: cpus for one, cpus in self.node.pinned().items() if cpus != shared}
 
     @cached_property
     def parents_use(self) -> Counter[str]:
@@ -99,7 +101,8 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) 
     found += [
         obstacle
         for diagnosis in short
-        if diagnosis.limit != WEIGHT and (obstacle := _obstacle(plan, diagnosis.limit or ""))
+        if diagnosis.limit != WEIGHT
+        and (obstacle := _obstacle(plan, diagnosis.limit or "", is_pinned=shared is not None))
     ]
     for diagnosis in sorted(short, key=lambda diagnosis: diagnosis.limit == WEIGHT):
         most = _obstacle(plan, WEIGHT) if diagnosis.limit == WEIGHT else None
@@ -116,7 +119,7 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) 
     return tuple(found)
 
 
-def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
+def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | None:
     """Why a limit that is too low is not raised; None: nothing prevents a raise."""
     facts = plan.facts
     if name not in facts.limits:
@@ -141,7 +144,7 @@ def _obstacle(plan: Plan, name: str) -> Diagnosis | None:
         holders = plan.holders.get(name, ())
         found = _diagnosis(Bottleneck.NODE_FULL, evidence, name, *holders, detail=Detail.PEAKS_DO_NOT_FIT)
         return found.model_copy(update={"overcommit": plan.overcommit})
-    if name in plan.lacks and (name in plan.unmet or not plan.pinned_with):
+    if name in plan.lacks and (name in plan.unmet or not (is_pinned and plan.pinned_with)):
         detail = Detail.IN_HEADROOM if name == CPU_LIMIT and plan.fits_in_headroom else None
         return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
     refusal = facts.refusal(name) if facts.limits[name] < most.limit else None

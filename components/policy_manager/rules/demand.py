@@ -199,8 +199,9 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
     )
     bounds = [Ceiling(LARGEST_QUANTITY, "")]
     if name == WEIGHT:
-        weight = weight_for(policy.priority, policy.max_shares, facts.default_weight)
-        why = f"the maximum weight for priority {policy.priority} is {weight}"
+        highest, why = min((policy.max_shares, ""), facts.possible.get(WEIGHT, (LARGEST_QUANTITY, "")))
+        weight = weight_for(policy.priority, highest, facts.default_weight)
+        why = f"the maximum weight for priority {policy.priority} is {weight}{why and f', because {why}'}"
         return Ceiling(max(weight, baseline), why, Bound.WEIGHT)
     if (most := policy.max.number(name)) is not None:
         untouched = policy.mode is None and limit == baseline

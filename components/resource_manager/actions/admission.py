@@ -5,11 +5,13 @@ gets the same answer.
 """
 
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 from components.common.component import Refusal
 from components.resource_manager.capacity import Share, allocated, share, shortfall, why_refused
 from components.resource_manager.completion import end_reconcile, free_reservation, start_lease
+from components.resource_manager.pinning import parts_for
 from components.resource_manager.records import (
     ActionRow,
     Granted,
@@ -256,11 +258,15 @@ def why_no_capacity(
     trial = ActionRow(action_id, record.node, record.name, Stage.RESERVED, target=wanted)
     rows = [*work.ledger.active_rows(record.key), trial]
     maximum = work.policy(record).max
-    kept, room = _kept_for_others(work, record), work.capacity(node)
-    shares, before = work.shares(record.node, {record.name: share(counted, rows)}), work.shares(record.node)
-    lacks = shortfall(shares, record.name, before.get(record.name, Share()), (room.grantable + freed).less(kept))
-    room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
-    return why_refused(room, work.allocated(record), allocated(counted, rows), lacks, maximum, wanted)
+    kept, before = _kept_for_others(work, record), work.shares(record.node).get(record.name, Share())
+    for part, outside in parts_for(record, node, partial(work.ledger.workloads_of, record.node)):
+        room = work.capacity(part, outside)
+        shares = work.shares(record.node, {**outside, record.name: share(counted, rows)})
+        lacks = shortfall(shares, record.name, before, (room.grantable + freed).less(kept))
+        room = room.model_copy(update={"allocated": (room.allocated + kept).less(freed)})
+        if refusal := why_refused(room, work.allocated(record), allocated(counted, rows), lacks, maximum, wanted):
+            return refusal
+    return None
 
 
 def _keep_capacity(

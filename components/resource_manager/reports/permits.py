@@ -13,6 +13,7 @@ from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
 from schemas._capacity import kept_for_host, margin, usable
+from schemas._processors import is_bound
 from schemas.enums import Reason
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest, StartTerms
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
@@ -22,6 +23,7 @@ VALID_S: Final = 60.0
 """PolicyManager renews a permit four times within this time."""
 MARGIN_STEP_MIB: Final = 16
 """The margin moves with each report. It is rounded down to this, so that the permit seldom changes."""
+_ONLY_SIZE: Final = {"allocated": None, "pinned": None}
 
 
 def on_request(work: UnitOfWork, request: PermitRequest) -> None:
@@ -79,6 +81,8 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         held=largest(held),
         for_unlimited=None if for_unlimited == Amount() else for_unlimited,
         has_real_time=any(one.real_time_cpu for one in running.values()) or None,
+        sets=tuple(one.model_copy(update=_ONLY_SIZE) for one in capacity.sets or () if is_bound(capacity, one))
+        or None,
     )
     last = work.live.permits.get(node)
     generation = work.now.epoch_ms if last is None else last.generation + (terms != last.terms)

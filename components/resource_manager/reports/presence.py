@@ -101,10 +101,10 @@ def on_node_info(work: UnitOfWork, report: NodeInfo) -> None:
     if reject_outdated_boot(work, node, report.boot_id):
         return
     known = note_boot(work, node, report.boot_id)
-    changed = replace(known, total=report.total, unsupported=report.unsupported)
+    changed = replace(known, total=report.total, processors=report.processors, unsupported=report.unsupported)
     if changed != work.ledger.nodes.get(report.node):
         work.ledger.nodes[report.node] = changed
-    if known.total is None:
+    if known.total is None or known.total.cpu < report.total.cpu:
         for record in work.ledger.workloads_of(report.node):
             recognize_unlimited(work, record)
 
@@ -148,7 +148,9 @@ def recognize_unlimited(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRec
         desired = record.desired_limits.number(name)
         value = record.in_force.number(name) if desired is None else desired
         whole = value is not None and (value > total or (value == total and share > 0))
-        if whole or (desired is not None and name in record.unlimited):
+        # A limit that was only too high while processors were offline is a limit again when they return.
+        binds = desired is not None and desired < total and record.in_force.number(name) is not None
+        if whole or (desired is not None and name in record.unlimited and not binds):
             marks.add(name)
     return record if marks == record.unlimited else work.save(replace(record, unlimited=frozenset(marks)))
 

@@ -58,6 +58,8 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # The bodies of workloads and actions leave out their nulls. Earlier bodies are read as they are.
     "SELECT 1",
+    # Nodes and the places of workloads may have their processors.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row is kept to answer repeated requests."""

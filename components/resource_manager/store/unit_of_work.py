@@ -15,6 +15,7 @@ from components.common.settings import PolicySettings, ResourceManagerSettings, 
 from components.resource_manager.capacity import Rank, Share, allocated, greedy, limits_together
 from components.resource_manager.ceiling import Allowance, with_host
 from components.resource_manager.holding import Hold, hold_of, largest
+from components.resource_manager.pinning import shared_part, with_sets
 from components.resource_manager.records import (
     Key,
     NodeRecord,
@@ -118,8 +119,8 @@ class UnitOfWork:
         return allocated(record, self.ledger.active_rows(record.key))
 
     def reserved(self, node: NodeRecord) -> Amount:
-        """The share of a node that is kept for the system."""
-        return self.rules.reserved.of(node.total or Amount())
+        """The share of a node that is kept for the system, which does not run on isolated processors."""
+        return self.rules.reserved.of(shared_part(node).total or Amount())
 
     def shares(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> Mapping[str, Share]:
         """What each workload of a node takes. `trial` overrides the shares of some."""
@@ -142,6 +143,7 @@ class UnitOfWork:
             available=most.less(taken),
             allocatable=most,
             unlimited=unlimited,
+            processors=node.processors,
         )
 
     def capacity_with_ceiling(self, node: NodeRecord) -> NodeCapacity:
@@ -259,9 +261,8 @@ class UnitOfWork:
         keys = sorted(key for key in self.ledger.active if key[0] == name)
         rows = (row for key in keys for row in self.ledger.active_rows(key))
         listed = tuple(islice((f"{row.workload} {row.action_id}" for row in rows), RESERVATIONS_LISTED))
-        room = self.capacity_with_ceiling(node).model_copy(
-            update={"reservations": listed, "term": str(self.live.term)}
-        )
+        room = with_sets(self.capacity_with_ceiling(node), self.ledger.workloads_of(name), self.shares(name))
+        room = room.model_copy(update={"reservations": listed, "term": str(self.live.term)})
         if self.live.capacities.get(name) != room:
             self.live.capacities[name] = room
             self.send(room)

@@ -27,8 +27,9 @@ def build_programs():
 
 
 class WideBoard(Board):
-    def __init__(self, scratch):
-        super().__init__(scratch, cpus=CPUS, kernel_arguments=KERNEL_ARGUMENTS, files=build_programs())
+    def __init__(self, scratch, boots_with=""):
+        arguments = f"{KERNEL_ARGUMENTS} {boots_with}".strip()
+        super().__init__(scratch, cpus=CPUS, kernel_arguments=arguments, files=build_programs())
 
     def set_up(self):
         self.check("insmod", f"{CHECKOUT}/burn.ko")

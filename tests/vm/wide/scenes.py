@@ -35,6 +35,8 @@ class Service:
     priority: int | None = None
     fixed_cpus: float | None = None
     program: str = "load"
+    more: tuple[str, ...] = ()
+    """Further options of its container."""
 
     def drawn(self, chance):
         """Its peak comes up to half a second sooner or later, and is up to a tenth lower or a twentieth higher."""
@@ -62,6 +64,7 @@ class Job:
     name: str = "job"
     cpus: float | None = 0.5
     """The limit with which it is created."""
+    more: tuple[str, ...] = ()
     program = "load"
     words = ("job", CPUS, 0, 0, 0, 0, 0)
 
@@ -99,6 +102,15 @@ SIX = (
     Service("voice", "requests", 8, 100, 0.5, 0.2, 0.9, (7, 10)),
     Service("media", "requests", 16, 200, 0.5, 0.25, 1, (5, 9)),
 )
+ON_4_TO_7, ON_7 = ("--cpuset-cpus=4-7",), ("--cpuset-cpus=7",)
+PINNED = (
+    Service("nav", "frames", 4, 30, 0.8, 0.4, 1.8, (1, 6), more=ON_4_TO_7),
+    Service("media", "requests", 8, 200, 0.5, 0.25, 1, (3, 8), more=ON_4_TO_7),
+)
+PROTECTED = (
+    Service("control", "frames", 1, 50, 0.6, 0.45, 0.45, (1, 8), more=(*ON_7, UNMANAGED, "--cpu-shares=2048")),
+    Service("web", "requests", 2, 100, 0.2, 0.1, 0.9, (1, 8), more=ON_7),
+)
 SCENES = {
     "wide": Scene(WIDE, (Job(),)),
     "wide-no-job": Scene(WIDE),
@@ -107,6 +119,10 @@ SCENES = {
     "wide-unlimited": Scene(WIDE, (Job(cpus=None),)),
     "urgent": Scene(URGENT),
     "six": Scene(SIX),
+    "pinned": Scene(PINNED),
+    "pinned-with-job": Scene(PINNED, (Job(more=ON_4_TO_7),)),
+    "pinned-job-elsewhere": Scene(PINNED, (Job(more=("--cpuset-cpus=0-3",)),)),
+    "protected": Scene(PROTECTED),
     "go": Scene((Service("go", "requests", 32, 200, 0.5, 0.2, 3.2, (1, 11), program="load-go"),)),
 }
 
@@ -137,7 +153,7 @@ class Play:
         containers = {
             one.name: {
                 "program": one.program,
-                "options": ["--memory=128m", *one.options(self.contender)],
+                "options": ["--memory=128m", *one.options(self.contender), *one.more],
                 "words": list(map(str, (*one.words, 100 * self.seed + place))),
                 "publishes": one not in self.scene.jobs and self.contender in ("threshold", "throttling"),
             }

@@ -23,6 +23,7 @@ from components.tools.overview.attention import Need, all_clear, attention, grou
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import RETAINED, Overview
+from components.tools.overview.processors import describe_sets
 from components.tools.overview.rows import NodeRow, node_rows, workload_row
 from components.tools.overview.sharing import share_of
 from components.tools.overview.words import describe_pace, describe_threshold, dotted, in_order, joined
@@ -267,6 +268,8 @@ def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
         rows,
     )
     for node, capacity in overview.nodes.items():
+        for line in describe_sets(capacity) if selection.has(node) else ():
+            screen.print(f"  {printable(line)}")
         for reservation in capacity.reservations if selection.has(node) else ():
             screen.print(f"  {node} holds capacity for {printable(for_people(reservation))}")
 

@@ -19,6 +19,7 @@ from components.tools.cli.errors import CliError
 from components.tools.overview import events
 from components.tools.overview.attention import attention, beyond_real_memory
 from components.tools.overview.overview import Overview
+from components.tools.overview.processors import describe_sets
 from schemas.enums import ConnectionState
 from schemas.instant import PermitStatus
 from schemas.message import Message
@@ -111,10 +112,11 @@ def check_system(settings: Settings, ours: BrokerSettings, listen_s: float = LIS
 
 
 def judge(system: System) -> list[Finding]:
-    """What is wrong with the system, else one `ok`."""
+    """What is wrong with the system, else one `ok`. The sets of processors follow."""
     judges = (_judge_picture, _judge_silence, _judge_permits, _judge_clocks, _judge_broker)
     found = [one for check in judges for one in check(system)]
-    return found or [ok(f"agents of {', '.join(sorted(system.received))}: all expected messages arrive")]
+    found = found or [ok(f"agents of {', '.join(sorted(system.received))}: all expected messages arrive")]
+    return found + [ok(line) for _, node in sorted(system.overview.nodes.items()) for line in describe_sets(node)]
 
 
 def _judge_picture(system: System) -> Iterator[Finding]:

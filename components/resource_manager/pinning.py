@@ -1,0 +1,54 @@
+"""What the ledger's records take of their node's sets of processors. Pure."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from components.resource_manager.capacity import Share, limits_together
+from components.resource_manager.records import NodeRecord, WorkloadRecord, replace
+from schemas._processors import is_confined, processors_of, sets_of, shared_of
+from schemas.limits import parse_cpuset
+from schemas.resources import PINNED_NAMED, NodeCapacity
+from schemas.units import MILLICORES_PER_CPU
+
+
+def shared_part(node: NodeRecord) -> NodeRecord:
+    """The node without its isolated processors."""
+    if not (node.total and node.processors and node.processors.isolated):
+        return node
+    cpu = min(node.total.cpu, len(parse_cpuset(node.processors.shared)) * MILLICORES_PER_CPU)
+    return replace(node, total=node.total.model_copy(update={"cpu": cpu}))
+
+
+def parts_for(
+    taker: WorkloadRecord, node: NodeRecord, records: Callable[[], Sequence[WorkloadRecord]]
+) -> Iterator[tuple[NodeRecord, dict[str, Share]]]:
+    """The parts of a node that must have room for a raise, with empty shares for those that do not count there.
+
+    The shared processors are the whole node for a container that is not pinned to isolated ones. No other set is
+    checked, because its owner may overcommit it by hand, like a pod.
+    """
+    if node.processors and (part := shared_part(node)).total != node.total:
+        shared = parse_cpuset(node.processors.shared)
+        if is_confined(_processors(taker), shared):
+            inside = {
+                one.name for one in records() if is_confined(_processors(one), shared) and one.in_force.cpu_limit
+            }
+            yield part, {one.name: Share() for one in records() if one.name not in inside}
+    yield node, {}
+
+
+def with_sets(room: NodeCapacity, records: Sequence[WorkloadRecord], shares: Mapping[str, Share]) -> NodeCapacity:
+    """Add a node's sets to its capacity, if it has several."""
+    runs_on = {one.name: _processors(one) for one in records if one.running or any(shares[one.name].taken)}
+    isolated = [parse_cpuset(room.processors.isolated)] if room.processors and room.processors.isolated else []
+    if room.processors is None or len(found := sets_of(room, (*runs_on.values(), *isolated))) == 1:
+        return room
+    sets = []
+    for cpus, one in found.items():
+        allocated = limits_together(shares[name] for name, its in runs_on.items() if is_confined(its, cpus)).cpu
+        pinned = tuple(name for name, its in runs_on.items() if its == cpus != shared_of(room))[:PINNED_NAMED]
+        sets.append(one.model_copy(update={"allocated": allocated, "pinned": pinned or None}))
+    return room.model_copy(update={"sets": tuple(sets)})
+
+
+def _processors(record: WorkloadRecord) -> frozenset[int]:
+    return processors_of(record.cpu_place, record.in_force)
