@@ -29,7 +29,7 @@ from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_down, rounded_up
 from components.node_agent.watcher.bursts import LONGEST_BURST_S
-from components.node_agent.watcher.cpu_meter import Shortage, Usage
+from components.node_agent.watcher.cpu_meter import THREAD, Shortage, Usage
 from components.node_agent.watcher.plan import CPU, Amounts, CpuRole, Transfer
 
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
@@ -74,10 +74,11 @@ Attainable = Callable[[Mapping[str, int]], int]
 
 
 def transfer(
-    taker: Party, short: Shortage, wanted: int, neighbours: Mapping[str, Party], attainable: Attainable
+    taker: Party, short: Shortage, offered: int, neighbours: Mapping[str, Party], attainable: Attainable
 ) -> Transfer:
-    """Apply the law for a container that its limit holds back."""
+    """Apply the law for a container that its limit holds back. Beyond its reach, it gets only free CPU."""
     step, lasts = first_step(taker.limit), short.held_s >= LASTS_S
+    wanted = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
     smallest = min(wanted, taker.limit + SMALLEST_CHANGE if lasts else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
@@ -103,7 +104,7 @@ def transfer(
         return _even(other, taker, target) if is_equal else other.limit
 
     if short.is_guess:
-        return Transfer(wanted, smallest, {})
+        return Transfer(offered, smallest, {})
     rules: tuple[_Keeps, ...] = (unused, of_jobs)
     limit, lowered = _highest(smallest, wanted, rules, neighbours, attainable)
     # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
@@ -113,7 +114,7 @@ def transfer(
         if applies and limit < min(step, wanted):
             rules += (rule,)
             limit, lowered = _highest(smallest, min(most, wanted), rules, neighbours, attainable)
-    return Transfer(wanted, smallest, lowered)
+    return Transfer(offered, smallest, lowered)
 
 
 def first_step(limit: int) -> int:
@@ -122,10 +123,13 @@ def first_step(limit: int) -> int:
 
 
 def next_limit(short: Shortage, factor: float) -> int:
-    """A step ends at all that the threads can use. A queue skips the last small step, or it would drain slowly."""
-    wanted = math.ceil(short.limit * factor)
+    """A step ends at all that a single thread can use. A queue skips the last small step, or it would drain slowly.
+
+    Several threads can use more than they show, since those that share a processor count as one.
+    """
+    wanted = rounded_up(CPU, math.ceil(short.limit * factor))
     reaches = short.limit + SMALLEST_CHANGE <= short.reach < wanted * (factor if short.has_queue else 1)
-    return short.reach if reaches else rounded_up(CPU, wanted)
+    return max(short.reach, wanted if short.reach > THREAD else 0) if reaches else wanted
 
 
 def claimant(service: Party, *, waits_long: bool) -> Party:

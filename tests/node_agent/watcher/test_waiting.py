@@ -38,7 +38,7 @@ def play_wide(node, seed=0):
     for seconds, service, load in ((2, nav, 3400), (2, media, 1900), (4, nav, 1000), (2, media, 500)):
         node.run(seconds)
         service.load = load * chance.uniform(0.9, 1.05)
-    node.run(1)
+    node.run(1.5)
     return nav, media
 
 
@@ -48,7 +48,7 @@ def test_no_service_is_late_beside_background_jobs_and_they_get_the_rest(node, j
     lent = [lend(node, f"job-{number}", LOAN // jobs, idle=idle) for number in range(jobs)]
     nav, media = play_wide(node, seed)
     assert nav.late_s + media.late_s <= 0.5
-    assert sum(one.used_us for one in lent) / 11e6 >= 1.5
+    assert sum(one.used_us for one in lent) / 11.5e6 >= 1.5
     assert sum(one.limits[CPU] for one in lent) >= 4000
     assert {one.get("for_workload") for one in changes(node, "job-0")} <= {"nav", "media", None}
 
@@ -166,6 +166,14 @@ def test_threads_that_cannot_use_a_further_step_get_it_once(node):
     busy.set_limit(CPU, 2000)
     node.run(3)
     assert [one["after"][CPU] for one in node.reports] == [4000]
+
+
+@pytest.mark.parametrize(("free", "limit"), [(True, 5000), (False, 3000)])
+def test_a_step_beyond_what_several_threads_have_shown_comes_only_from_free_cpu(node, free, limit):
+    node.add("idle", 200 if free else 4700, least={CPU: 200}, cpu_role="service")
+    busy = serve(node, "busy", 2500, threads=3, load=4000)
+    node.run(3)
+    assert busy.limits[CPU] == limit
 
 
 def test_such_a_step_takes_nothing_from_a_neighbour(node):

@@ -54,8 +54,8 @@ RULES = {
         "the lower ranks give nothing to a service that only waits for processors",
         "node_agent/watcher/cpu_control.py",
         "look_at",
-        "if waits:",
-        "if False:",
+        "if waits or (",
+        "if False and (",
     ),
     "owners-revision": Rule(
         "an account outlives the baseline that it was made for",
