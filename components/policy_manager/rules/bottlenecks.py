@@ -66,7 +66,7 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     by_weight = CPU_LIMIT not in facts.limits or (short and somebody_waits(event) and _limit_is_no_promise(facts))
     crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
     if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):
-        text = f"its node is {event.node_cpu_percent or 0:.0f} % busy"
+        text = f"its processors are {event.node_cpu_percent or 0:.0f} % busy"
         if waits:
             text = f"it waits for a processor {strain.cpu_pressure_percent:.0f} % of the time"
         found[WEIGHT] = _behind_others(facts, event, text)
