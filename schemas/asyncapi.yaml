@@ -4307,6 +4307,10 @@ components:
           minimum: 2
           type: integer
           description: 'the cpu_shares of a container on this node whose weight nobody has set; absent: 1024'
+        processors:
+          maxLength: 1024
+          type: string
+          description: 'the online CPUs on which it runs; absent: those of limits.cpuset_cpus'
       required:
       - workload_id
       - usage
@@ -4325,7 +4329,7 @@ components:
           type: integer
       type: object
     CpuPlace:
-      description: 'Where a container''s CPU weight counts: among the children of one cgroup.'
+      description: 'Where a container competes for CPU: among the children of one cgroup, and on some of the processors.'
       properties:
         path:
           default: ''
@@ -4345,6 +4349,10 @@ components:
           minimum: 0
           type: integer
           description: the lowest CPU limit above the container, millicores
+        processors:
+          maxLength: 1024
+          type: string
+          description: 'the online CPUs on which it runs; absent: not known'
       type: object
     DeadLetter:
       description: 'Reports an unusable message: its topic, the reason, and its first bytes.'
@@ -4889,7 +4897,7 @@ components:
         parent:
           maxLength: 256
           type: string
-          description: 'with PARENT: its pod, unit or slice, as a path'
+          description: 'with PARENT: its pod, unit or slice as a path, or such as cpuset:4-7'
         holders:
           default: {}
           description: who holds most of it, and how much
@@ -5166,6 +5174,16 @@ components:
           minLength: 1
           type: string
           description: changes when ResourceManager starts, or fails to store a request
+        processors:
+          description: 'absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Processors'
+        sets:
+          items:
+            $ref: '#/components/schemas/ProcessorSet'
+          maxItems: 64
+          type: array
+          description: 'the smallest first; absent: all containers share the same CPUs'
       type: object
       required:
       - total
@@ -5211,6 +5229,10 @@ components:
           description: the size of the node
           allOf:
           - $ref: '#/components/schemas/Amount'
+        processors:
+          description: 'absent: not known'
+          allOf:
+          - $ref: '#/components/schemas/Processors'
         podman_version:
           default: ''
           type: string
@@ -5348,6 +5370,14 @@ components:
           maximum: 9007199254740992
           minimum: 0
           type: integer
+        processor_usage:
+          items:
+            maximum: 9007199254740992
+            minimum: 0
+            type: integer
+          maxItems: 8192
+          type: array
+          description: 'CPU in use on each processor, by its number, %; absent: not known'
       type: object
       required:
       - cpu_usage
@@ -5735,7 +5765,7 @@ components:
         node_cpu_percent:
           minimum: 0
           type: number
-          description: 'CPU in use on its node, %; absent: not known'
+          description: 'CPU in use on those processors of its node that it runs on, %; absent: not known'
         waits_for_peers:
           type: boolean
           description: 'true: it waits for a processor, but more weight would only make other services wait'
@@ -5988,7 +6018,7 @@ components:
         node_cpu_percent:
           minimum: 0
           type: number
-          description: 'CPU in use on its node, %; absent: not known'
+          description: 'CPU in use on those processors of its node that it runs on, %; absent: not known'
         waits_for_peers:
           type: boolean
           description: 'true: it waits for a processor, but more weight would only make other services wait'
@@ -6212,6 +6242,12 @@ components:
         has_real_time:
           type: boolean
           description: 'true: `for_unlimited` covers real-time threads too'
+        sets:
+          items:
+            $ref: '#/components/schemas/ProcessorSet'
+          maxItems: 64
+          type: array
+          description: the sets of CPUs that are smaller than the node, the smallest first
       type: object
       required:
       - boot_id
@@ -6380,6 +6416,54 @@ components:
       - confirming
       - done
       type: string
+    ProcessorSet:
+      description: Some CPUs of a node. The containers that can run on no others share them.
+      properties:
+        processors:
+          maxLength: 1024
+          type: string
+          description: ''
+        usable:
+          description: the millicores that these containers can really use together
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        allocatable:
+          description: the millicores that their limits may add up to
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        allocated:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: the millicores that their limits take; absent in a permit
+        pinned:
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          maxItems: 16
+          type: array
+          description: the first workloads that are pinned to exactly these CPUs
+      required:
+      - processors
+      - usable
+      - allocatable
+      type: object
+    Processors:
+      description: The online CPUs of a node.
+      properties:
+        shared:
+          description: those on which the host runs, and each container that is not pinned
+          maxLength: 1024
+          type: string
+        isolated:
+          maxLength: 1024
+          type: string
+          description: the others; they are part of the node's total once a container was pinned to them
+      required:
+      - shared
+      type: object
     Protection:
       description: The services for which the agent lowers the CPU limits of lower ranks while they wait for processors.
       properties:
@@ -7971,6 +8055,17 @@ components:
         keeps_missing:
           type: boolean
           description: 'true: it has turned bad twice within the last minute'
+        misses:
+          items:
+            type: number
+          maxItems: 8
+          type: array
+          description: its newest bad samples, if the last one is bad and no episode has begun
+        misses_awaited:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'with misses: so many more would begin an episode'
       required:
       - metric
       - threshold

@@ -23,6 +23,7 @@ USE_METRICS: Final = frozenset({"cpu_percent", "throttled_percent", "memory_perc
 START_MAX_S: Final = 120.0
 """A container that has not answered its source by then is taken to run."""
 KILLS_LISTED: Final = 16
+MISSES_LISTED: Final = 8
 NEEDLESS: Final = "; the raise was needless"
 """Ends the message of an effect whose metric became better by itself."""
 
@@ -221,6 +222,10 @@ class Watched(Frozen):
     interval_s: Measure | None = Field(None, description="time between two samples; absent: not known yet")
     reaction_s: Measure | None = Field(None, description="time to an event at this pace; less at the CPU limit")
     keeps_missing: bool | None = Field(None, description="true: it has turned bad twice within the last minute")
+    misses: (
+        Annotated[tuple[Annotated[float, Field(allow_inf_nan=False)], ...], Field(max_length=MISSES_LISTED)] | None
+    ) = Field(None, description="its newest bad samples, if the last one is bad and no episode has begun")
+    misses_awaited: Count | None = Field(None, description="with misses: so many more would begin an episode")
 
 
 class WatchedBy(StrEnum):

@@ -2,6 +2,7 @@
 
 import logging
 import math
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from components.common._kill_limits import earlier_limits
@@ -15,7 +16,7 @@ from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
 from schemas.codec import Cleared
 from schemas.metrics import KILL_REPORTS_MAX, ContainerUse, OomCause
-from schemas.performance import KILLS_LISTED, OomKill, Watched, WatchedBy, WorkloadHealth
+from schemas.performance import KILLS_LISTED, MISSES_LISTED, OomKill, Watched, WatchedBy, WorkloadHealth
 
 _log = logging.getLogger(__name__)
 
@@ -62,6 +63,8 @@ class _Facts(NamedTuple):
     watched_by: WatchedBy | None = None
     starving: bool = False
     takes_all: bool = False
+    misses: tuple[tuple[float, ...], ...] = ()
+    """For each metric, the bad samples that have not begun an episode yet; empty: there are none at all."""
     silence: str = ""
     """Why a metric gets no samples. Unusable messages are a reason before the metric counts as `silent`."""
 
@@ -207,6 +210,9 @@ class Health:
             watched_by=watched_by,
             starving=watched_by is not WatchedBy.CALLER and _starving(workload),
             takes_all=bool(workload.greedy and workload.greedy.lasts),
+            misses=()
+            if workload.episode or not any(one.bad for one in app_windows)
+            else tuple(one.misses if one.bad else () for one in app_windows),
             silence=self._why_silent(workload, silent, now),
         )
 
@@ -260,7 +266,7 @@ def _message(
     return WorkloadHealth(
         node=key[0],
         workload_id=key[1],
-        watched=tuple(_watched(window, now) for window in app_windows),
+        watched=tuple(_watched(window, misses, now) for window, misses in zip_longest(app_windows, facts.misses)),
         oom_kills=kills.number if kills else 0,
         killed_at=kills.each[-1].at if kills else None,
         oom_cause=kills.each[-1].cause if kills else None,
@@ -276,7 +282,7 @@ def _message(
     )
 
 
-def _watched(window: Window, now: float) -> Watched:
+def _watched(window: Window, misses: tuple[float, ...] | None, now: float) -> Watched:
     interval_s = None if window.interval_s is None else round(window.interval_s, 3)
     return Watched(
         metric=window.threshold.metric,
@@ -286,6 +292,8 @@ def _watched(window: Window, now: float) -> Watched:
         interval_s=interval_s,
         reaction_s=None if interval_s is None else round(window.needed * interval_s, 3),
         keeps_missing=window.keeps_missing(now) or None,
+        misses=misses[-MISSES_LISTED:] if misses else None,
+        misses_awaited=max(0, window.needed - len(misses)) if misses else None,
     )
 
 

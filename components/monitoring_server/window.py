@@ -177,6 +177,14 @@ class Window:
         return bool(self._over_bits & 1)
 
     @property
+    def misses(self) -> tuple[float, ...]:
+        """The samples that count as over the threshold, the oldest first."""
+        newest = len(self._samples) - 1
+        return tuple(
+            value for place, (_, value) in enumerate(self._samples) if self._over_bits >> newest - place & 1
+        )
+
+    @property
     def turned_bad(self) -> bool:
         """Whether the newest sample is over the threshold, and the one before it was not."""
         return self._over_bits & 0b11 == 1

@@ -8,6 +8,8 @@ import pytest
 
 from components.tools.cli.commands.status import Selection
 from components.tools.cli.commands.why import answer
+from components.tools.overview.decisions import result_of
+from components.tools.overview.rows import workload_row
 from components.tools.overview.timeline import Timelines
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, STARVED_JOB, Bottleneck
 from schemas.enums import CauseType, ConnectionState
@@ -15,7 +17,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import NodeMetrics
 from schemas.node import ContainerReport, NodeSnapshot
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState, Watched, WorkloadHealth
 from schemas.scaling import Cause
 from schemas.topics import Role
 from tests.cli.commands.test_status import on_a_terminal, printed
@@ -101,6 +103,56 @@ def test_a_workload_is_in_time_only_if_somebody_looks(drive, messages, cause, wo
     assert words in found.headline
     drive.relieved_episode()
     assert words in dict(answer(WEB, seen, drive.episodes[0]).lines)["now"]
+
+
+@pytest.mark.parametrize(
+    ("misses", "state", "line"),
+    [
+        (None, "in time", "it would count as late with latency_ms above 40"),
+        ((610,), "may be late", "610 ms misses its threshold of 40 ms; piriscale waits for 2 more such samples"),
+        (
+            (610, 620),
+            "may be late",
+            "610 ms and 620 ms miss its threshold of 40 ms; piriscale waits for 1 more such sample",
+        ),
+    ],
+)
+def test_bad_samples_that_are_too_few_for_an_episode_are_not_in_time(misses, state, line):
+    awaited = misses and 3 - len(misses)
+    watched = Watched(metric="latency_ms", threshold=40, fresh=True, misses=misses, misses_awaited=awaited)
+    seen = picture([*well(NODE), workload("web"), WorkloadHealth(**about(), watched=(watched,))])
+    found = answer(WEB, seen, None)
+    assert found.headline.endswith(state)
+    assert found.lines == [("metric", line)]
+    assert workload_row(seen, WEB, NOW_MS).plain_state == state
+
+
+def test_a_later_verdict_keeps_the_figures_that_its_doubt_is_about(drive):
+    drive.degrade()
+    for limit, before, after in ((400, 296, 280), (800, 348, 240)):
+        figures = {"metric": "latency_ms", "before": before, "after": after, "doubt": "that may be noise"}
+        action_id = drive.scale("web", limit // 2, limit)
+        drive.say(
+            PerfEffect(**drive.ids("web"), action_id=action_id, helped=False, verdict="CANNOT_TELL", **figures)
+        )
+    drive.recover()
+    for view in (("why", "web"), ("history",), ("history", "--episodes")):
+        assert "cannot tell: 348 → 240 ms, but that may be noise" in "".join(drive.text(*view))
+
+
+@pytest.mark.parametrize(
+    ("metric", "before", "after", "explained"),
+    [
+        ("latency_ms", 400, 900, True),
+        ("latency_ms", 900, 400, False),
+        ("fps", 20, 10, True),
+        ("fps", 10, 20, False),
+    ],
+)
+def test_help_that_its_figures_do_not_show_is_explained(metric, before, after, explained):
+    figures = {"metric": metric, "before": before, "after": after, "threshold": 25}
+    effect = PerfEffect(event_id="e", episode_id="p", action_id="a", helped=True, **about(), **figures)
+    assert result_of(effect).endswith("but so far only its course has improved") == explained
 
 
 def test_friday_is_read_on_monday_from_a_copy_that_stays_as_it_is(tmp_path):

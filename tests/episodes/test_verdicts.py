@@ -150,7 +150,31 @@ def test_a_recovery_within_the_noise_proves_nothing(play):
     play.until(lambda: play.cpu("web") > 200, 3)
     play.latency["web"] = 20
     play.wait(4)
-    assert "within its noise" in verdict_of(play.episodes[0])
+    effect = play.episodes[0].effect
+    (span,) = re.findall(r"a change of up to ([\d.]+) is within its noise", verdict_of(play.episodes[0]))
+    assert abs(effect.before - effect.after) <= float(span) + 0.5
+
+
+@pytest.mark.parametrize(
+    ("restarts", "then_ms", "verdict"),
+    [(True, 0, "CANNOT_TELL"), (False, 0, "HELPED"), (True, 1000, "CANNOT_TELL")],
+    ids=["restarted and well", "well in the same run", "restarted and as late"],
+)
+def test_no_verdict_compares_two_runs(play, restarts, then_ms, verdict):
+    play.spin(steady(play, sample_s=0.5))
+    play.added_ms = lambda: 1000
+    play.until(lambda: play.cpu("web") > 200, 5)
+    play.wait(1.5)
+    if restarts:
+        play.runtime.restart("web")
+        play.changed()
+    play.added_ms = lambda: then_ms
+    play.until(lambda: verdicts(play), 60)
+    assert verdicts(play) == [verdict]
+    told = verdict_of(play.episodes[0])
+    assert ("but it was restarted in between" in told, told.endswith("after a restart")) == (restarts, restarts)
+    if then_ms:
+        play.until(lambda: play.cpu("web") == 200, 10)
 
 
 def test_help_is_doubted_when_a_relapse_shows_the_noise(play):

@@ -45,6 +45,24 @@ def test_it_tells_the_pace_and_how_long_a_reaction_takes_and_then_stays_quiet(mo
     assert monitor.health.watched[0].reaction_s == 3
 
 
+@pytest.mark.parametrize(
+    ("samples", "misses", "awaited"),
+    [
+        ((610,), (610,), 2),
+        ((610, 620), (610, 620), 1),
+        ((610, 20, 620), (610, 620), 1),
+        ((610, 620, 20), None, None),
+        ((610, 620, 630), None, None),
+    ],
+    ids=["one", "two", "two of three", "in time again", "an episode"],
+)
+def test_it_has_the_bad_samples_that_are_too_few_for_an_episode(monitor, samples, misses, awaited):
+    for latency_ms in samples:
+        run(monitor, 2, 2, latency_ms=latency_ms)
+    (watched,) = monitor.health.watched
+    assert (watched.misses, watched.misses_awaited) == (misses, awaited)
+
+
 def test_a_threshold_that_gets_no_samples_needs_attention_until_it_does(monitor):
     run(monitor, 28)
     assert monitor.health.attention is None

@@ -5,6 +5,7 @@ raises of an episode get one verdict together. They have helped if they changed 
 
 An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
 raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
+Any other restart may have changed the program or emptied its queue, so the metric of two runs is not compared.
 """
 
 from collections.abc import Sequence
@@ -14,6 +15,7 @@ from typing import Final
 from components.common.measurement._threads import all_threads_run
 from components.policy_manager.inputs.effect import (
     LEAST_CHANGE,
+    NOISE_SPAN,
     TURNS_WITHIN_S,
     Reading,
     Result,
@@ -44,6 +46,9 @@ RELAPSE_S: Final = 60.0
 
 That verdict may have rested on too few samples to show how noisy the metric is.
 """
+START_KNOWN_S: Final = 1.0
+"""The start of a run is known this exactly."""
+RESTARTED: Final = "it was restarted in between"
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> Record:
@@ -58,8 +63,9 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
         steps[0].before, value=found.value, used=used_by(event), trend=trend_of(event, found.metric), at=facts.now
     )
     result = _result(facts, steps, after, better=not found.over or after.better_than(worst_before(steps)))
-    if isinstance(event, PerfRecovered) and event.ending and event.ending is not Ending.RECOVERED:
-        result = replace(result, doubt=event.ending.words)
+    ending = event.ending if isinstance(event, PerfRecovered) else None
+    if ending and ending is not Ending.RECOVERED and result.doubt != RESTARTED:
+        result = replace(result, doubt=ending.words)
     return _with_result(facts, result)
 
 
@@ -191,7 +197,7 @@ def _after_relapse(facts: Facts) -> Record:
     record, last, reading = facts.record, facts.record.last_help, facts.episode.reading
     if last is None or reading is None or reading.trend is None or reading.metric != last.after.metric:
         return record
-    if facts.now - last.after.at > RELAPSE_S:
+    if facts.now - last.after.at > RELAPSE_S or _is_of_earlier_run(facts, last.after):
         return replace(record, last_help=None)
     noisier = replace(last.after, trend=reading.trend)
     if reading.trend.crosses_by_chance and (
@@ -205,7 +211,7 @@ def _within_noise(steps: Sequence[Step], after: Reading) -> str:
     """The doubt about a gain that is no larger than the metric's noise; empty: the gain is larger."""
     if after.trend is None or after.beyond_noise(worst_before(steps).value):
         return ""
-    return f"that is within its noise of ± {rounded(after.trend.noise)}"
+    return f"a change of up to {rounded(NOISE_SPAN * after.trend.noise)} is within its noise"
 
 
 def _as_good_before(after: Reading, trend: Trend | None) -> str:
@@ -222,17 +228,22 @@ def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bo
     judged, steps = episode.judged, _with_instant_raises(facts, steps)
     # No event reports a kill that came between the request for a raise and its arrival, but a sample does.
     sampled_kill_mib = facts.usage.killed_at_mib if facts.usage.killed_at >= steps[0].before.at else 0
+    killed_at_mib = facts.record.killed_at_mib or sampled_kill_mib
+    killed_at_mib = killed_at_mib or (judged.killed_at_mib if judged and judged.steps == steps else 0)
+    is_compared = (after.is_app_metric or after.from_kernel) and not killed_at_mib
     return Result(
         episode_id=episode.episode_id,
         steps=steps,
         after=after,
         better=better,
-        doubt=doubt,
+        doubt=RESTARTED if is_compared and _is_of_earlier_run(facts, steps[0].before) else doubt,
         peak_need=episode.peak_need,
-        killed_at_mib=facts.record.killed_at_mib
-        or sampled_kill_mib
-        or (judged.killed_at_mib if judged and judged.steps == steps else 0),
+        killed_at_mib=killed_at_mib,
     )
+
+
+def _is_of_earlier_run(facts: Facts, reading: Reading) -> bool:
+    return reading.at + START_KNOWN_S < facts.running_since < facts.now
 
 
 def _with_instant_raises(facts: Facts, steps: tuple[Step, ...]) -> tuple[Step, ...]:
@@ -358,7 +369,7 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
         return None
     if result.better and needed is False:
         verdict = RaiseVerdict.NEEDLESS
-    elif result.doubt:
+    elif result.doubt and result.doubt != RESTARTED:
         verdict = RaiseVerdict.CANNOT_TELL
     else:
         verdict = RaiseVerdict.HELPED if result.better else RaiseVerdict.DID_NOT_HELP
@@ -370,6 +381,7 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     if result.killed_at_mib:
         verdict = RaiseVerdict.HELPED if returned and result.better else RaiseVerdict.CANNOT_TELL
         return replace(record, results=record.results[1:]), verdict
+    verdict = RaiseVerdict.CANNOT_TELL if result.doubt == RESTARTED else verdict
     last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
 

@@ -28,7 +28,7 @@ from components.tools.overview.notes import on_usage
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
-from components.tools.overview.words import describe_threshold, listed
+from components.tools.overview.words import describe_misses, describe_threshold, listed
 from schemas.allocation import WorkloadDemand
 from schemas.limits import CPU, ROOMS, Limits
 from schemas.metrics import ContainerUse
@@ -152,7 +152,7 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
         notes.insert(0, ("note", describe_switch(overview.measures.deployment_of(key) or BY_HAND)))
     if not watched:
         return _without_metric(overview, key, sample, notes)
-    thresholds = ("metric", f"late with {' or '.join(map(describe_threshold, watched))}")
+    thresholds = ("metric", f"it would count as late with {' or '.join(map(describe_threshold, watched))}")
     if silent := [one.metric for one in watched if not one.fresh]:
         silence = describe_silent_sources(overview, key, now_ms)
         cause = ("cause", f"{silence or 'no samples'}, so piriscale cannot see whether it is late")
@@ -161,6 +161,8 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
         remedy = SILENT_SOURCE if silence else NO_SAMPLES
         lines = [thresholds, cause, *notes, *advise(remedy)]
         return Answer(key, f"{who} has no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
+    if misses := [("metric", text) for text in map(describe_misses, watched) if text]:
+        return Answer(key, f"{who} may be late", [*misses, *notes])
     but = ", except in its bursts" * bool(crowded_bursts(overview, key))
     return Answer(key, f"{who} is in time{but}", [thresholds, *notes])
 
@@ -168,7 +170,10 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
 def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, notes: list[Line]) -> Answer:
     who, watched_by = f"{key[1]} on {key[0]}", overview.health[key].watched_by if key in overview.health else None
     if watched_by == WatchedBy.KERNEL:
-        metric = ("metric", "late when its limit throttles it, or it waits for a processor, memory or its files")
+        metric = (
+            "metric",
+            "it would count as late if it were throttled, or waited for a processor, memory or its files",
+        )
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
     deployment = overview.measures.deployment_of(key) or BY_HAND
     if (demand := overview.demands.get(key)) and demand.held_for:

@@ -113,4 +113,11 @@ def result_of(effect: PerfEffect | None) -> str:
         return for_people(effect.message) or f"now {measure(effect.metric, effect.after)}"
     threshold = None if effect.threshold is None else f"(threshold {number(effect.threshold)})"
     result = joined(f"{verdict_of(effect)}:", compared(effect.metric, effect.before, "→", effect.after), threshold)
-    return f"{result}, but {effect.doubt}" if effect.doubt else result
+    doubt = effect.doubt or ("so far only its course has improved" if effect.helped and _is_worse(effect) else "")
+    return f"{result}, but {doubt}" if doubt else result
+
+
+def _is_worse(effect: PerfEffect) -> bool:
+    """Whether the metric is no nearer to its threshold than before, as while a long queue begins to drain."""
+    threshold = effect.before if effect.threshold is None else effect.threshold
+    return threshold < effect.before <= effect.after or threshold > effect.before >= effect.after

@@ -194,7 +194,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         describe_actual(actual, state.desired),
         share,
         _measured(app, overview.thresholds_of(key)) if app else "",
-        listed(*(f"{describe_threshold(one)}: {describe_pace(one)}" for one in watched)),
+        listed(*(f"counts as late with {describe_threshold(one)}: {describe_pace(one)}" for one in watched)),
         listed(describe(advice.recommended), for_people(advice.message)) if advice else "",
         _need(overview, key),
         holds,
@@ -260,7 +260,7 @@ def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has
     if health is not None and health.starving:
         return "held back"
     if overview.is_service(key) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
-        return "in time"
+        return "may be late" if health and any(one.misses for one in health.watched) else "in time"
     return care_of(overview, key) if isinstance(condition.word, SyncState) else condition.word
 
 

@@ -77,6 +77,17 @@ def describe_threshold(watched: Watched) -> str:
     return f"{watched.metric} {'below' if watched.below else 'above'} {number(watched.threshold)}"
 
 
+def describe_misses(watched: Watched) -> str:
+    """Bad samples that are too few for an episode: "610 ms and 620 ms miss its threshold of 40 ms; …"."""
+    if not (watched.misses and watched.fresh):
+        return ""
+    *earlier, last = (measure(watched.metric, value) for value in watched.misses)
+    values = f"{', '.join(earlier)} and {last} miss" if earlier else f"{last} misses"
+    more = watched.misses_awaited
+    waits = f"piriscale waits for {more} more such sample{'s' * (more > 1)}" if more else ""
+    return listed(f"{values} its threshold of {measure(watched.metric, watched.threshold)}", waits)
+
+
 def describe_pace(watched: Watched) -> str:
     """How often samples come, and so how soon a degradation is answered."""
     if not watched.fresh:
