@@ -123,7 +123,7 @@ def first_step(limit: int) -> int:
 
 
 def next_limit(short: Shortage, factor: float) -> int:
-    """A step ends at all that a single thread can use. A queue skips the last small step, or it would drain slowly.
+    """A step ends at all that one thread can use. A queue skips the last small step, or it would drain slowly.
 
     Several threads can use more than they show, since those that share a processor count as one.
     """
