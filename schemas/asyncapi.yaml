@@ -5131,8 +5131,12 @@ components:
           description: the part of `allocated` that is usage which no limit binds
           allOf:
           - $ref: '#/components/schemas/Amount'
+        held:
+          description: the part of `allocated` that is held for stopped containers
+          allOf:
+          - $ref: '#/components/schemas/Amount'
         held_for_absent:
-          description: the part of `allocated` that is held for stopped containers, and yields to running ones
+          description: the part of `held` that yields to running ones
           allOf:
           - $ref: '#/components/schemas/Amount'
         yielding:
@@ -5141,7 +5145,7 @@ components:
             ^[A-Za-z0-9._-]{1,128}$:
               $ref: '#/components/schemas/Amount'
           type: object
-          description: what the holds of stopped containers yield to an instant raise, the largest first
+          description: what each hold yields to automatic raises, the largest first; absent without a watcher
         host_usage:
           maximum: 9007199254740992
           minimum: 0

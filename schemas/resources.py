@@ -266,13 +266,12 @@ class NodeCapacity(Message):
     unlimited_usage: Amount | None = Field(
         None, description="the part of `allocated` that is usage which no limit binds"
     )
-    held_for_absent: Amount | None = Field(
-        None, description="the part of `allocated` that is held for stopped containers, and yields to running ones"
-    )
+    held: Amount | None = Field(None, description="the part of `allocated` that is held for stopped containers")
+    held_for_absent: Amount | None = Field(None, description="the part of `held` that yields to running ones")
     yielding: dict[Name, Amount] | None = Field(
         None,
         max_length=HOLDS_MAX,
-        description="what the holds of stopped containers yield to an instant raise, the largest first",
+        description="what each hold yields to automatic raises, the largest first; absent without a watcher",
     )
     host_usage: Count | None = Field(
         None, description="memory that is used outside the containers and not reclaimable, MiB; absent: not known"

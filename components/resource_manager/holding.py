@@ -1,34 +1,45 @@
-"""What the hold of a container that does not run yields to the watcher, and what it keeps. Pure.
+"""What the hold of a container that does not run yields, and to whom. This is the only place that says so. Pure.
 
-The permit and the published capacity both follow this. `reports/absent_containers.py` ends holds.
+1. A hold yields all that it has, except with `reclaim = false`, and except the baselines of a container that was
+   killed for lack of memory, which is expected to start again.
+2. On a node with a watcher, the watcher takes that at once, and so does an automatic raise of CPU. The hold stays.
+3. For any other need of a running workload the hold must end. It may do so after `RESTART_S`.
+
+The permit and the node's capacity publish the result. `reports/absent_containers.py` ends holds.
 """
 
-from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
 
 from components.resource_manager.capacity import allocated
 from components.resource_manager.records import ActionRow, WorkloadRecord, replace
 from schemas.limits import ROOMS, Amount, amount_of
 from schemas.resources import HOLDS_MAX
 
+RESTART_S: Final = 2.0
+"""No hold ends for another workload within this time, so that a restart does not lose its capacity."""
+
 
 class Hold(NamedTuple):
-    """The two parts of what is allocated to a container that does not run."""
+    """The two parts of what is allocated to a container that does not run, and whether all of it may be freed."""
 
     keeps: Amount
     yields: Amount
+    may_end: bool
 
 
-def hold_of(record: WorkloadRecord, rows: Iterable[ActionRow], *, reclaim: bool) -> Hold:
-    """The hold of a container that does not run. All of it yields, unless `reclaim` is false.
-
-    A peak cannot wait for the hold to end, and the container uses nothing. But one that was killed for lack of
-    memory keeps its baselines, because it is expected to start again.
-    """
+def hold_of(record: WorkloadRecord, rows: Sequence[ActionRow], *, reclaim: bool, absent_s: float) -> Hold:
+    """The hold of a container that has not run for `absent_s`."""
     whole = allocated(replace(record, usage=Amount()), rows)
     baselines = amount_of({name: record.baseline(name) if record.awaits_start else 0 for name in ROOMS})
     yields = whole.less(baselines) if reclaim else Amount()
-    return Hold(whole.less(yields), yields)
+    return Hold(whole.less(yields), yields, reclaim and absent_s >= RESTART_S and is_idle(record, rows))
+
+
+def is_idle(record: WorkloadRecord, rows: Sequence[ActionRow]) -> bool:
+    """Whether a workload is in its hold, and no action or write for it is under way."""
+    is_written = record.busy or record.reconcile is not None or any(row.open for row in rows)
+    return not (record.running or record.dormant or is_written)
 
 
 def largest(parts: Mapping[str, Amount]) -> dict[str, Amount] | None:

@@ -229,13 +229,14 @@ class ResourceManager(Durable):
         if cleared.message is VehicleMode:
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
-            absent_containers.drop_demand(work, (cleared.values["node"], cleared.values["workload_id"]))
+            work.live.plans.pop((cleared.values["node"], cleared.values["workload_id"]), None)
             borrowing.drop_plan(work, cleared.values["node"], cleared.values["workload_id"])
         retained.on_cleared(work, cleared)
 
 
 def _on_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    absent_containers.note_demand(work, plan)
+    if (key := (plan.node, plan.workload_id)) in work.ledger.workloads:
+        work.live.plans[key] = plan
     borrowing.note_plan(work, plan)
 
 

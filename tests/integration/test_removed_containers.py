@@ -2,8 +2,13 @@
 
 from unittest.mock import patch
 
+import pytest
+
 from components.policy_manager.handlers import node_pass
+from components.resource_manager.holding import RESTART_S
 from components.resource_manager.reports import permits
+from schemas.limits import Amount
+from schemas.scaling import ScalingAction
 from tests.integration.status import needs
 from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import NODE
@@ -73,3 +78,53 @@ def test_the_hold_of_a_removed_container_does_not_make_the_node_overcommitted():
     car.need("large", memory=10)
     car.wait(3)
     assert [text for text in needs(car) if "overcommitted" in text], "the running limits now exceed the node"
+
+
+@pytest.mark.parametrize("absent_s", [0.1, 3])
+def test_a_memory_raise_by_an_action_ends_a_hold_but_not_during_a_restart(absent_s):
+    car = SmallNode(memory=384)
+    car.serve("app", "job")
+    car.serve("slow", instant="false")
+    assert car.peak("job", 200)
+    car.wait(7)
+    car.runtime.stop("job")
+    del car.needs["job"]
+    car.changed()
+    stopped_at = car.seconds
+    car.wait(absent_s)
+    car.need("slow", memory=62)
+    car.until(lambda: car.all(ScalingAction, "slow"), 5)
+    asked_at = car.seconds
+    car.until(lambda: car.memory("slow") > 64, 5)
+    assert stopped_at + RESTART_S <= car.seconds <= max(asked_at, stopped_at + RESTART_S) + 0.6
+    assert {one.workload_id for one in car.all(ScalingAction)} == {"slow"}
+    assert f"resources/state/{NODE}/job" not in car.retained
+
+
+@pytest.mark.parametrize(("reclaim", "yielded"), [("true", Amount(cpu=100, memory=256)), ("false", None)])
+def test_the_capacity_says_what_is_held_and_what_of_it_yields(reclaim, yielded):
+    car = SmallNode()
+    car.serve("app")
+    car.serve("job", reclaim=reclaim)
+    car.scale("job", memory_limit=256)
+    car.wait(1)
+    car.runtime.stop("job")
+    car.changed()
+    car.wait(1)
+    capacity = car.retained[f"resources/capacity/{NODE}"]
+    assert (capacity.held, capacity.held_for_absent) == (Amount(cpu=100, memory=256), yielded)
+    assert capacity.yielding == (yielded and {"job": yielded})
+
+
+def test_a_hold_yields_at_once_only_while_the_node_has_a_watcher():
+    car = SmallNode(policy_manager={"instant": False})
+    car.serve("job")
+    car.scale("job", memory_limit=256)
+    car.wait(1)
+    car.runtime.stop("job")
+    car.changed()
+    car.wait(1)
+    capacity = car.retained[f"resources/capacity/{NODE}"]
+    assert (capacity.held_for_absent.memory, capacity.yielding) == (256, None)
+    car.serve("app", instant="true")
+    assert car.retained[f"resources/capacity/{NODE}"].yielding["job"].memory == 256

@@ -2,6 +2,7 @@
 
 import pytest
 
+from components.resource_manager.holding import RESTART_S
 from components.resource_manager.reports import absent_containers
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
@@ -46,9 +47,9 @@ def held(bench):
 def test_a_late_workload_gets_what_it_lacks_but_not_during_a_restart(bench, cpu, left):
     fill_with_absent(bench)
     demand(bench, cpu)
-    bench.advance(absent_containers.RESTART_S / 2)
+    bench.advance(RESTART_S / 2)
     assert bench.capacity().available.cpu == 0
-    bench.advance(absent_containers.RESTART_S)
+    bench.advance(RESTART_S)
     assert held(bench) == left
     assert bench.validate(workload="nav", cpu=cpu).allowed
 
@@ -93,6 +94,12 @@ def test_a_successor_ends_the_hold_also_after_a_power_loss_but_a_sibling_does_no
     kept.reopen()
     kept.agent_restarts(NAV, container("maps-2", 1000, policy=OwnPolicy(name="maps"), group=group))
     assert held(kept) == left
+
+
+def test_holds_go_on_yielding_after_a_restart_until_the_permit_is_known(kept):
+    fill_with_absent(kept)
+    kept.reopen()
+    assert {name: one.cpu for name, one in kept.capacity().yielding.items()} == {"high": 2000, "low": 2000}
 
 
 def test_only_so_many_removed_jobs_are_remembered(bench, monkeypatch):

@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 from components.policy_manager.allocation import background, pinning, pods, preallocation
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.claims import claim, comes_second, is_idle_lender
-from components.policy_manager.allocation.holds import Holds, holds_on, lowered
 from components.policy_manager.allocation.moves import attainable_demand, note_move
 from components.policy_manager.allocation.plan import Declined, Plan
 from components.policy_manager.allocation.unmet_demand import note_lacks, note_pinned_lacks
@@ -20,7 +19,7 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
 from components.policy_manager.rules.instant import memory_floor
 from components.policy_manager.rules.memory_by_chain import next_raises
-from schemas.limits import KINDS, SCALED
+from schemas.limits import KINDS, ROOMS, SCALED
 
 PEAK_FRESH_S: Final = 2.0
 """A lender is lowered only on a report of its peak need that is younger than this."""
@@ -42,16 +41,6 @@ class _Shortfall(NamedTuple):
     """Whether the watcher is about to make all the increases that wait."""
 
 
-class _Gain(NamedTuple):
-    """A share that is above the present limit."""
-
-    share: int
-    amount: int
-    """The capacity that it adds to what the workload holds."""
-    is_due: bool
-    """Whether an action asks for it now."""
-
-
 def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float, *, informed: bool = True) -> list[Plan]:
     """The plan for each involved workload of a node. `informed`: all retained messages have arrived."""
     plans = [
@@ -69,22 +58,24 @@ def reconcile(node: Node, involved: Mapping[Workload, Facts], now: float, *, inf
 
 def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Plan, int], now: float) -> None:
     """Find the moves of one kind of limit. `levels` has the limits that preallocation allows."""
-    free, sharing = node.free(name, now), {}
     asked = {
         plan: limit
         for plan in plans
         if not (name == CPU_LIMIT and plan.facts.borrows)
         and (limit := attainable_demand(plan, name, now)) is not None
     }
-    for plan, wanted in (pods.within_parents(node, asked, now) if name == MEMORY_LIMIT else asked).items():
-        if free is None or node.in_full_pod(plan.workload, name):  # there is no capacity to share
-            note_move(plan, name, _kept(plan, name, wanted, levels))
-        else:
+    asked = pods.within_parents(node, asked, now) if name == MEMORY_LIMIT else asked
+    # What holds yield is for automatic raises of running workloads. Anybody else gets only the extra of a hold.
+    yielded, sharing = node.yielded(name, now), {}
+    next_starts = (plan.workload.stopped and limit > plan.facts.limits[name] for plan, limit in asked.items())
+    if yielded and (any(next_starts) or any(node.waiting(name, now))):
+        yielded = {}
+    is_shared = node.capacity is not None and name in ROOMS
+    for plan, wanted in asked.items():
+        if is_shared and plan.workload not in yielded and not node.in_full_pod(plan.workload, name):
             sharing[plan] = wanted
-    if free is None:
-        return
-    free, holds = holds_on(node, name, free, sharing, now)
-    absent = {plan: sharing.pop(plan) for plan in list(sharing) if plan.workload in holds.yielded}
+        else:  # it competes with nobody, so it gets its demand, and keeps the preallocation that it has
+            note_move(plan, name, max(wanted, min(levels.get(plan, 0), plan.facts.limits[name])))
     real = {plan: wanted for plan, wanted in sharing.items() if not plan.dry_run}
     if real != sharing:
         # Observed workloads are planned against copies of the others, so that a proposal moves no real limit.
@@ -92,34 +83,10 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
             Plan(plan.workload, plan.facts, plan.demands) if plan in real else plan: it
             for plan, it in sharing.items()
         }
-        _share(node, name, free, stand_ins, {}, now, holds=holds)
+        _share(node, name, stand_ins, {}, yielded, now)
     of_real = {plan: level for plan, level in levels.items() if plan in real}
-    gains = _share(node, name, free, real, of_real, now, holds=holds) if real else {}
-    if holds.yielded:
-        for plan, own in zip(absent, _claims(node, name, 0, absent, now), strict=True):
-            plan.claims[name] = own
-        kept = {plan: _kept(plan, name, wanted, levels) for plan, wanted in absent.items()}
-        _take_from_holds(name, free - holds.size, gains, kept)
-
-
-def _kept(plan: Plan, name: str, wanted: int, levels: Mapping[Plan, int]) -> int:
-    """The limit of a workload that competes with nobody: its demand, or the preallocation that it has."""
-    return max(wanted, min(levels.get(plan, 0), plan.facts.limits[name]))
-
-
-def _take_from_holds(name: str, grantable: int, gains: Mapping[Plan, _Gain], kept: Mapping[Plan, int]) -> None:
-    """Make room for the shares that exceed what ResourceManager would grant; see `holds.py`."""
-    if name == CPU_LIMIT:  # ResourceManager grants held CPU to an action, unless it does not know the permit
-        gains = {plan: gain for plan, gain in gains.items() if not gain.is_due or name in plan.workload.refusals}
-    rising = [plan for plan, gain in gains.items() if gain.is_due]
-    lacks = sum(gains[plan].amount for plan in rising) - grantable if rising else 0
-    for plan, share in lowered(name, kept, lacks):
-        note_move(plan, name, share, gainer=rising[0].facts.name if rising else None)
-        if name in plan.moves and not plan.dry_run:
-            grantable += plan.facts.limits[name] - plan.moves[name].limit
-    if sum(gain.amount for gain in gains.values()) > grantable:
-        for plan, gain in gains.items():
-            plan.unmet.setdefault(name, gain.share)
+    if real:
+        _share(node, name, real, of_real, yielded, now)
 
 
 def _return_temporary_limits(plan: Plan, now: float) -> None:
@@ -170,14 +137,14 @@ def _demand(facts: Facts, name: str) -> Demand:
 def _share(
     node: Node,
     name: str,
-    free: int,
     wanted: Mapping[Plan, int],
     levels: Mapping[Plan, int],
+    yielded: Mapping[Workload, int],
     now: float,
-    *,
-    holds: Holds,
-) -> dict[Plan, _Gain]:
-    """Share one resource, and turn the shares into moves. `free` includes what the `holds` yield."""
+) -> None:
+    """Share one resource, and turn the shares into moves. What the holds have `yielded` counts as free."""
+    free = node.unallocated(name, now, yielded)
+    held = free - node.unallocated(name, now) if yielded else 0
     has = {plan: _held(plan, name, now) for plan in wanted}
     waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
     claims = dict(zip(wanted, _claims(node, name, capacity, wanted, now), strict=True))
@@ -189,14 +156,15 @@ def _share(
     amounts = [amount for _, amount in waiting]
     unused_margin = _unused_margin(node, name, capacity, claims.values(), amounts)
     capacity, free = capacity - unused_margin, free - unused_margin
+    unallocated = free - held
     coming = _next_raises(node, wanted, now) if levels and name == MEMORY_LIMIT else {}
     shares = _attainable_shares(name, capacity, claims, amounts, max(coming.values(), default=0))
     needed = {one.name: min(shares[one.name], one.without_preallocation) for one in claims.values()}
     rising = _rising(node, name, claims, needed)
     for plan in rising:
         free -= max(0, needed[plan.facts.name] - has[plan])
-        note_move(plan, name, needed[plan.facts.name], waits=free < holds.size)
-    shortfall = _shortfall(node, name, free, rising, waiting, now, holds=holds)
+        note_move(plan, name, needed[plan.facts.name], waits=free < held)
+    shortfall = _shortfall(node, name, free, rising, waiting, now)
     for plan in wanted:
         share, plan.claims[name] = shares[plan.facts.name], claims[plan]
         if share < claims[plan].highest:
@@ -207,15 +175,20 @@ def _share(
             if name == CPU_LIMIT and plan.pinned_with and name not in plan.unmet:
                 gainer = plan.pinned_with[0]
             note_move(plan, name, share, gainer=gainer, for_lender=shortfall.for_lender)
-    left = 0 if waiting else free - holds.size
+    left = 0 if waiting else free - held
     preallocation.hand_out(node, name, {plan: shares[plan.facts.name] for plan in levels}, left)
-    note_lacks(node, name, wanted, needed, capacity, now, yielded=holds.yielded)
+    note_lacks(node, name, wanted, needed, capacity, now, yielded=yielded)
     gainers = {plan: (needed if plan in rising else shares)[plan.facts.name] for plan in (*rising, *levels)}
-    return {
-        plan: _Gain(share, max(0, share - has[plan]), plan in rising)
-        for plan, share in gainers.items()
-        if share > plan.facts.limits[name]
-    }
+    if held and sum(max(0, share - has[plan]) for plan, share in gainers.items()) > unallocated:
+        _note_unmet(name, gainers, rising)
+
+
+def _note_unmet(name: str, shares: Mapping[Plan, int], rising: Collection[Plan]) -> None:
+    """Report the shares that need held capacity, unless an action is yet to ask ResourceManager for them."""
+    for plan, share in shares.items():
+        was_denied = plan.workload.waits_for(name) or name in plan.workload.refusals
+        if share > plan.facts.limits[name] and (was_denied or plan not in rising):
+            plan.unmet.setdefault(name, share)
 
 
 def _next_raises(node: Node, plans: Collection[Plan], now: float) -> dict[str, int]:
@@ -268,22 +241,13 @@ def _rising(node: Node, name: str, claims: Mapping[Plan, Claim], shares: Mapping
 
 
 def _shortfall(
-    node: Node,
-    name: str,
-    free: int,
-    rising: Sequence[Plan],
-    waiting: Sequence[tuple[str, int]],
-    now: float,
-    *,
-    holds: Holds,
+    node: Node, name: str, free: int, rising: Sequence[Plan], waiting: Sequence[tuple[str, int]], now: float
 ) -> _Shortfall:
     newest = node.workloads.get(node.newest or "")
     # If no container has just started, the capacity goes to the containers without a limit.
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
-    unnamed = max(0, node.permitted_holds(name) - holds.size)
-    if name == CPU_LIMIT and node.instant:
-        # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
-        unnamed += max(0, node.unexplained.get(name, 0))
+    # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
+    unnamed = max(0, node.unexplained.get(name, 0)) if name == CPU_LIMIT and node.instant else 0
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),

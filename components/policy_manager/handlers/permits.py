@@ -144,7 +144,7 @@ def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
         if not (waiting := sorted(node.waiting(name, at))):
             continue
         claims = ((plan.facts.limits[name], plan.claims[name]) for plan in plans if name in plan.claims)
-        room = (node.free(name, at) or 0) + sum(
+        room = node.unallocated(name, at) + sum(
             limit - max(one.floor, one.baseline, one.kept) for limit, one in claims
         )
         for workload, lacks in waiting:

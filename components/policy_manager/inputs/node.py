@@ -141,27 +141,17 @@ class Node:
         return self.unallocated(name, now, self.yielded(name, now))
 
     def unallocated(self, name: str, now: float, yielded: Mapping[Workload, int] | None = None) -> int:
-        """The capacity that nobody holds. Without `yielded`, that is what ResourceManager would grant."""
+        """The capacity that nobody has. Without `yielded`, that is what ResourceManager grants to anybody."""
         less = yielded or {}
         held = {one: one.holds(name, now) - less.get(one, 0) for one in self.workloads.values()}
         return self._grantable(name) - _total(name, held)
 
     def yielded(self, name: str, now: float) -> dict[Workload, int]:
-        """What ResourceManager says that each hold yields. None yields to a manual action or a withheld limit."""
-        said = self.capacity.yielding if self.capacity and self._has_permit else None
-        if not said or any(self.waiting(name, now)):
-            return {}
-        stopped = (one for one in map(self.workloads.get, said) if one and one.stopped)
-        return {one: it for one in stopped if (it := min(ROOMS[name].room(said[one.name]), one.holds(name, now)))}
-
-    def permitted_holds(self, name: str) -> int:
-        """The held memory that a permit gives to running containers. Releases up to 0.8.0 report only this."""
-        held = self.capacity.held_for_absent if self.capacity and name == MEMORY_LIMIT else None
-        return held.memory if held and self._has_permit else 0
-
-    @property
-    def _has_permit(self) -> bool:
-        return self.permit is not None and bool(self.permit.covers_starts or self.instant)
+        """What each hold yields, as ResourceManager has published it. A workload's state may be newer."""
+        published = (self.capacity and name in ROOMS and self.capacity.yielding) or {}
+        stopped = (one for one in map(self.workloads.get, published) if one and one.stopped)
+        parts = {one: min(ROOMS[name].room(published[one.name]), one.holds(name, now)) for one in stopped}
+        return {one: part for one, part in parts.items() if part}
 
     def shared(
         self, name: str, held: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None

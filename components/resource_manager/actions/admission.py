@@ -24,7 +24,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
-from schemas._capacity import is_overcommitted, without_holds
+from schemas._capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
@@ -80,10 +80,9 @@ def _reclaimable(work: UnitOfWork, asking: WorkloadRecord) -> tuple[Amount, Amou
     """What the other workloads of a node would give up: their preallocation alone, and with unused headroom."""
     preallocated = unused = Amount()
     for one in work.ledger.workloads_of(asking.node):
-        if one.key != asking.key and not one.dormant:
-            held = work.live.preallocated.get(one.key, Amount())
-            preallocated += held
-            unused += held.larger(work.live.reclaimable.get(one.key, Amount()))
+        if one.key != asking.key and not one.dormant and (plan := work.live.plans.get(one.key)):
+            preallocated += plan.preallocated or _NOTHING
+            unused += reclaimable(plan.preallocated, plan.reclaimable, plan.reclaimable_memory)
     return preallocated, unused
 
 
@@ -203,30 +202,17 @@ def _refuse_limits(
     if unknown := unmeasured_workloads(work, record.node):
         text = f"the agent of {record.node} has not reported yet what its unlimited containers use ({unknown[0]})"
         return Refusal(Reason.OVERLOADED, f"{text}; try again in a moment")
-    freed = _cpu_of_holds(work, record) if request.keeps_room else _NOTHING
+    may_use_holds = request.keeps_room and record.running and work.has_watcher(record.node)
+    freed = Amount(cpu=work.lent_cpu(record.node)) if may_use_holds else _NOTHING
     refusal = why_no_capacity(work, record, wanted, request.action_id or "", freed)
     return refusal and _explain_shortage(work, record, wanted, refusal)
-
-
-def has_watcher(work: UnitOfWork, node: str) -> bool:
-    """Whether a node's last permit allows any instant change."""
-    permit = work.live.permits.get(node)
-    return permit is not None and bool(permit.terms.workloads or permit.terms.starts)
-
-
-def _cpu_of_holds(work: UnitOfWork, gainer: WorkloadRecord) -> Amount:
-    """The held CPU that an automatic raise gets, just as the watcher would. The holds themselves stay."""
-    if not (gainer.running and has_watcher(work, gainer.node)):
-        return _NOTHING
-    on_node = work.yielding_holds(work.capacity(work.node(gainer.node))) or _NOTHING  # capped by a pod's limit
-    return Amount(cpu=min(on_node.cpu, sum(hold.yields.cpu for hold in work.holds(gainer.node).values())))
 
 
 def why_bound_unreadable(record: WorkloadRecord, wanted: Limits) -> str:
     """Why `wanted` may not be put in force: it changes a limit whose bound is unreadable. Empty: it does not."""
     labels = record.policy
-    held = wanted.only(labels.held) if labels else Limits()
-    names = mismatches(held, record.in_force)
+    frozen = wanted.only(labels.held) if labels else Limits()
+    names = mismatches(frozen, record.in_force)
     if labels is None or not names:
         return ""
     prefixes = tuple(f"piriscale.{SETTINGS[name].key}-" for name in names)
@@ -302,8 +288,7 @@ def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, 
     if kind is None:
         return refusal
     more = kind.room(amount_of(wanted.numbers).less(work.allocated(asking)))
-    capacity, remedy = work.capacity(work.node(asking.node)), ""
-    capacity = without_holds(capacity.model_copy(update={"held_for_absent": work.yielding_holds(capacity)}))
+    capacity, remedy = without_holds(work.with_holds(work.capacity(work.node(asking.node)))), ""
     if is_overcommitted(kind, capacity) and kind.room(capacity.grantable):
         remedy = f"{asking.node} is overcommitted: {overcommit_remedy(kind, capacity, more)}"
     holders = _describe_holders(work, asking, kind)
@@ -315,8 +300,8 @@ def _explain_shortage(work: UnitOfWork, asking: WorkloadRecord, wanted: Limits, 
 def _describe_holders(work: UnitOfWork, asking: WorkloadRecord, one: Kind) -> str:
     """Name the workloads that hold the capacity. Absent holders come first, with the end of their hold."""
     others = [record for record in work.ledger.workloads_of(asking.node) if record.key != asking.key]
-    held = [(not record.running, one.room(work.allocated(record)), record) for record in others]
-    holders = sorted((holder for holder in held if holder[1]), key=lambda h: (-h[0], -h[1], h[2].name))
+    taken = [(not record.running, one.room(work.allocated(record)), record) for record in others]
+    holders = sorted((holder for holder in taken if holder[1]), key=lambda h: (-h[0], -h[1], h[2].name))
     named = [
         f"{record.name} {one.show(amount)}"
         + (f" (does not run; kept for it until {held_until(work, record)})" if absent else "")

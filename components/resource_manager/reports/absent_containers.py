@@ -5,8 +5,8 @@ Its desired limits stay remembered. If it returns after all, `admit_returned` gi
 
 from typing import Final
 
-from components.resource_manager.actions.admission import has_watcher
 from components.resource_manager.capacity import Share
+from components.resource_manager.holding import is_idle
 from components.resource_manager.ownership import instant
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.reports.presence import admit_again, end_hold
@@ -15,55 +15,34 @@ from schemas._capacity import margin
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Bottleneck
 from schemas.kinds import Kind
-from schemas.limits import ROOMS, Amount, amount_of
+from schemas.limits import ROOMS, Limits
 from schemas.node import NodeSnapshot
 
-RESTART_S: Final = 2.0
-"""A hold yields to nobody for this long, so that a restart does not lose its capacity."""
 GONE_MAX: Final = 1000
 """The most removed containers of a node whose desired limits are remembered. Jobs may have random names."""
 
 
-def note_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    """Note what PolicyManager would give to a workload if there were capacity, and what it would take."""
-    key, bottlenecks = (plan.node, plan.workload_id), {one.bottleneck for one in plan.diagnoses or ()}
-    drop_demand(work, key)
-    if (plan.reclaimable or plan.reclaimable_memory) and key in work.ledger.workloads:
-        work.live.reclaimable[key] = Amount(cpu=plan.reclaimable or 0, memory=plan.reclaimable_memory or 0)
-    if plan.preallocated is not None and key in work.ledger.workloads:
-        work.live.preallocated[key] = plan.preallocated
-    # A PolicyManager before 0.6.0 shows an unmet demand only in the diagnosis of a late workload.
-    unmet = plan.unmet or (plan.demand if Bottleneck.NODE_FULL in bottlenecks else None)
-    if unmet and not plan.observe and key in work.ledger.workloads:
-        work.live.unmet[key] = amount_of(unmet.only(ROOMS).numbers)
-
-
-def drop_demand(work: UnitOfWork, key: tuple[str, str]) -> None:
-    """Forget PolicyManager's plan for a workload."""
-    work.live.unmet.pop(key, None)
-    work.live.reclaimable.pop(key, None)
-    work.live.preallocated.pop(key, None)
-
-
 def yield_to_running(work: UnitOfWork) -> None:
     """End as many holds as the running workloads need, even if that is only for headroom or preallocation."""
-    holding = {node for node, _ in work.live.absent}
-    for key, demand in work.live.unmet.items() if holding else ():
-        gainer = work.ledger.workloads[key]
-        if gainer.node in holding and gainer.running and work.agent(gainer.node).has_reported:
-            for kind in ROOMS.values():
-                if lacks := kind.room(demand.less(work.allocated(gainer))):
-                    _free_capacity(work, gainer, kind, lacks)
+    nodes = {node for node, _ in work.live.absent if work.agent(node).has_reported}
+    for key, plan in work.live.plans.items() if nodes else ():
+        if plan.node in nodes and (unmet := _unmet(plan)) and (gainer := work.ledger.workloads[key]).running:
+            for name, limit in unmet.only(ROOMS).numbers.items():
+                if (lacks := limit - ROOMS[name].room(work.allocated(gainer))) > 0:
+                    _free_capacity(work, gainer, ROOMS[name], lacks)
+
+
+def _unmet(plan: WorkloadDemand) -> Limits | None:
+    """A PolicyManager before 0.6.0 shows an unmet demand only in the diagnosis of a late workload."""
+    is_full = any(one.bottleneck is Bottleneck.NODE_FULL for one in plan.diagnoses or ())
+    return None if plan.observe else plan.unmet or (plan.demand if is_full else None)
 
 
 def _free_capacity(work: UnitOfWork, gainer: WorkloadRecord, kind: Kind, lacks: int) -> None:
     """The lowest priority yields first, then the longest absence. No hold ends if even all would free nothing."""
     node = work.node(gainer.node)
-    holders = [
-        one
-        for one in work.ledger.workloads_of(gainer.node)
-        if _may_yield(work, one) and kind.room(work.allocated(one))
-    ]
+    absent = (one for one in work.ledger.workloads_of(gainer.node) if one.key in work.live.absent)
+    holders = [one for one in absent if work.hold(one).may_end and kind.room(work.allocated(one))]
     if not holders:
         return
     if published := work.live.capacities.get(node.node):
@@ -76,19 +55,6 @@ def _free_capacity(work: UnitOfWork, gainer: WorkloadRecord, kind: Kind, lacks: 
         end_hold(work, holder)
 
 
-def _may_yield(work: UnitOfWork, record: WorkloadRecord) -> bool:
-    if record.key not in work.live.absent or not _is_idle_hold(work, record):
-        return False
-    absent_since = work.live.absent[record.key] - work.rules.absent_hold_s
-    return work.now.monotonic - absent_since >= RESTART_S and work.policy(record).reclaim
-
-
-def _is_idle_hold(work: UnitOfWork, record: WorkloadRecord) -> bool:
-    """Whether a workload is in its hold, and no action or write for it is under way."""
-    idle = not record.busy and record.reconcile is None and work.ledger.open_row(record.key) is None
-    return idle and not (record.running or record.dormant)
-
-
 def admit_returned(work: UnitOfWork, record: WorkloadRecord, *, was_dormant: bool) -> WorkloadRecord:
     """Admit a managed container that has returned. Running workloads may have taken the CPU of its hold.
 
@@ -97,7 +63,7 @@ def admit_returned(work: UnitOfWork, record: WorkloadRecord, *, was_dormant: boo
     during a hold, because the watcher takes back what is unused.
     """
     yields = work.policy(record).reclaim
-    if yields and has_watcher(work, record.node) and (excess := _excess_cpu(work, record)):
+    if yields and work.has_watcher(record.node) and (excess := _excess_cpu(work, record)):
         record = instant.lower_cpu(work, record, work.allocated(record).cpu - excess)
     return admit_again(work, record) if was_dormant or (yields and _waits_for_raised(work, record)) else record
 
@@ -105,7 +71,7 @@ def admit_returned(work: UnitOfWork, record: WorkloadRecord, *, was_dormant: boo
 def _excess_cpu(work: UnitOfWork, record: WorkloadRecord) -> int:
     """By how much the CPU of a workload's node is overdrawn, without the holds that yield."""
     room = work.capacity(work.node(record.node))
-    return room.allocated.less(work.yielding_holds(room) or Amount()).less(room.grantable).cpu
+    return max(0, room.allocated.cpu - work.lent_cpu(record.node) - room.grantable.cpu)
 
 
 def _waits_for_raised(work: UnitOfWork, record: WorkloadRecord) -> bool:
@@ -122,7 +88,7 @@ def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:
     unnamed = _unnamed(work, snapshot)
     successors = {one.history_name: one.workload_id for one in snapshot.containers if one.running}
     gone = [one for one in work.ledger.workloads_of(snapshot.node) if work.live.missing[one.key]]
-    for record in (one for one in gone if _is_idle_hold(work, one)):
+    for record in (one for one in gone if is_idle(one, work.ledger.active_rows(one.key))):
         successor = None if record.model else successors.get(record.stable_name)  # a model's members share theirs
         if successor and record.managed:
             work.notice(*record.key, f"replaced by {successor}, which begins with its own limits")

@@ -91,7 +91,9 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         terms, generation, requested.until, frozenset(one.runtime_id for one in running.values())
     )
     if granted != last:
-        work.live.permits[node] = granted
+        had_watcher, work.live.permits[node] = work.has_watcher(node), granted
+        if had_watcher != work.has_watcher(node):
+            work.publish_capacity(node)  # holds yield only to a watcher
         valid_ms = max(0, round(1000 * (requested.until - work.now.monotonic)))
         work.send(terms.model_copy(update={"generation": generation, "valid_ms": valid_ms, "seq": seq}))
 

@@ -1,5 +1,6 @@
 """The context of one handler. All its changes are stored and published together, or not at all."""
 
+import math
 from collections.abc import Mapping
 from functools import partial
 from itertools import islice
@@ -30,13 +31,15 @@ from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
 from schemas._capacity import allocatable, kept_for_host
 from schemas.codec import Cleared
 from schemas.enums import Reason
-from schemas.limits import Amount
+from schemas.limits import Amount, rooms
 from schemas.message import Message
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
 """These events clear the reason and message of an earlier failure."""
 _NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
+PERMIT_ASKED_S: Final = 2.0
+"""A running PolicyManager asks a new ResourceManager for its permits within this time."""
 RESERVATIONS_LISTED: Final = 32
 """The most reservations listed for a node. Each workload has at most one action under way."""
 
@@ -164,26 +167,39 @@ class UnitOfWork:
         allowance = before.following(usage, by_usage, room.total, self.now.monotonic, cpu_users)
         self.live.allowances[node.node] = allowance
         ceiling = room.grantable.less(kept_for_host(room)).less(allowance.amount)
-        yielding = largest({name: hold.yields for name, hold in self.holds(node.node).items()})
-        more = {"unlimited_usage": usage if by_usage else None, "held_for_absent": self.yielding_holds(room)}
-        return room.model_copy(update={"ceiling": ceiling, "yielding": yielding, **more})
+        more = {"ceiling": ceiling, "unlimited_usage": usage if by_usage else None}
+        return self.with_holds(room).model_copy(update=more)
 
-    def holds(self, node: str) -> dict[str, Hold]:
-        """The holds of a node, by workload."""
-        stopped = (one for one in self.ledger.workloads_of(node) if not (one.running or one.dormant))
-        return {one.name: self.hold(one) for one in stopped}
+    def with_holds(self, room: NodeCapacity) -> NodeCapacity:
+        """Add to a capacity what is held for containers that do not run, and what those holds yield."""
+        node, records = self.node(room.node), self.ledger.workloads_of(room.node)
+        absent = [(one, self.hold(one)) for one in records if not (one.running or one.dormant)]
+        if not absent:
+            return room
+        ended = {one.name: Share() for one, _ in absent}
+        kept = {one.name: Share([*rooms(hold.keeps).values()], parents=one.parents) for one, hold in absent}
+        held, yielded = (room.allocated.less(self.capacity(node, left).allocated) for left in (ended, kept))
+        # The watcher goes on while this process restarts, and PolicyManager then asks for its permit again.
+        is_watched = self.has_watcher(room.node) or self.now.monotonic < self.live.started + PERMIT_ASKED_S
+        parts = {name: one for name, one in (("held", held), ("held_for_absent", yielded)) if one != Amount()}
+        yielding = largest({one.name: hold.yields for one, hold in absent}) if is_watched else None
+        return room.model_copy(update={**parts, "yielding": yielding})
 
     def hold(self, record: WorkloadRecord) -> Hold:
         """What a container takes while it does not run."""
-        return hold_of(record, self.ledger.active_rows(record.key), reclaim=self.policy(record).reclaim)
+        left_s = self.live.absent.get(record.key, math.inf) - self.now.monotonic
+        rows, reclaim = self.ledger.active_rows(record.key), self.policy(record).reclaim
+        return hold_of(record, rows, reclaim=reclaim, absent_s=self.rules.absent_hold_s - left_s)
 
-    def yielding_holds(self, room: NodeCapacity) -> Amount | None:
-        """What a node holds for containers that do not run, and gives up for those that do; None: nothing."""
-        stopped = (one for one in self.ledger.workloads_of(room.node) if not (one.running or one.dormant))
-        if not (ended := {one.name: Share() for one in stopped if self.policy(one).reclaim}):
-            return None
-        held = room.allocated.less(self.capacity(self.node(room.node), ended).allocated)
-        return None if held == Amount() else held
+    def has_watcher(self, node: str) -> bool:
+        """Whether a node's last permit allows any instant change."""
+        permit = self.live.permits.get(node)
+        return permit is not None and bool(permit.terms.workloads or permit.terms.starts)
+
+    def lent_cpu(self, node: str) -> int:
+        """The CPU of a node's holds that running workloads may have without ending them."""
+        yielded = self.with_holds(self.capacity(self.node(node))).held_for_absent
+        return yielded.cpu if yielded else 0
 
     def available(self, name: str) -> Amount | None:
         """What is free on a node; None: its size is not known."""
@@ -225,9 +241,7 @@ class UnitOfWork:
             live.kept,
             live.lasted,
             live.carries_over,
-            live.unmet,
-            live.reclaimable,
-            live.preallocated,
+            live.plans,
             live.policies,
             live.settled,
         ):

@@ -213,14 +213,10 @@ class Live:
     """The workloads that get freed capacity first."""
     absent: Table[Key, float] = field(default_factory=Table)
     """Until when an absent or stopped workload is held."""
-    unmet: Table[Key, Amount] = field(default_factory=Table)
-    """The limits that each workload would get if its node had more capacity."""
+    plans: Table[Key, WorkloadDemand] = field(default_factory=Table)
+    """PolicyManager's plans, which say what each workload lacks and what it would give up."""
     unnamed: Table[str, frozenset[str]] = field(default_factory=Table)
     """The containers whose names Podman has generated, by node."""
-    reclaimable: Table[Key, Amount] = field(default_factory=Table)
-    """What each workload would give up for a manual action."""
-    preallocated: Table[Key, Amount] = field(default_factory=Table)
-    """The capacity that each workload holds only through preallocation. It gives that up for anybody."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
     """The plan of each job that PolicyManager wants to borrow."""
     missing: Tally[Key] = field(default_factory=Tally)

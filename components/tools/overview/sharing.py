@@ -230,7 +230,7 @@ def _stack(kind: Kind, node: NodeCapacity, parts: dict[str, _Parts], real_time: 
             Slice("preallocated", name, round(ahead * counted), f"{name} preallocated {kind.plain(ahead)}"),
         ]
     other = max(0, allocated - limits)
-    held = min(other, kind.room(node.held_for_absent or Amount()))
+    held = min(other, kind.room(node.held or node.held_for_absent or Amount()))
     unlimited = min(other - held, kind.room(node.unlimited_usage or Amount()))
     other -= held + unlimited
     users = unbound(has_real_time=kind is CPU and node.node in real_time)
