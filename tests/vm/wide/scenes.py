@@ -65,6 +65,7 @@ class Job:
     cpus: float | None = 0.5
     """The limit with which it is created."""
     more: tuple[str, ...] = ()
+    labelled: bool = True
     program = "load"
     words = ("job", CPUS, 0, 0, 0, 0, 0)
 
@@ -73,7 +74,8 @@ class Job:
             return [UNMANAGED, f"--cpus={self.cpus or Job.cpus}"]
         if contender == "weights":
             return [UNMANAGED, f"--cpu-shares={LOWEST_SHARES}"]
-        return ["--label=piriscale.class=background", *([f"--cpus={self.cpus}"] if self.cpus else [])]
+        labels = ["--label=piriscale.class=background"] if self.labelled else []
+        return [*labels, *([f"--cpus={self.cpus}"] if self.cpus else [])]
 
 
 @dataclass(frozen=True)
@@ -117,6 +119,7 @@ SCENES = {
     "wide-quadlets": Scene(WIDE, (Job(),), way="quadlet"),
     "wide-two-jobs": Scene(WIDE, (Job("job1"), Job("job2"))),
     "wide-unlimited": Scene(WIDE, (Job(cpus=None),)),
+    "stranger": Scene(WIDE[:1], (Job(cpus=None, labelled=False),)),
     "urgent": Scene(URGENT),
     "six": Scene(SIX),
     "pinned": Scene(PINNED),
