@@ -35,7 +35,8 @@ class CgroupFiles:
         self._kernel_v1 = KernelMemoryV1(skips=10)
         self._throttling = Throttling()
         self.group = place["cpu_time"].rpartition("/")[0]
-        self._tasks_file = f"{place['cpu_time']}/{'tasks' if self._v1 else 'cgroup.threads'}"
+        innermost = next(iter(place["cpu"]), place["cpu_time"])  # crun leaves no thread in the scope above it
+        self._tasks_file = f"{innermost}/{'tasks' if self._v1 else 'cgroup.threads'}"
         self._run_queue = RunQueue("/proc", self._tasks_file)
 
     def limit(self, name: str) -> int | None:

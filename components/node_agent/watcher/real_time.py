@@ -34,7 +34,7 @@ class RealTimeCounter:
     def __init__(self, proc: str, tasks_file: str) -> None:
         self._proc, self._tasks_file = proc, tasks_file
         self._threads_us: dict[int, int] = {}
-        self._cgroup_us = self._total_us = 0
+        self._cgroup_us = self._counted_us = self._total_us = 0
 
     def total_us(self, cgroup_us: int) -> int | None:
         """The total by the time that the whole cgroup has used `cgroup_us`; None: no such thread has run."""
@@ -42,8 +42,10 @@ class RealTimeCounter:
         for tid in real_time_threads(self._tasks_file):
             with suppress(OSError, ValueError, IndexError):
                 self._threads_us[tid] = int(read_text(f"{self._proc}/{tid}/schedstat").split()[0]) // 1000
-        risen_us = sum(used_us - before.get(tid, 0) for tid, used_us in self._threads_us.items())
+        most_us, self._cgroup_us = max(0, cgroup_us - self._cgroup_us), cgroup_us
         # A thread that has just become real-time brings all its earlier time along.
-        self._total_us += max(0, min(risen_us, cgroup_us - self._cgroup_us))
-        self._cgroup_us = cgroup_us
+        self._counted_us += min(most_us, sum(us for tid, us in self._threads_us.items() if tid not in before))
+        self._counted_us += sum(max(0, us - before[tid]) for tid, us in self._threads_us.items() if tid in before)
+        # The threads are read after their cgroup, so what they have run meanwhile belongs to the next reading.
+        self._total_us = min(self._counted_us, self._total_us + most_us)
         return self._total_us or None

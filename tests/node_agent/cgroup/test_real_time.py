@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from components.node_agent.watcher.cgroup import CgroupFiles
+from components.node_agent.watcher.plan import Place
 from components.node_agent.watcher.real_time import RealTimeCounter, real_time_threads
 from tests.requirements import require
 
@@ -41,6 +43,24 @@ def test_each_real_time_policy_is_found_among_other_threads(tmp_path, start, pol
     others, real_time = [start(one, "0") for one in ("--other", "--batch", "--idle")], start(*policy)
     ended = 2**22
     assert real_time_threads(listed(tmp_path, 0, ended, *others, real_time)) == [real_time]
+
+
+def test_the_watcher_finds_them_in_the_cgroup_below_the_scope(tmp_path, start):
+    (inner := tmp_path / "container").mkdir()
+    (tmp_path / "cgroup.threads").write_text("")
+    (inner / "cgroup.threads").write_text(f"{start('--fifo', '1')}\n")
+    place = Place(version=2, cpu=[str(inner), str(tmp_path)], memory=[], cpu_time=str(tmp_path), period_us=100_000)
+    assert CgroupFiles(place).has_real_time_threads()
+
+
+def test_time_that_a_reading_sees_too_early_counts_in_the_next(tmp_path, start):
+    counter = RealTimeCounter(str(tmp_path), listed(tmp_path, pid := start("--fifo", "1")))
+    (tmp_path / str(pid)).mkdir()
+    totals = []
+    for cgroup_us, thread_us in ((100, 100), (200, 230), (300, 300)):
+        (tmp_path / f"{pid}/schedstat").write_text(f"{1000 * thread_us} 0 1")
+        totals.append(counter.total_us(cgroup_us))
+    assert totals == [100, 200, 300]
 
 
 def test_a_cgroup_that_is_gone_has_none(tmp_path):
