@@ -3,7 +3,9 @@
 1. A hold yields all that it has, except with `reclaim = false`, and except the baselines of a container that was
    killed for lack of memory, which is expected to start again.
 2. On a node with a watcher, the watcher takes that at once, and so does an automatic raise of CPU. The hold stays.
-3. For any other need of a running workload the hold must end. It may do so after `RESTART_S`.
+3. For any other automatic raise, and for preallocation, the hold must end. It may do so after `RESTART_S`.
+
+A manual action gets none of this, but PolicyManager lowers the extra of a hold for it, as it does anybody's.
 
 The permit and the node's capacity publish the result. `reports/absent_containers.py` ends holds.
 """

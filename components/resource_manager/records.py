@@ -164,6 +164,8 @@ class WorkloadRecord:
     image_id: str = ""
     model: str = ""
     """The Pullpiri model that the container belongs to; empty: none."""
+    generated_name: bool | None = None
+    """Whether Podman chose its name. The last report of a removed container no longer says so."""
     created_with: Limits | None = None
     """The limits that container `created_id` was created with, reported before our first update; None: unknown."""
     created_id: str = ""

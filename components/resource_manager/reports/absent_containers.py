@@ -85,29 +85,15 @@ def _waits_for_raised(work: UnitOfWork, record: WorkloadRecord) -> bool:
 
 def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:
     """End the holds of removed containers that finished their work, or that will not return under their name."""
-    unnamed = _unnamed(work, snapshot)
     successors = {one.history_name: one.workload_id for one in snapshot.containers if one.running}
     gone = [one for one in work.ledger.workloads_of(snapshot.node) if work.live.missing[one.key]]
     for record in (one for one in gone if is_idle(one, work.ledger.active_rows(one.key))):
         successor = None if record.model else successors.get(record.stable_name)  # a model's members share theirs
         if successor and record.managed:
             work.notice(*record.key, f"replaced by {successor}, which begins with its own limits")
-        if successor or record.exit_code == 0 or record.name in unnamed:
+        if successor or record.exit_code == 0 or record.generated_name:
             end_hold(work, record)
     for record in sorted((one for one in gone if one.dormant), key=lambda one: one.stamp)[:-GONE_MAX]:
         text = f"its desired limits ({record.desired}) were dropped: {GONE_MAX} containers were removed after it"
         work.notice(*record.key, text)
         work.forget(record.key)
-
-
-def _unnamed(work: UnitOfWork, snapshot: NodeSnapshot) -> frozenset[str]:
-    """The known containers with generated names. The last report of a removed container no longer says so."""
-    told = {one.workload_id: one.deployment.generated_name for one in snapshot.containers if one.deployment}
-    before = dict.fromkeys(work.live.unnamed.get(snapshot.node, ()), True)
-    names = frozenset(
-        name
-        for name, generated in (before | told).items()
-        if generated and (snapshot.node, name) in work.ledger.workloads
-    )
-    work.live.unnamed[snapshot.node] = names
-    return names

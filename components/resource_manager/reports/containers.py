@@ -305,6 +305,7 @@ def _merge_report(
         runtime_id=container.runtime_id or record.runtime_id,
         image_id=container.image_id or record.image_id,
         model=container.model,
+        generated_name=container.deployment.generated_name if container.deployment else record.generated_name,
         policy=labels_of(work.settings, container),
         started_at=container.started_at,
         fence=work.credible(container.fence),

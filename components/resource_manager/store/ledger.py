@@ -58,7 +58,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # The bodies of workloads and actions leave out their nulls. Earlier bodies are read as they are.
     "SELECT 1",
-    # Nodes and the places of workloads may have their processors.
+    # Nodes and the places of workloads may have their processors. A workload says if Podman chose its name.
     "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000

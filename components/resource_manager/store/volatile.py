@@ -215,8 +215,6 @@ class Live:
     """Until when an absent or stopped workload is held."""
     plans: Table[Key, WorkloadDemand] = field(default_factory=Table)
     """PolicyManager's plans, which say what each workload lacks and what it would give up."""
-    unnamed: Table[str, frozenset[str]] = field(default_factory=Table)
-    """The containers whose names Podman has generated, by node."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)
     """The plan of each job that PolicyManager wants to borrow."""
     missing: Tally[Key] = field(default_factory=Tally)
@@ -250,7 +248,6 @@ class Live:
         self.allowances.pop(node, None)
         self.greedy.pop(node, None)
         self.needy.pop(node, None)
-        self.unnamed.pop(node, None)
         self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))
         for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):
