@@ -145,8 +145,8 @@ class Capacity:
         if room.bound is Bound.MAXIMUM:
             return {}
         inside = self._inside(room.parent, room.size, taker) if room.parent else None
-        held = inside.largest_first if inside and inside.taken else self._on_node_by_raise
-        return dict(islice(((key, taken) for key, taken in held if key != taker and taken), HOLDERS_NAMED))
+        allocated = inside.largest_first if inside and inside.taken else self._on_node_by_raise
+        return dict(islice(((key, taken) for key, taken in allocated if key != taker and taken), HOLDERS_NAMED))
 
     def having(self, limits: Mapping[str, int]) -> "Capacity":
         """The capacity in which some containers have other limits, and the same baselines."""
@@ -202,13 +202,13 @@ class Capacity:
     @cached_property
     def _on_node_by_raise(self) -> list[tuple[str, int]]:
         """The members of a parent that have no limits of their own would each show the parent's whole limit."""
-        held, named = {}, set[str]()
+        allocated, named = {}, set[str]()
         for key, one in sorted(self.holdings.items()):
             filled = {parent for parent, size in one.parents if size is not None and size <= one.limit}
-            held[key] = 0 if filled & named else one.limit
+            allocated[key] = 0 if filled & named else one.limit
             named |= filled
         raised = {key: max(0, one.limit - (one.baseline or one.limit)) for key, one in self.holdings.items()}
-        return sorted(_largest_first(held), key=lambda one: -raised[one[0]])
+        return sorted(_largest_first(allocated), key=lambda one: -raised[one[0]])
 
 
 def taken_together(shares: Iterable[tuple[int, Parents]]) -> int:
@@ -241,5 +241,5 @@ def _lowest(parents: Parents) -> int | None:
     return min((size for _, size in parents if size is not None), default=None)
 
 
-def _largest_first(held: Mapping[str, int]) -> list[tuple[str, int]]:
-    return sorted(held.items(), key=lambda one: (-one[1], one[0]))
+def _largest_first(allocated: Mapping[str, int]) -> list[tuple[str, int]]:
+    return sorted(allocated.items(), key=lambda one: (-one[1], one[0]))

@@ -322,20 +322,20 @@ class NodeAgent(Component):
         """The watcher has written."""
         self._metrics.count(change)
         is_cpu_raise = change.after.cpu_limit and is_raise(change)
-        samples = self._sampler.cpu_held_back(change.runtime_id, now) if is_cpu_raise else ()
+        samples = self._sampler.on_cpu_shortage(change.runtime_id, now) if is_cpu_raise else ()
         return [*samples, *self._snapshots.limits_changed(now, by_watcher=True)]
 
     def _refused(self, news: WatcherRefused, now: Instant) -> list[Output]:
         status = self._permits.on_refusal(news, now) if self._permits else []
         is_of_cpu = news.refusal["limit"] == CPU
-        return [*status, *(self._sampler.cpu_held_back(news.refusal["runtime_id"], now) if is_of_cpu else ())]
+        return [*status, *(self._sampler.on_cpu_shortage(news.refusal["runtime_id"], now) if is_of_cpu else ())]
 
     def _measured(self, news: WatcherMeasured, _now: Instant) -> list[Output]:
         if self._permits is not None:
             self._permits.measured(news.highest)
         self._sampler.add_highest(news.highest)
         self._sampler.add_cpu_peaks(news.cpu_peaks)
-        self._metrics.count_holds(news.held)
+        self._metrics.count_braked(news.braked)
         return []
 
     def _killed(self, report: ContainerUse) -> ContainerUse:

@@ -205,8 +205,8 @@ class Enforced:
     @property
     def memory_needed(self) -> int:
         """The MiB that a lower limit must leave room for at this moment."""
-        held = self.memory_bytes + self.swapped_bytes + self.unwritten_bytes
-        return max(self.memory_peak, -(-held // BYTES_PER_MIB))
+        occupied = self.memory_bytes + self.swapped_bytes + self.unwritten_bytes
+        return max(self.memory_peak, -(-occupied // BYTES_PER_MIB))
 
 
 class MemoryStep(NamedTuple):

@@ -253,7 +253,7 @@ class State:
         if node.needs_early_return:
             facts = replace(facts, returns_memory_above=memory_by_chain.usage_to_keep(facts))
         if node.policy_at_risk and must_not_borrow(self.settings, policy) and workload.serves is None:
-            facts = replace(facts, held_for=node.policy_at_risk)
+            facts = replace(facts, policy_at_risk=node.policy_at_risk)
         yields = policy.background and why_not_yielding(workload, facts) is None
         return replace(facts, yields=True) if yields else facts
 

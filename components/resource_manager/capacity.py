@@ -39,7 +39,7 @@ def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     """The capacity one workload takes: the largest of the limits that it has, may have, or may return to.
 
     That is desired, actual (last known; measured usage where unlimited), and target and rollback of every action
-    open or held. What a background job borrows does not count.
+    open or rolling back. What a background job borrows does not count.
     """
     return _capacity.amount(share(record, rows).taken)
 
@@ -196,11 +196,11 @@ def why_refused(
 def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, asked: int | None) -> str:
     """Why the node, or the policy, can never give so much; empty: they can."""
     write, most = kind.show, kind.room(_capacity.usable(room))
-    total, held = write(kind.room(room.total)), write(kind.room(room.reserved))
+    total, reserved = write(kind.room(room.total)), write(kind.room(room.reserved))
     if asked is not None and rises and asked > most:
         return (
             f"{write(asked)} {kind.noun} can never be given on {room.node}: "
-            f"total {total} − reserved {held} leaves {write(most)}; ask for at most that"
+            f"total {total} − reserved {reserved} leaves {write(most)}; ask for at most that"
         )
     if asked is not None and limit is not None and asked > limit:
         return (
@@ -212,7 +212,7 @@ def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | No
 
 def _why_short(kind: Kind, room: NodeCapacity, lacks: int) -> str:
     """Why the node `lacks` so much now; empty: it lacks nothing."""
-    total, taken, held = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
+    total, taken, reserved = (kind.room(amount) for amount in (room.total, room.allocated, room.reserved))
     most, write = kind.room(room.grantable), kind.show
     if not lacks:
         return ""
@@ -224,5 +224,5 @@ def _why_short(kind: Kind, room: NodeCapacity, lacks: int) -> str:
     )
     return (
         f"needs {write(available + lacks)} {kind.lack}, node {room.node} has {write(available)} available: "
-        f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(held)}"
+        f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(reserved)}"
     )

@@ -52,9 +52,9 @@ def defer_to_next_start(work: UnitOfWork, row: ActionRow) -> Ended:
     record = after_action(work.ledger.workloads[row.key], row, work.now.epoch_ms)
     actual = record.actual and record.actual.at_most(row.target.only(ROOMS))
     work.save(replace(record, actual=actual, synchronized=record.desired))
-    for held in work.ledger.active_rows(row.key):
-        if held.stage is Stage.HELD:
-            free_reservation(work, held)
+    for earlier in work.ledger.active_rows(row.key):
+        if earlier.stage is Stage.ROLLING_BACK:
+            free_reservation(work, earlier)
     why = "was killed for lack of memory" if record.oom_killed else "does not run"
     text = f"{row.workload} {why}, so nothing is in force yet; it gets {row.target} at its next start"
     return close_action(work, row, Ended(Verdict.SYNCHRONIZED, None, f"{text} from the same image"))
@@ -71,7 +71,7 @@ def confirm_desired(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> W
         if row.stage is Stage.RECORDED and row.generation == record.generation:
             close_action(work, row, SYNCHRONIZED)
             record = after_action(record, row, work.now.epoch_ms)
-        elif row.stage is Stage.HELD:
+        elif row.stage is Stage.ROLLING_BACK:
             free_reservation(work, row)  # the confirmed generation is the row's rollback, or a later one
     # A newer observation may already show that the confirmed limits are gone again.
     lost = set(record.mismatched).difference(record.unrecorded.by_name if record.unrecorded else ())
@@ -102,7 +102,7 @@ def roll_back(
     generation = work.ledger.next_generation(record)
     _end_lease(work, row.action_id)
     ended = row.answered(failed(reason, text))
-    work.ledger.save_row(replace(ended, stage=Stage.HELD, rollback_generation=generation))
+    work.ledger.save_row(replace(ended, stage=Stage.ROLLING_BACK, rollback_generation=generation))
     taken_back = replace(
         record,
         desired=record.desired_limits.merged(row.rollback),

@@ -333,7 +333,7 @@ class Stage(StrEnum):
 
     RESERVED = "reserved"
     RECORDED = "recorded"
-    HELD = "held"
+    ROLLING_BACK = "held"
     """Failed; target and rollback stay allocated until the rollback is confirmed."""
     CLOSED = "closed"
 

@@ -25,7 +25,7 @@ def test_a_watcher_may_take_longer_for_its_start_than_for_a_heartbeat(monkeypatc
 
 
 def test_each_kind_of_measurement_is_passed_on(monkeypatch, tmp_path):
-    lines = [{"highest": {"app": 70}}, {"cpu_peaks": {"id": 300}}, {"held": {"app": 0.25}}]
+    lines = [{"highest": {"app": 70}}, {"cpu_peaks": {"id": 300}}, {"braked": {"app": 0.25}}]
     output = "\n".join(map(json.dumps, [{"problem": None}, *lines]))
     monkeypatch.setattr(supervisor, "_PROGRAM", f"import time; print({output!r}, flush=True); time.sleep(60)")
     posted = queue.SimpleQueue()

@@ -194,7 +194,7 @@ def test_lowering_needs_no_capacity_even_from_more_than_the_node_may_give() -> N
         (
             "target and rollback of a failed action that is held",
             record(actual=limits(1000, 100), desired=limits(1000, 100)),
-            [row(Stage.HELD, limits(6000, 50), limits(500, 900))],
+            [row(Stage.ROLLING_BACK, limits(6000, 50), limits(500, 900))],
             amount(6000, 900),
         ),
         (

@@ -247,7 +247,7 @@ class Monitor:
         if len(still_open) > 1:
             self.fail("5 (one open row)", f"{new.key}: {still_open}")
         record = self.ledger.workloads.get(new.key)
-        closes = old is not None and old.stage is Stage.HELD and new.stage is Stage.CLOSED
+        closes = old is not None and old.stage is Stage.ROLLING_BACK and new.stage is Stage.CLOSED
         confirmed = record is not None and record.confirmed_generation >= new.rollback_generation > 0
         forgone = old is not None and old.stage is Stage.RECORDED and new.verdict is Verdict.FAILED
         if (closes and confirmed) or (forgone and new.untouched and new.stage is Stage.CLOSED):

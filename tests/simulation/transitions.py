@@ -195,7 +195,7 @@ class Transitions:
             old is None or old.stage is not new.stage or old.failures < new.failures
         ):
             self._recorded[life, new.action_id] = now
-        if before is Stage.RECORDED and new.stage in (Stage.HELD, Stage.CLOSED):
+        if before is Stage.RECORDED and new.stage in (Stage.ROLLING_BACK, Stage.CLOSED):
             self._ended(life, new, item, lease)
 
     def _stays_over(self, before: Stage | None, row: ActionRow) -> None:
@@ -243,7 +243,7 @@ class Transitions:
             return
         ledger = self._system.monitor.ledger
         held = any(
-            ledger._active_rows[one].stage is Stage.HELD
+            ledger._active_rows[one].stage is Stage.ROLLING_BACK
             for one in ledger.active.get(row.key, ())
             if one != row.action_id
         )

@@ -65,7 +65,9 @@ class Verdicts:
             if old is not None and old.stage is Stage.RECORDED and new.verdict is not Verdict.SYNCHRONIZED:
                 self._failed(told, old, new, now)
             elif (
-                old is not None and old.stage is Stage.HELD and now.confirmed_generation < old.rollback_generation
+                old is not None
+                and old.stage is Stage.ROLLING_BACK
+                and now.confirmed_generation < old.rollback_generation
             ):
                 raise Violation("2 (held until taken back)", f"{old.action_id} is freed by {told.id}")
 
@@ -79,7 +81,7 @@ class Verdicts:
             raise Violation(_RETRIES, f"{told.id}: given up after {old.failures} retries")
         if not row.open and (record.last_failure is None or record.last_failure.action_id != row.action_id):
             raise Violation("8 (a failure is told)", f"{row.action_id}: last_failure is {record.last_failure}")
-        if row.stage is Stage.HELD and record.running and record.sync_state is not SyncState.FAILED:
+        if row.stage is Stage.ROLLING_BACK and record.running and record.sync_state is not SyncState.FAILED:
             raise Violation("8 (a failure is told)", f"{record.key} is {record.sync_state} before its rollback")
         if row.stage is not Stage.CLOSED:
             return

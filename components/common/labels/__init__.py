@@ -40,7 +40,7 @@ _CAUTIOUS: Final = {
     "preallocate": False,
     "instant": False,
 }
-"""What an unreadable switch counts as: the value that changes least. For a bound, see `OwnPolicy.held`."""
+"""What an unreadable switch counts as: the value that changes least. For bounds, see `OwnPolicy.frozen_limits`."""
 _BOUNDS: Final = {
     f"{setting.key}-{end}": name
     for name, setting in SETTINGS.items()

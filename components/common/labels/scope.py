@@ -44,7 +44,7 @@ def protections(own: OwnPolicy) -> OwnPolicy:
 def restraints(own: OwnPolicy) -> OwnPolicy | None:
     """Of the protections only those that allow nothing, unlike `lend=true`; None: there are none."""
     kept = without(protections(own), (name for name, value in PROTECTIVE.items() if getattr(own, name) != value))
-    return kept if kept.held or kept.model_dump(exclude_none=True, exclude={"unreadable"}) else None
+    return kept if kept.frozen_limits or kept.model_dump(exclude_none=True, exclude={"unreadable"}) else None
 
 
 def of_other_members(own: OwnPolicy) -> OwnPolicy:

@@ -98,7 +98,7 @@ def _misplaced_elsewhere(document: Place) -> Iterator[tuple[str, Misplaced]]:
 
 def _with_its_scope(one: Misplaced) -> Misplaced:
     """A switch protects the whole model. A bound stays with its container, because it would not fit the others."""
-    is_bound = one.labels.held or one.labels.cpu_max is not None or one.labels.memory_max is not None
+    is_bound = one.labels.frozen_limits or one.labels.cpu_max is not None or one.labels.memory_max is not None
     return one if is_bound else Misplaced(one.labels, None)
 
 

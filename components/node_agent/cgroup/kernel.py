@@ -409,9 +409,9 @@ def _write(texts: Mapping[str, str]) -> Written:
     before: dict[str, str] = {}
     try:
         for file, text in texts.items():
-            held = read_text(file)
+            old_text = read_text(file)
             Path(file).write_text(text, encoding="ascii")
-            before[file] = held
+            before[file] = old_text
     except OSError:
         put_back(before)
         raise

@@ -176,7 +176,7 @@ class Sampler:
         """Keep the highest CPU usages for the next regular sample, in millicores by container id."""
         self._cpu_peaks |= {key: max(peak, self._cpu_peaks.get(key, 0)) for key, peak in peaks.items()}
 
-    def cpu_held_back(self, container_id: str, now: Instant) -> list[Output]:
+    def on_cpu_shortage(self, container_id: str, now: Instant) -> list[Output]:
         """The watcher has raised a CPU limit, or could not. Fast samples show whether more is needed."""
         self._for_cpu.restart(container_id, now.monotonic)
         return self._begin_between(now)

@@ -23,7 +23,7 @@ class InstantMetrics:
         self._changes = counter("piriscale_instant_changes", text, "node", "resource", "direction")
         self._braked_s: dict[str, float] = {}
 
-    def count_holds(self, seconds: Mapping[str, float]) -> None:
+    def count_braked(self, seconds: Mapping[str, float]) -> None:
         """Count for how long brakes have held workloads. Only those that were held last are remembered."""
         braked_s = dict(self._braked_s)
         for name, more in seconds.items():

@@ -160,7 +160,7 @@ class StandingPermit:
     def _policy(self, name: str, labels: OwnPolicy | None, mode: str | None) -> tuple[PolicySettings | None, bool]:
         """The agent's own policy for it, unless it forbids instant raises, and whether memory is watched."""
         settings = self._settings.in_mode(mode)
-        allows = allows_instant(settings, name, labels) and not (labels and MEMORY in labels.held)
+        allows = allows_instant(settings, name, labels) and not (labels and MEMORY in labels.frozen_limits)
         policy = policy_for(settings, name, labels) if allows else None
         return policy, watches_memory(thresholds_for(settings, name, labels))
 

@@ -55,7 +55,7 @@ class WatcherMeasured:
     """The highest memory usage in MiB, by workload."""
     cpu_peaks: dict[str, int] = field(default_factory=dict)
     """The highest CPU usage in millicores, by container id."""
-    held: dict[str, float] = field(default_factory=dict)
+    braked: dict[str, float] = field(default_factory=dict)
     """By workload, the seconds for which its brake has held it."""
 
 
@@ -178,7 +178,7 @@ class Supervisor:
                     self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
                 elif "refused" in fields:
                     self._post(WatcherRefused(fields["refused"]))
-                elif fields.keys() <= {"highest", "cpu_peaks", "held"}:
+                elif fields.keys() <= {"highest", "cpu_peaks", "braked"}:
                     self._post(WatcherMeasured(**fields))
                 else:
                     step = fields.pop("step", None)

@@ -33,8 +33,8 @@ def refuse_container(container: Container, runtime_id: str | None) -> Refusal | 
 def refuse_unreadable_bound(container: Container, changes: Limits) -> Refusal | None:
     """Refuse to change a limit whose bound cannot be read from the container's labels."""
     labels = labelled_policy(container)
-    if held := sorted(labels.held & changes.by_name.keys() if labels else ()):
-        text = f"{held[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
+    if frozen := sorted(labels.frozen_limits & changes.by_name.keys() if labels else ()):
+        text = f"{frozen[0]} of {container.name} stays as it is: a label with its bound is unreadable; correct it"
         return Refusal(Reason.UNSUPPORTED, text)
     return None
 

@@ -2,7 +2,7 @@
 
 Each line on its input has it read the plan again. It ends with its input, so it never outlives the agent. Each
 line of its output is a JSON object: a change, a refusal under the key `refused`, the highest usages under the keys
-`highest` and `cpu_peaks`, the seconds at a brake under the key `held`, or a heartbeat, with the key `problem`.
+`highest` and `cpu_peaks`, the seconds at a brake under the key `braked`, or a heartbeat, with the key `problem`.
 A change of a memory limit also has the fields of a `MemoryStep`, under the key `step`.
 """
 
@@ -68,11 +68,11 @@ def _watch(watcher: Watcher, pool: Pool, alarms: select.epoll) -> None:
         if now >= beat_at:
             beat_at = now + HEARTBEAT_S
             _say({"problem": problem})
-        if now >= highest_at and (watcher.highest or watcher.cpu_peaks or watcher.held):
+        if now >= highest_at and (watcher.highest or watcher.cpu_peaks or watcher.braked):
             highest_at = now + HIGHEST_S
             _say_all("highest", watcher.highest)
             _say_all("cpu_peaks", watcher.cpu_peaks)
-            _say_all("held", watcher.held)
+            _say_all("braked", watcher.braked)
         wake_at = min(beat_at, max(watcher.due_at, retry_at))
         ready = select.select(awaited, [], [], max(0.0, wake_at - time.monotonic()))[0]
         if alarm in ready and alarms.poll(0):

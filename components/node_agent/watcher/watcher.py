@@ -33,7 +33,7 @@ class Watcher:
         """By workload, the highest memory usage that was read since the caller last cleared this."""
         self.cpu_peaks: dict[str, int] = {}
         """By container id, the same for the CPU usage within `PEAK_S`, if the watcher may raise that limit."""
-        self.held: dict[str, float] = {}
+        self.braked: dict[str, float] = {}
         """By workload, the seconds for which its brake has held it since the caller last cleared this."""
         self.sets_brakes = open_lever is not None
         self._pool, self._open_lever = pool, open_lever
@@ -163,8 +163,8 @@ class Watcher:
         for key, one, brake in ((key, one, one.brake) for key, one in unsettled.items() if one.brake):
             name, most, call = one.member["name"], one.member["most"][MEMORY], self._pool.memory_in_call(key, now)
             try:
-                if held_s := brake.settle(one.cgroup.memory_total(), one.memory.limit, most, call, now):
-                    self.held[name] = self.held.get(name, 0.0) + held_s
+                if braked_s := brake.settle(one.cgroup.memory_total(), one.memory.limit, most, call, now):
+                    self.braked[name] = self.braked.get(name, 0.0) + braked_s
             except (OSError, ValueError):
                 brake.remove(now)
             one.due_at[MEMORY], self._rest_s = min(one.due_at[MEMORY], now + one.period_s), None

@@ -125,7 +125,7 @@ def _limit(plan: Plan, share: int, step: float, period_s: float) -> int:
     facts, job, limit = plan.facts, plan.workload, plan.facts.limits[CPU_LIMIT]
     least, most = _bounds(facts)
     if facts.paused or facts.policy.observe:
-        return min(limit, most) if facts.held_for else limit
+        return min(limit, most) if facts.policy_at_risk else limit
     if job.stopped and job.reported:  # its next run starts with its own weight, so it must not borrow
         return least if facts.now - job.reported.at >= tuning.SETTLED_S else limit
     may_change = limit <= least or facts.now - facts.record.borrowed_at >= period_s

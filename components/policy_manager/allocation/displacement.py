@@ -32,7 +32,7 @@ def return_times(workloads: Iterable[Workload], plans: Sequence[Plan], now: floa
         if workload in limits:
             last = workload.displacement = _followed(last, limits[workload], now)
             found[workload] = FIRST_RETURN_S * PER_RELAPSE**last.relapses
-        elif last is not None and workload.holds(MEMORY_LIMIT, now) < last.limit:
+        elif last is not None and workload.allocated(MEMORY_LIMIT, now) < last.limit:
             workload.displacement = last._replace(limit=0, has_returned=True)
     return found
 

@@ -18,7 +18,7 @@ def attainable_demand(plan: Plan, name: str, now: float) -> int | None:
     workload, labels = plan.workload, plan.workload.labels or OwnPolicy()
     if name not in plan.demands or not workload.reported or labels.untouchable:
         return None
-    if name in labels.held:
+    if name in labels.frozen_limits:
         plan.declined[name] = Declined(f"a label is unreadable: {labels.unreadable}", Reason.UNSUPPORTED)
         return None
     if workload.foreign:

@@ -26,8 +26,8 @@ def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[P
         least = max(plan.facts.limits[MEMORY_LIMIT], baseline_in_mode(plan.facts, MEMORY_LIMIT))
         if found[plan] > least:
             members = (one for one in node.workloads.values() if one is plan.workload or not one.stopped)
-            held = {one: _takes(one, plans.get(one), served, now) for one in members}
-            capacity = node.shared(MEMORY_LIMIT, held, _baselines(node, MEMORY_LIMIT))
+            allocated = {one: _takes(one, plans.get(one), served, now) for one in members}
+            capacity = node.shared(MEMORY_LIMIT, allocated, _baselines(node, MEMORY_LIMIT))
             if plan.facts.record.killed_at_mib:
                 capacity = replace(capacity, ran_out={plan.facts.name})
             # A parent that nobody shares, or that is the workload's only limit, is left to the agent's refusal.
@@ -46,12 +46,12 @@ def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[P
 def demanded(node: Node, name: str, plans: Sequence[Plan]) -> Capacity:
     """One resource of the node, if each running workload had its demand and no preallocation."""
     demands = {plan.workload: plan.demands[name].limit for plan in plans if name in plan.demands}
-    held = {
-        one: demands.get(one) or one.reported.held[name]
+    allocated = {
+        one: demands.get(one) or one.reported.allocated[name]
         for one in node.workloads.values()
         if one.reported and not one.stopped
     }
-    return node.shared(name, held, _baselines(node, name))
+    return node.shared(name, allocated, _baselines(node, name))
 
 
 def _rank(plan: Plan) -> tuple[int, str]:
@@ -66,12 +66,12 @@ def _baselines(node: Node, name: str) -> dict[Workload, int]:
 
 def _takes(workload: Workload, plan: Plan | None, served: Mapping[Plan, int], now: float) -> int:
     """Preallocation does not count, because it yields."""
-    held = workload.holds(MEMORY_LIMIT, now)
+    allocated = workload.allocated(MEMORY_LIMIT, now)
     if plan is None or plan.dry_run:
-        return held
+        return allocated
     if plan.facts.is_preallocated(MEMORY_LIMIT):
-        held = min(held, plan.demands[MEMORY_LIMIT].limit)
-    return max(held, served.get(plan, 0))
+        allocated = min(allocated, plan.demands[MEMORY_LIMIT].limit)
+    return max(allocated, served.get(plan, 0))
 
 
 def _note_lack(plan: Plan, capacity: Capacity, room: Room, most: int) -> None:

@@ -145,7 +145,7 @@ def _share(
     """Share one resource, and turn the shares into moves. What the holds have `yielded` counts as free."""
     free = node.unallocated(name, now, yielded)
     held = free - node.unallocated(name, now) if yielded else 0
-    has = {plan: _held(plan, name, now) for plan in wanted}
+    has = {plan: _allocated(plan, name, now) for plan in wanted}
     waiting, capacity = sorted(node.waiting(name, now)), free + sum(has.values())
     claims = dict(zip(wanted, _claims(node, name, capacity, wanted, now), strict=True))
     for turn, (plan, level) in enumerate(levels.items()):
@@ -210,10 +210,10 @@ def _unused_margin(node: Node, name: str, capacity: int, claims: Collection[Clai
     return max(0, min(node.margin(name), capacity - urgent), min(node.kept_for_host(name), unowed))
 
 
-def _held(plan: Plan, name: str, now: float) -> int:
+def _allocated(plan: Plan, name: str, now: float) -> int:
     workload, facts = plan.workload, plan.facts
     differs = workload.actions or workload.stopped or facts.may_borrow or facts.has_loan
-    return workload.holds(name, now) if differs or facts.is_preallocated(name) else facts.limits[name]
+    return workload.allocated(name, now) if differs or facts.is_preallocated(name) else facts.limits[name]
 
 
 def _rising(node: Node, name: str, claims: Mapping[Plan, Claim], shares: Mapping[str, int]) -> list[Plan]:

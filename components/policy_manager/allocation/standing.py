@@ -55,7 +55,7 @@ def has_room(node: Node, plans: Sequence[Plan], now: float) -> bool:
 def _gain(plan: Plan, name: str, now: float) -> int:
     if name not in plan.claims:
         return 0
-    return max(0, plan.claims[name].highest - min(plan.facts.limits[name], plan.workload.holds(name, now)))
+    return max(0, plan.claims[name].highest - min(plan.facts.limits[name], plan.workload.allocated(name, now)))
 
 
 def _asks_for_nothing(plan: Plan) -> bool:

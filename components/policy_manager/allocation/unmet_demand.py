@@ -39,11 +39,11 @@ def note_lacks(
         return
     kind, claims = ROOMS[name], [plan.claims[name] for plan in wanted]
     limited = {
-        one.name: shares.get(one.name) or one.holds(name, now) - yielded.get(one, 0)
+        one.name: shares.get(one.name) or one.allocated(name, now) - yielded.get(one, 0)
         for one in node.workloads.values()
     }
-    held = limited | _usage_without_limit(node, name, limited)
-    largest = sorted(filter(held.get, held), key=lambda who: (-held[who], who))[: HOLDERS_NAMED + 1]
+    allocated = limited | _usage_without_limit(node, name, limited)
+    largest = sorted(filter(allocated.get, allocated), key=lambda who: (-allocated[who], who))[: HOLDERS_NAMED + 1]
     exceeded = node.capacity is not None and sum(limited.values()) > kind.room(node.capacity.grantable)
     headroom = any(min(shares[one.name], one.peak) > _present(one) for one in claims)
     for plan in lacking:
@@ -51,7 +51,7 @@ def note_lacks(
         more = plan.demands[name].limit - shares[plan.facts.name]
         text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
         if holders:
-            named = (_holder(node.workloads[who], kind.show(held[who])) for who in holders)
+            named = (_holder(node.workloads[who], kind.show(allocated[who])) for who in holders)
             text += f". Held by {', '.join(named)}"
         if node.capacity and node.kept_for_host(name):
             text += f". The host uses {kind.show(node.capacity.host_usage or 0)} outside the containers"

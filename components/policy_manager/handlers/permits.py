@@ -149,7 +149,7 @@ def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
         )
         for workload, lacks in waiting:
             if lacks <= room:
-                owed.setdefault(workload, {})[name] = node.workloads[workload].holds(name, at) + lacks
+                owed.setdefault(workload, {})[name] = node.workloads[workload].allocated(name, at) + lacks
                 room -= lacks
     return {name: Limits.model_validate(owed[name]) for name in sorted(owed)[:PERMITTED_MAX]}
 

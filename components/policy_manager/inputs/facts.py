@@ -89,7 +89,7 @@ class Facts:
     """Whether the workload is a background job that should have the lowest CPU weight now."""
     may_borrow: bool = False
     """Whether ResourceManager has verified the lowest weight, and allocates only the job's CPU baseline."""
-    held_for: PullpiriPolicy | None = None
+    policy_at_risk: PullpiriPolicy | None = None
     """The Pullpiri Policy for whose sake this background job stays at its CPU baseline."""
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""

@@ -143,18 +143,18 @@ class Node:
     def unallocated(self, name: str, now: float, yielded: Mapping[Workload, int] | None = None) -> int:
         """The capacity that nobody has. Without `yielded`, that is what ResourceManager grants to anybody."""
         less = yielded or {}
-        held = {one: one.holds(name, now) - less.get(one, 0) for one in self.workloads.values()}
-        return self._grantable(name) - _total(name, held)
+        allocated = {one: one.allocated(name, now) - less.get(one, 0) for one in self.workloads.values()}
+        return self._grantable(name) - _total(name, allocated)
 
     def yielded(self, name: str, now: float) -> dict[Workload, int]:
         """What each hold yields, as ResourceManager has published it. A workload's state may be newer."""
         published = (self.capacity and name in ROOMS and self.capacity.yielding) or {}
         stopped = (one for one in map(self.workloads.get, published) if one and one.stopped)
-        parts = {one: min(ROOMS[name].room(published[one.name]), one.holds(name, now)) for one in stopped}
+        parts = {one: min(ROOMS[name].room(published[one.name]), one.allocated(name, now)) for one in stopped}
         return {one: part for one, part in parts.items() if part}
 
     def shared(
-        self, name: str, held: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
+        self, name: str, allocated: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
     ) -> Capacity:
         """One resource of the node, if its workloads hold these limits."""
         sets = self.sets().items() if name == CPU_LIMIT else ()
@@ -165,7 +165,7 @@ class Node:
                 (baselines or {}).get(one),
                 [(set_id(it.processors), it.allocatable) for cpus, it in sets if is_confined(runs_on(one), cpus)],
             )
-            for one, limit in held.items()
+            for one, limit in allocated.items()
         }
         return Capacity(holdings, self._grantable(name), usage=partial(self._usage, name))
 
@@ -175,7 +175,7 @@ class Node:
         return most - ROOMS[name].room(self.unlimited_usage) - self.unexplained.get(name, 0)
 
     def _as_reported(self, name: str) -> dict[Workload, int]:
-        return {one: one.reported.held[name] for one in self.workloads.values() if one.reported}
+        return {one: one.reported.allocated[name] for one in self.workloads.values() if one.reported}
 
     def _usage(self, name: str, workload_name: str) -> int | None:
         workload = self.workloads[workload_name]
@@ -218,20 +218,20 @@ class Node:
         """Whether a raise takes no further capacity, because the limit of a pod or slice is allocated instead."""
         if not (workload.reported and workload.report and workload.report.parents):
             return False
-        held = self._as_reported(name)
-        return _total(name, held | {workload: held[workload] + 1}) == _total(name, held)
+        allocated = self._as_reported(name)
+        return _total(name, allocated | {workload: allocated[workload] + 1}) == _total(name, allocated)
 
     def waiting(self, name: str, now: float) -> Iterator[tuple[str, int]]:
         """The workloads whose manual action or withheld limit waits for capacity, and how much each lacks."""
         for workload in self.workloads.values():
             if (reported := workload.reported) and reported.withheld:
                 temporary = name in workload.record.accounts and workload.record.accounts[name].temporary
-                if not temporary and (lacks := reported.desired.get(name, 0) - workload.holds(name, now)) > 0:
+                if not temporary and (lacks := reported.desired.get(name, 0) - workload.allocated(name, now)) > 0:
                     yield workload.name, lacks
             for foreign in workload.foreign.values():
                 target = foreign.waits_for.number(name) if foreign.waits_for else None
-                if target is not None and target > workload.holds(name, now):
-                    yield workload.name, target - workload.holds(name, now)
+                if target is not None and target > workload.allocated(name, now):
+                    yield workload.name, target - workload.allocated(name, now)
 
     def neighbourhood(self, beside: Workload) -> Neighbourhood:
         """The CPU usage of the running containers that share a processor with `beside`."""
@@ -292,7 +292,7 @@ class Node:
                 parts += 1
             else:
                 account = other.record.accounts.get(CPU_LIMIT)
-                cpu -= account.baseline if account else other.reported.held[CPU_LIMIT]
+                cpu -= account.baseline if account else other.reported.allocated[CPU_LIMIT]
         return cpu // parts
 
     @property
@@ -326,9 +326,9 @@ def runs_on(workload: Workload) -> frozenset[int]:
     return processors_of(workload.report.cpu_place if workload.report else None, actual) if actual else UNKNOWN
 
 
-def _total(name: str, held: Mapping[Workload, int]) -> int:
+def _total(name: str, allocated: Mapping[Workload, int]) -> int:
     return taken_together(
-        (limit, limits_above(one.report.parents if one.report else None, name)) for one, limit in held.items()
+        (limit, limits_above(one.report.parents if one.report else None, name)) for one, limit in allocated.items()
     )
 
 

@@ -80,7 +80,7 @@ class Reported:
         return (self.state.instant or _NO_LIMITS).only(ROOMS.keys() & self.limits.keys()).numbers
 
     @cached_property
-    def held(self) -> dict[str, int]:
+    def allocated(self) -> dict[str, int]:
         """The capacity that the workload takes. A stopped workload still takes its limits if it is managed."""
         kept = self.limits if self.state.desired is not None else {}
         actual = self.state.actual.numbers if self.state.actual is not None else kept

@@ -292,17 +292,17 @@ class Workload:
         valid = (action for action in waiting if instant in (None, action.replaced.number(name)))
         return max((action.target.number(name) or 0 for action in valid), default=0)
 
-    def holds(self, name: str, now: float) -> int:
+    def allocated(self, name: str, now: float) -> int:
         """The capacity that the workload takes, or may take through an open action."""
-        held = self.reported.held[name] if self.reported else 0
+        reported = self.reported.allocated[name] if self.reported else 0
         if not self.actions and not self.record.accounts:
-            return held
+            return reported
         asked = [
             (action.target.number(name) or 0, action.cause.type)
             for action in self.actions.values()
             if not action.dry_run
         ]
-        limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else held
+        limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else reported
         limits = (limit, *(target for target, _ in asked))
         granted = (target for target, cause in asked if cause is not CauseType.LEND)
         return allocation(

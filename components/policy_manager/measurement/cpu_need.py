@@ -105,7 +105,7 @@ class Span:
             self.burst_work += count * size
 
     @property
-    def held(self) -> bool:
+    def throttled(self) -> bool:
         """Whether a significant share of the work was done in throttled periods."""
         return self.limit is not None and 100 * self.throttled_work > DEFAULT_SIGNS.throttled_percent * self.work
 
@@ -116,7 +116,7 @@ class Span:
         seen = burst_need(mean, self.peak, periods)
         if self.limit is None:
             return seen
-        if not self.held:
+        if not self.throttled:
             return min(seen, self.limit)
         if self.overloaded or not self.bursts:
             return SATURATED_FACTOR * self.limit

@@ -165,7 +165,7 @@ def demand_of(
         extra=amount_of(extra),
         borrowed=borrowed if facts.yields else None,
         not_borrowing=why_not_borrowing(plan.workload, facts),
-        held_for=facts.held_for if CPU_LIMIT in limits else None,
+        held_for=facts.policy_at_risk if CPU_LIMIT in limits else None,
         observe=facts.policy.observe,
         message=_explanation(plan, changed),
         attention=attention[:TEXT_LENGTH_MAX] or None,
@@ -228,7 +228,8 @@ def _why_not_preallocated(plan: Plan) -> str | None:
     facts, targets = plan.facts, _targets(plan.facts)
     if facts.preallocates and not targets:
         return "it has no limit to raise"
-    if (labels := plan.workload.labels) and targets and (labels.untouchable or labels.held & targets.keys()):
+    labels = plan.workload.labels
+    if labels and targets and (labels.untouchable or labels.frozen_limits & targets.keys()):
         return labels.refusal(facts.name) if labels.untouchable else "the label of one of its bounds is unreadable"
     coming = {name: move.limit for name, move in plan.moves.items() if not plan.dry_run}
     for action in (candidate for candidate in plan.workload.actions.values() if not candidate.dry_run):

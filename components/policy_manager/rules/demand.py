@@ -214,7 +214,7 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         bounds.append(Ceiling(max(most, baseline), why, Bound.HARDWARE))
     if name == CPU_LIMIT and facts.starved and not facts.service:
         bounds.append(Ceiling(baseline, "it is a background job on a busy node", Bound.IDLE_CPU))
-    if name == CPU_LIMIT and facts.held_for:
+    if name == CPU_LIMIT and facts.policy_at_risk:
         boost = policy.startup.cpu if policy.startup and facts.boosted else 0
         most = max(baseline, policy.min.cpu_limit or 0, boost)
         bounds.append(Ceiling(most, "it is a background job without a `max` beside a Pullpiri Policy"))

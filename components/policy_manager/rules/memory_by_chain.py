@@ -25,7 +25,7 @@ _WHY: Final = "its unused memory returns to the node, which needs it for the nex
 
 def expected_refusal(node: Node, grower: Workload, now: float) -> InstantRefusal | None:
     """The answer of an agent that does not give one, if the free memory is too little to double a limit."""
-    limit = grower.holds(MEMORY_LIMIT, now)
+    limit = grower.allocated(MEMORY_LIMIT, now)
     free = (node.free(MEMORY_LIMIT, now) or 0) - node.margin(MEMORY_LIMIT)
     if free >= limit or not node.moves_memory(grower):
         return None
@@ -47,7 +47,7 @@ def needs_early_return(node: Node, now: float) -> bool:
     peak = 0
     for name, bounds in node.instant.items():
         if bounds.memory is None and (most := bounds.most.memory_limit) and (workload := node.workloads.get(name)):
-            limit = workload.holds(MEMORY_LIMIT, now)
+            limit = workload.allocated(MEMORY_LIMIT, now)
             peak = max(peak, min(most, round(limit * tuning.PREALLOCATION_FACTOR)) - limit)
     free = node.free(MEMORY_LIMIT, now) if peak else None
     return free is not None and free - node.margin(MEMORY_LIMIT) < peak
@@ -98,7 +98,7 @@ def next_raises(
         most, grows = node.instant_limits(workload).get(MEMORY_LIMIT), workload.fills_memory(now)
         if not (most or grows) or workload.stopped or workload.policy.observe:
             continue
-        facts, limit = planned.get(workload), workload.holds(MEMORY_LIMIT, now)
+        facts, limit = planned.get(workload), workload.allocated(MEMORY_LIMIT, now)
         most = most or (ceiling(facts, MEMORY_LIMIT).limit if facts else LARGEST_QUANTITY)
         # The step is taken from the demand. If it were taken from a preallocated limit, that would never settle.
         base = min(limit, demands[workload]) if facts else limit

@@ -45,7 +45,7 @@ def can_free_memory(node: Node, grower: Workload, now: float) -> bool:
     for other in node.workloads.values():
         account = other.record.accounts.get(MEMORY_LIMIT)
         bounds = node.instant[other.name].memory if node.moves_memory(other) else None
-        kept = bounds.floor if bounds and bounds.floor else other.holds(MEMORY_LIMIT, now)
+        kept = bounds.floor if bounds and bounds.floor else other.allocated(MEMORY_LIMIT, now)
         has_extra = account is not None and other.policy.reclaim and not other.stopped and kept > account.baseline
         if other is not grower and (other.policy.lend or has_extra):
             return True

@@ -166,9 +166,10 @@ def _shared_memory(record: Profile) -> str:
 
 def _cpu(usage: UsageHistogram) -> tuple[int, str]:
     needed = usage.cpu_percentile(PERCENTILE)
-    if usage.held_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
+    if usage.throttled_share > 1 - PERCENTILE and needed <= usage.highest("cpu_held") * BUCKET:
         limit = _cpu_limit(needed, ESTIMATE_MARGIN)
-        return limit, f"at least {CPU.words(limit)}: it was held at its limit {usage.held_share:.0%} of the time"
+        why = f"it was held at its limit {usage.throttled_share:.0%} of the time"
+        return limit, f"at least {CPU.words(limit)}: {why}"
     limit = _cpu_limit(needed, 1)
     why = f"needed up to {CPU.words(min(round(needed), limit))} for {PERCENTILE:.0%} of the time"
     return limit, why if needed else ""

@@ -84,9 +84,9 @@ class UsageHistogram:
         bucket = math.ceil(math.log(max(1, millicores / CPU_LIMIT_MIN), BUCKET))
         self.cpu[bucket] = round(self.cpu.get(bucket, 0) + weight_s, 1)
         self.observed_s += seconds
-        self.held_s += weight_s if span.held else 0
+        self.held_s += weight_s if span.throttled else 0
         self.hidden_s += weight_s if hidden else 0
-        self.windows[-1].cpu_held = max(self.windows[-1].cpu_held, math.ceil(millicores) if span.held else 0)
+        self.windows[-1].cpu_held = max(self.windows[-1].cpu_held, math.ceil(millicores) if span.throttled else 0)
 
     def _age(self) -> None:
         kept = 0.5 ** (WINDOW_S / HALF_LIFE_S)
@@ -96,7 +96,7 @@ class UsageHistogram:
         self.windows = [*self.windows, Window()][-WINDOWS:]
 
     @property
-    def held_share(self) -> float:
+    def throttled_share(self) -> float:
         """The share of the time in which its CPU limit throttled it."""
         return min(1, self.held_s / sum(self.cpu.values())) if self.cpu else 0
 

@@ -74,7 +74,7 @@ class Run:
         span = self.span
         used = span.work / span.seconds
         busy_threads: float = max(1, threads.from_peak(max(span.peak, round(used))))
-        if span.held and span.limit:  # the limit hides threads from the peak, but not from the throttled time
+        if span.throttled and span.limit:  # the limit hides threads from the peak, but not from the throttled time
             counted = threads.from_throttling(span.limit, self._throttled_ms, span.seconds)
             busy_threads = max(busy_threads, counted or inf)
         processors = len(parse_cpuset(self._cpuset)) if self._cpuset else inf
@@ -82,7 +82,7 @@ class Run:
 
     def hides_need(self, own_limit: int | None) -> bool:
         """Whether the span's usage is below its need for another reason than the workload's own CPU limit."""
-        lowered = self.span.held and (self.span.limit or 0) < (own_limit or 0)
+        lowered = self.span.throttled and (self.span.limit or 0) < (own_limit or 0)
         return lowered or 100 * self.stalled_s >= DEFAULT_SIGNS.pressure_percent * self.span.seconds
 
     def learn(self, record: Profile, use: ContainerUse, at: float) -> bool:

@@ -211,7 +211,7 @@ def _refuse_limits(
 def why_bound_unreadable(record: WorkloadRecord, wanted: Limits) -> str:
     """Why `wanted` may not be put in force: it changes a limit whose bound is unreadable. Empty: it does not."""
     labels = record.policy
-    frozen = wanted.only(labels.held) if labels else Limits()
+    frozen = wanted.only(labels.frozen_limits) if labels else Limits()
     names = mismatches(frozen, record.in_force)
     if labels is None or not names:
         return ""

@@ -191,8 +191,8 @@ def rollback_of(work: UnitOfWork, record: WorkloadRecord, target: Limits) -> tup
     force and have no capacity, so nothing returns to them.
     """
     total = work.node(record.node).total or Amount()
-    held = any(row.stage is Stage.HELD for row in work.ledger.active_rows(record.key))
-    before = record.desired if held else record.synchronized
+    rolls_back = any(row.stage is Stage.ROLLING_BACK for row in work.ledger.active_rows(record.key))
+    before = record.desired if rolls_back else record.synchronized
     settled = {} if record.withheld or before is None else before.by_name
     changed = {} if record.withheld else (equal_part(record.instant, record.desired) or Limits()).by_name
     present = (record.actual or record.created_with or Limits()).by_name  # a crash loop may never have been read

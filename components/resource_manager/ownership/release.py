@@ -28,7 +28,7 @@ def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
     Rows that wait for a refused rollback do not count: they could wait for ever.
     """
     rows = work.ledger.active_rows(record.key)
-    refused = record.key in work.live.retry_at and all(row.stage is Stage.HELD for row in rows)
+    refused = record.key in work.live.retry_at and all(row.stage is Stage.ROLLING_BACK for row in rows)
     return record.reconcile is None and (not rows or refused)
 
 

@@ -326,7 +326,7 @@ def _release_unreadable_bounds(work: UnitOfWork, record: WorkloadRecord) -> Work
     why = why_bound_unreadable(record, record.desired_limits) if record.running and record.actual_known else ""
     if not why or record.policy is None:
         return record
-    names = record.policy.held.intersection(record.mismatched)
+    names = record.policy.frozen_limits.intersection(record.mismatched)
     text = f"{why}. The desired limits ({record.desired_limits.only(names)}) were dropped"
     work.notice(*record.key, text)
     return work.save(replace(release_limits(work, cancel_open_work(work, record, text), names), message=text))
@@ -380,6 +380,8 @@ def _move_to_name(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow
         replace(moved, message=f"was called {record.name} before; its limits are confirmed under the new name")
     )
     for row in sent:
-        held = replace(row, stage=Stage.HELD, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0)
+        ended = replace(
+            row, stage=Stage.ROLLING_BACK, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0
+        )
         copy_id = f"{name}:{generation}:{row.action_id}"
-        work.ledger.save_row(replace(held, action_id=copy_id, workload=name))
+        work.ledger.save_row(replace(ended, action_id=copy_id, workload=name))

@@ -162,7 +162,7 @@ def _allowed(
         return None
     if record.reason is Reason.CONTESTED or (record.policy is not None and record.policy.untouchable):
         return None
-    barred = {*record.unlimited, *(record.policy.held if record.policy else ())}
+    barred = {*record.unlimited, *(record.policy.frozen_limits if record.policy else ())}
     may_move_cpu = "cpu_limit" in of_node and "cpu_limit" not in barred and not record.withheld
     if record.borrows_above is not None or record.withheld:
         barred.add("cpu_limit")

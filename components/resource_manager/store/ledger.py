@@ -200,7 +200,7 @@ class Ledger:
         self._uncounted = set(self.workloads)
         self.borrowers = {key for key, one in self.workloads.items() if one.cpu_baseline is not None}
         self.active: defaultdict[Key, set[str]] = defaultdict(set)
-        """Ids of actions that are open or held, by workload."""
+        """Ids of actions that are open or rolling back, by workload."""
         for node, name in self.workloads:
             self.by_node[node][name] = Share()
         for row in self._active_rows.values():
@@ -230,7 +230,7 @@ class Ledger:
         return next(iter(self._read(_ACTION, "actions WHERE action_id = ?", action_id)), None)
 
     def active_rows(self, key: Key) -> list[ActionRow]:
-        """Rows of a workload that are open or held."""
+        """Rows of a workload that are open or rolling back."""
         return [self._active_rows[action_id] for action_id in sorted(self.active.get(key, ()))]
 
     def open_row(self, key: Key) -> ActionRow | None:

@@ -204,8 +204,8 @@ def _crash_hint(overview: Overview, key: Key, code: int | None) -> str:
 
 
 def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
-    held = " and ".join(KINDS[name].noun for name in sorted(own.held))
-    so = "; nobody scales it" if own.untouchable else f"; its {held} limit is not changed" if held else ""
+    frozen = " and ".join(KINDS[name].noun for name in sorted(own.frozen_limits))
+    so = "; nobody scales it" if own.untouchable else f"; its {frozen} limit is not changed" if frozen else ""
     for label, why in (own.unreadable or {}).items():
         yield Remark(f"label {label}", describe_unreadable(label, why) + so, "a label cannot be read")
     for label, why in (own.warnings or {}).items():

@@ -52,7 +52,7 @@ def test_a_peak_waits_for_a_late_watcher_and_that_time_is_counted():
     node = Braked()
     assert node.peak(160, 1, watched=False) == (60, 64)
     assert node.peak(160, 0.05) == (160, 256)
-    assert node.watcher.held["app"] == pytest.approx(1, abs=0.1)
+    assert node.watcher.braked["app"] == pytest.approx(1, abs=0.1)
     assert node.high.level is None, "at the maximum"
 
 

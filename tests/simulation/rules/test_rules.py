@@ -83,7 +83,7 @@ RULES = {
         "resource_manager/records.py",
         "counts",
         "self.stage is not Stage.CLOSED",
-        "self.stage in (Stage.RECORDED, Stage.HELD)",
+        "self.stage in (Stage.RECORDED, Stage.ROLLING_BACK)",
     ),
     "rollback-counts": Rule(
         "the rollback of an action takes no room",
