@@ -6,8 +6,6 @@ import pytest
 
 from broker.bus import Delivery
 from broker.frames import matches
-from components.common.component import Instant
-from components.tools.dashboard.dashboard import FineClock
 from components.tools.dashboard.items import Query, QueryError
 from schemas.codec import Cleared, clear
 from schemas.enums import (
@@ -298,13 +296,6 @@ def test_its_health_is_that_of_its_server_which_ends_with_it() -> None:
     assert desk.dashboard.problem == "the web server has ended"
     desk.dashboard.close()
     assert not desk.server.running
-
-
-def test_times_less_than_a_millisecond_apart_stay_in_order_until_the_clock_is_set() -> None:
-    clock = FineClock()
-    times = [clock.epoch_ms(Instant(5.0 + number * 0.0002, 1_000_000 + int(number * 0.2))) for number in range(50)]
-    assert times == sorted(set(times))
-    assert clock.epoch_ms(Instant(6.0, 9_000_000)) == 9_000_000
 
 
 def test_the_chart_of_a_container_has_what_its_application_measures_under_the_containers_id() -> None:

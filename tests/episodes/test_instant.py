@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from components.action_controller.journal import Ending
-from components.tools.cli.commands import history
+from components.tools.cli import journals
 from components.tools.cli.commands.up import EventLog
 from components.tools.dashboard.picture import timeline_row
 from components.tools.overview.attention import attention, notes
@@ -140,7 +140,7 @@ def test_history_leaves_out_a_journals_record_of_a_listed_raise(drive, monkeypat
     (final,) = [one for one in car.all(ScalingStatus) if one.final]
     action = ScalingAction(action_id=final.action_id, **about("app"), target=final.desired)
     (drive.folder / "action_controller.sqlite3").touch()
-    monkeypatch.setattr(history, "read_endings", lambda *_: [Ending(drive.now.epoch_ms, final, action)])
+    monkeypatch.setattr(journals, "read_endings", lambda *_: [Ending(drive.now.epoch_ms, final, action)])
     assert len(drive.json("history")["actions"]) == 2
 
 

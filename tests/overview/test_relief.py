@@ -100,3 +100,13 @@ def test_a_metric_that_became_good_by_itself_says_why_the_raise_did_not_help():
         update={"message": "latency_ms 900, then 95; the raise was needless"}
     )
     assert result_of(needless) == "needless: 900 → 95.2 ms"
+
+
+def test_an_episode_that_ended_during_a_lost_connection_takes_no_later_raise():
+    state = PerfState(episode_id="p-1", since=1, indicators=OVER, **ABOUT)
+    overview, key = seen(in_force(HALF), state), ("hpc-1", "cam")
+    overview.disconnected(1000)
+    overview.reconnected(2000)
+    overview.recall(key, None, None)
+    overview.update(in_force(HALF), 9000, retained=True)
+    assert overview.record.episode_of(key).state == "ENDED"

@@ -167,13 +167,25 @@ def test_an_oom_kill_of_redis_on_a_busy_node(system, podman, restart):
         # One command that allocates 400 MB, which is more than the default maximum.
         fill = [*benchmark, "-n", "1", "-c", "1", "setrange", "key", "400000000", "x"]
         subprocess.run(fill, capture_output=True, timeout=WITHIN_S, check=False)
-        printed(system, "OOM-killed", "why", name)
+        at_once = printed(system, "OOM-killed", "why", name)
     text = printed(system, "killed for lack of memory at its own limit", "why", name)
     assert "recovered" not in text
+    assert ("done raised memory" in at_once) == ("done raised memory" in text)
     assert ("piriscale.memory-max=512Mi" if "own limit of 256 MiB" in text else "piriscale.preallocate") in text
     printed(system, "OOM-killed", "history", name, "--episodes")
     limit = re.search(r"at its own limit of (\d+ MiB)", text)[1]
     printed(system, f"1 OOM kill at {limit}", "recommend", name)
+
+
+def test_a_raise_gets_no_credit_for_a_restart(system, podman):
+    busy(podman, "sleeper")
+    latency_ms = [440]
+    with late(system, "sleeper", lambda: latency_ms[0]):
+        printed(system, "done raised CPU", "why", "sleeper")
+        podman.command("restart", "--time", "0", "sleeper")
+        latency_ms[0] = 12
+        text = printed(system, "but it was restarted in between", "why", "sleeper")
+    assert "its container was restarted" in text and "helped" not in text
 
 
 def test_a_full_dev_shm(system, podman):

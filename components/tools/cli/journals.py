@@ -1,32 +1,77 @@
 """Open actions, past scalings and pauses. The broker does not keep them, but journals on this machine do."""
 
+import json
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from stat import S_ISDIR
 from tempfile import gettempdir
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from psutil import pid_exists
+from pydantic import BaseModel
 
-from components.action_controller.journal import read_endings
+from components.action_controller.journal import Ending, read_endings
 from components.common.database.storage import StorageError, read_rows
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.cli.errors import CliError
-from components.tools.cli.past import read_episodes, read_kills
-from components.tools.episodes.store import Filter
+from components.tools.cli.past import (
+    Decision,
+    merged,
+    read_episodes,
+    read_file,
+    read_kills,
+    remark,
+    stored_endings,
+)
+from components.tools.episodes.store import Filter, Kind, read_bodies, read_entries
 from components.tools.overview.actions import Action
+from components.tools.overview.instant import is_listed, marks_of
 from components.tools.overview.overview import Overview
-from schemas.scaling import read_action
+from schemas.enums import CauseType
+from schemas.limits import Limits
+from schemas.performance import PerfEffect, PerfOutcome
+from schemas.scaling import OURS, Cause, read_action
 from schemas.topics import Role
 
 _OPEN: Final = "SELECT accepted_ms, action FROM actions WHERE final IS NULL ORDER BY seq LIMIT ?"
-_OPEN_MAX: Final = 10_000
+_ROWS_MAX: Final = 10_000
 _PAUSES: Final = "SELECT paused, node, workload FROM pause ORDER BY number"
+_DECISIONS: Final = (
+    "SELECT decided_ms, outcome FROM event WHERE outcome IS NOT NULL"
+    " AND ifnull(json_extract(outcome, '$.node') = ?, 1)"
+    " AND ifnull(json_extract(outcome, '$.workload_id') = ?, 1) ORDER BY rowid DESC LIMIT ?"
+)
+_EFFECTS: Final = "SELECT effect FROM event WHERE effect IS NOT NULL ORDER BY rowid DESC LIMIT ?"
+_EVENTS: Final = "SELECT event_id FROM event WHERE event_id IN (SELECT value FROM json_each(?))"
+_NOTICES: Final = (
+    "SELECT at_ms, node, workload, message FROM notice"
+    " WHERE ifnull(node = ?, 1) AND ifnull(workload = ?, 1) ORDER BY rowid DESC LIMIT ?"
+)
+_HAS_COLUMN: Final = "SELECT 1 FROM pragma_table_info(?) WHERE name = ?"
 _HERE: Final = ("127.0.0.1", "localhost", "::1")
+
+
+class Past(NamedTuple):
+    """What was scaled and decided, the newest first. None: no file here has that."""
+
+    actions: list[Action] | None
+    decisions: list[Decision] | None
+    effects: dict[str, PerfEffect]
+    is_event_known: dict[str, bool]
+    """For each action that claims to answer an event: whether PolicyManager made it. Both maps are by action."""
+
+
+class Notice(BaseModel):
+    """A change that was no scaling, such as a pause that ended because its topic was deleted."""
+
+    at_ms: int
+    node: str | None
+    workload_id: str | None
+    message: str
 
 
 def as_kept(settings: Settings, data: Path | None = None) -> Settings:
@@ -73,21 +118,23 @@ def add_journals(overview: Overview, settings: Settings) -> None:
 
 
 def _add_history(overview: Overview, path: Path) -> None:
+    since_ms = min((one.since for one in overview.degraded.values()), default=None)
+    stored = None if since_ms is None else read_episodes(path, Filter(limit=_ROWS_MAX, since_ms=since_ms))
+    episodes = {(one.node, one.workload_id): one for one in reversed(stored or ())}
     for key in {*overview.degraded, *overview.record.kills.newest}:
-        wanted = Filter(limit=1, node=key[0], workload=key[1])
-        episodes, kills = read_episodes(path, wanted), read_kills(path, wanted)
-        overview.recall(key, episodes[0] if episodes else None, kills[0] if kills else None)
+        has_kill = key in overview.record.kills.newest
+        kills = read_kills(path, Filter(limit=1, node=key[0], workload=key[1])) if has_kill else []
+        overview.recall(key, episodes.get(key), kills[0] if kills else None)
 
 
 def _add_actions(overview: Overview, path: Path) -> None:
     """The open actions, and the scalings of each open episode. The history may lack the newest, or be absent."""
-    for accepted_ms, body in read_rows(path, _OPEN, _OPEN_MAX):
+    for accepted_ms, body in read_rows(path, _OPEN, _ROWS_MAX):
         overview.actions.accepted(read_action(str(body)), int(str(accepted_ms)))
-    for ending in reversed(read_endings(path, _OPEN_MAX, None, None) if overview.degraded else []):
-        episode = overview.degraded.get((ending.final.node, ending.final.workload_id))
-        if episode is not None and ending.at_ms >= episode.since:
-            request = Action.of_request(ending.action, ending.at_ms)
-            overview.record.add_action(Action.of_status(ending.final, ending.at_ms, request))
+    for action in _as_actions(read_endings(path, _ROWS_MAX, None, None) if overview.degraded else []):
+        episode = overview.degraded.get((action.status.node, action.status.workload_id))
+        if episode is not None and action.since_ms >= episode.since:
+            overview.record.add_action(action)
 
 
 def _add_pauses(overview: Overview, path: Path) -> None:
@@ -105,3 +152,87 @@ def kept_pauses(settings: Settings) -> tuple[Pause, ...] | None:
 def _read_pauses(path: Path) -> tuple[Pause, ...]:
     rows: Sequence[Any] = read_rows(path, _PAUSES)
     return tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows)
+
+
+def read_past(settings: Settings, wanted: Filter, rows: int) -> Past:
+    """The journals have the newest `rows`, also those that the recorder missed. Its file has the older ones.
+
+    Raises CliError.
+    """
+    controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
+    endings = read_file(controller, lambda: read_endings(controller, rows, wanted.node, wanted.workload))
+    decisions = read_file(manager, lambda: _decisions(manager, wanted, rows))
+    causes = {one.final.action_id: one.final.cause for one in endings or ()}
+    effects = read_file(manager, lambda: _effects(manager)) or {}
+    is_event_known = read_file(manager, lambda: _known_events(manager, causes)) or {}
+    try:
+        if kept := read_file(settings.history_file, lambda: _read_kept(settings.history_file, wanted, causes)):
+            endings = merged(endings or [], kept[0], lambda one: one.final.action_id)
+            decisions = merged(decisions or [], kept[1], lambda one: one.outcome.event_id)
+            effects |= kept[2]
+    except CliError as error:
+        remark(f"older entries are left out: {error}")
+    if endings is None and decisions is None:
+        raise CliError(
+            f"neither action_controller nor policy_manager keeps its journal here ({controller}, {manager}); "
+            "run this on their machine as their user (sudo), or name their `database` in the configuration"
+        )
+    return Past(None if endings is None else _as_actions(endings)[::-1], decisions, effects, is_event_known)
+
+
+def _read_kept(
+    path: Path, wanted: Filter, action_ids: Iterable[str]
+) -> tuple[list[Ending], list[Decision], dict[str, PerfEffect]]:
+    """The history's scalings and decisions, with their effects and those of further actions."""
+    endings, entries = stored_endings(path, wanted), read_entries(path, Kind.DECISION, wanted)
+    decisions = [Decision(at_ms, PerfOutcome.model_validate_json(body)) for at_ms, body in entries]
+    bodies = read_bodies(path, Kind.EFFECT, {*action_ids, *(one.final.action_id for one in endings)})
+    return endings, decisions, {one.action_id: one for one in map(PerfEffect.model_validate_json, bodies)}
+
+
+def _as_actions(endings: Sequence[Ending]) -> list[Action]:
+    """The oldest first. If an action does not name the limits before it, the previous ending does."""
+    marks = {mark for one in endings for mark in marks_of(one.final, one.at_ms)}
+    in_force: dict[tuple[str, str], Limits] = {}
+    found = []
+    for ending in reversed(endings):
+        final, key = ending.final, (ending.final.node, ending.final.workload_id)
+        if not is_listed(final, ending.at_ms, marks):
+            request = Action.of_request(ending.action, ending.at_ms, in_force.get(key))
+            found.append(Action.of_status(final, ending.at_ms, request))
+        if final.actual is not None and not final.dry_run:
+            in_force[key] = in_force.get(key, Limits()).merged(final.actual)
+    return found
+
+
+def _effects(manager: Path) -> dict[str, PerfEffect]:
+    if not read_rows(manager, _HAS_COLUMN, "event", "effect"):
+        return {}  # the first release's journal, which PolicyManager has not opened since
+    rows = (PerfEffect.model_validate_json(str(row[0])) for row in read_rows(manager, _EFFECTS, _ROWS_MAX))
+    return {effect.action_id: effect for effect in rows}
+
+
+def _known_events(manager: Path, causes: Mapping[str, Cause]) -> dict[str, bool]:
+    events = {key: one.event_id for key, one in causes.items() if one.event_id and one.type is CauseType.PERF}
+    known = {event_id for (event_id,) in read_rows(manager, _EVENTS, json.dumps([*events.values()]))}
+    return {key: key.startswith(OURS) and event_id in known for key, event_id in events.items()}
+
+
+def _decisions(manager: Path, wanted: Filter, rows: int) -> list[Decision]:
+    found: Sequence[Any] = read_rows(manager, _DECISIONS, wanted.node, wanted.workload, rows)
+    return [Decision(at_ms, PerfOutcome.model_validate_json(body)) for at_ms, body in found]
+
+
+def read_notices(settings: Settings, wanted: Filter, rows: int) -> list[Notice]:
+    """The latest notices of all databases. One that cannot be read hides no scaling, and is told in one line."""
+    found: list[Notice] = []
+    for role in (Role.ACTION_CONTROLLER, Role.POLICY_MANAGER, Role.RESOURCE_MANAGER):
+        try:
+            if (path := database_of(role, settings)).exists() and read_rows(
+                path, _HAS_COLUMN, "notice", "message"
+            ):
+                read = read_rows(path, _NOTICES, wanted.node, wanted.workload, rows)
+                found += (Notice.model_validate(dict(zip(Notice.model_fields, row, strict=True))) for row in read)
+        except (StorageError, PermissionError) as error:
+            remark(f"notices are left out: {error}")
+    return sorted((one for one in found if wanted.has(one.at_ms)), key=lambda one: -one.at_ms)[: wanted.limit]

@@ -3,7 +3,7 @@
 import heapq
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -24,13 +24,13 @@ from components.tools.cli.screen import console, show_table
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.explanation import describe_cause, how_long, raises_of, sparkline, utc, verdict_of
 from components.tools.episodes.peaks import describe_peak, duration_of
-from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
+from components.tools.episodes.store import Filter, Kind, missing_log, read_entries
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
 from components.tools.overview.kills import Kill, describe_kills
 from components.tools.overview.words import describe_indicators
 from schemas.limits import Limits
-from schemas.performance import OomKill, PerfEffect, PerfOutcome
+from schemas.performance import OomKill, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
@@ -43,14 +43,6 @@ class Decision(NamedTuple):
 
     at_ms: int
     outcome: PerfOutcome
-
-
-class Kept(NamedTuple):
-    """What the history's file has beside episodes, the newest first. Effects are by action."""
-
-    endings: list[Ending]
-    decisions: list[Decision]
-    effects: dict[str, PerfEffect]
 
 
 class _Scaling(BaseModel):
@@ -139,11 +131,12 @@ def read_each_kill(path: Path, wanted: Filter) -> list[ListedKill]:
 
 def read_last_instant(path: Path, wanted: Filter) -> Ending | None:
     """The newest instant change, unless many scalings have followed it. Raises CliError."""
-    endings = read_file(path, lambda: _endings(path, replace(wanted, limit=LATEST_SCALINGS)))
+    endings = read_file(path, lambda: stored_endings(path, replace(wanted, limit=LATEST_SCALINGS)))
     return next((one for one in endings or () if is_instant(one.final)), None)
 
 
-def _endings(path: Path, wanted: Filter) -> list[Ending]:
+def stored_endings(path: Path, wanted: Filter) -> list[Ending]:
+    """The newest scalings in the history's file. Raises StorageError, ValueError."""
     return [_Scaling.model_validate_json(body).ending(at) for at, body in read_entries(path, Kind.SCALING, wanted)]
 
 
@@ -153,17 +146,6 @@ def incomplete(path: Path) -> str:
         if log := read_file(path, lambda: missing_log(path)):
             return f"{log} is missing, which holds the newest entries: copy the whole folder"
     return ""
-
-
-def read_kept(path: Path, wanted: Filter, action_ids: Iterable[str]) -> Kept:
-    """Scalings and decisions, with their effects and those of further actions. Raises StorageError, ValueError."""
-    endings = _endings(path, wanted)
-    decisions = [
-        Decision(at, PerfOutcome.model_validate_json(body))
-        for at, body in read_entries(path, Kind.DECISION, wanted)
-    ]
-    bodies = read_bodies(path, Kind.EFFECT, {*action_ids, *(one.final.action_id for one in endings)})
-    return Kept(endings, decisions, {one.action_id: one for one in map(PerfEffect.model_validate_json, bodies)})
 
 
 def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str]) -> list[Dated]:

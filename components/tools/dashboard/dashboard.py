@@ -1,7 +1,6 @@
 """The component: receives everything, shows the picture to browsers, and publishes what the form asks for."""
 
 import json
-import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict
 from typing import Any, Final, Protocol
@@ -43,25 +42,7 @@ BEAT_EVERY_S: Final = 5.0
 MARKS_MAX: Final = 20
 """Scalings marked in one chart."""
 
-CLOCK_SET_MS: Final = 1000
-"""A difference of this size means that the machine's clock was set."""
-
 _SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, NodeMetrics))
-
-
-class FineClock:
-    """UTC epoch ms with fractions. They keep messages in order that come less than a ms apart."""
-
-    def __init__(self) -> None:
-        self._offset_ms = math.inf
-
-    def epoch_ms(self, now: Instant) -> float:
-        """The present moment. It follows the machine's clock when that is set."""
-        fine_ms = now.monotonic * 1000 + self._offset_ms
-        if not abs(fine_ms - now.epoch_ms) <= CLOCK_SET_MS:
-            self._offset_ms = now.epoch_ms - now.monotonic * 1000
-            return float(now.epoch_ms)
-        return fine_ms
 
 
 class Server(Protocol):
@@ -112,7 +93,6 @@ class Dashboard(Component):
         self._shown: Sections = {}
         self._viewers: set[Callable[[bytes], None]] = set()
         self._was_connected = False
-        self._clock = FineClock()
         self._received_ms = 0
         self._show_at = self._beat_at = 0.0
 
@@ -183,10 +163,10 @@ class Dashboard(Component):
         self._received_ms = now.epoch_ms
         return []
 
-    def _sent_ms(self, message: Decoded, now: Instant) -> float:
+    def _sent_ms(self, message: Decoded, now: Instant) -> int:
         """Messages are read in batches. So the sender's stamp counts, unless its clock differs from ours."""
-        read_ms, stamp_ms = self._clock.epoch_ms(now), getattr(message, "ts", None) or 0
-        return stamp_ms if 0 <= read_ms - stamp_ms <= 2000 * self.batch_s else read_ms
+        stamp_ms = getattr(message, "ts", None) or 0
+        return stamp_ms if 0 <= now.epoch_ms - stamp_ms <= 2000 * self.batch_s else now.epoch_ms
 
     def _on_viewer(self, viewer: Viewer, now: Instant) -> list[Output]:
         if viewer.watches:

@@ -76,8 +76,8 @@ class Answer:
 def open_episode(overview: Overview, key: Key, stored: Episode | None, now_ms: int) -> Episode | None:
     """The episode that the broker shows as open. Unless it is stored, its plan stands for its raises."""
     state, demand, found = overview.degraded[key], overview.demands.get(key), overview.record.episode_of(key)
-    if found is None:
-        return None
+    if found is None or found.episode_id != state.episode_id:  # the state only reports an ending
+        return stored
     if found is not stored:
         found = found.model_copy(deep=True, update={"partial": True})
         found.refusal = refusal_of(state) if state.last_reason else ""

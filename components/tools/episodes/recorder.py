@@ -20,7 +20,6 @@ from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.exposition import attention_gauge
 from components.tools.overview.instant import OF_INSTANT, is_instant
-from components.tools.overview.newest import Key
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
 from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
@@ -40,6 +39,8 @@ BATCH: Final = 200
 """When this many entries are pending, they are written at once."""
 PENDING_MAX: Final = 5_000
 """The bound on entries that wait for a full disk."""
+
+_About = Episode | MemoryPeak | ScalingStatus | PerfOutcome | PerfEffect | WorkloadHealth
 
 
 class Recorder(Component):
@@ -64,8 +65,8 @@ class Recorder(Component):
         self._signs = signs
         self.overview = Overview(self._find)
         self._memory = MemoryPeaks()
-        self._peaks: dict[str, MemoryPeak] = {}
-        self._episodes: dict[str, Episode] = {}
+        self._changed: dict[tuple[Kind, str], Episode | MemoryPeak] = {}
+        """The episodes and peaks that are newer than the file, by kind and id."""
         self._entries: list[Entry] = []
         self._lost = 0
         self._failure: str | None = None
@@ -190,10 +191,9 @@ class Recorder(Component):
 
     def _shift(self, step_ms: int, now_ms: int) -> None:
         self._entries = [one._replace(at_ms=one.at_ms + step_ms) for one in self._entries]
-        for episode in (self._episodes | self.overview.record.fix_starts()).values():
-            episode.since = corrected(episode.since, step_ms, now_ms)
-        for peak in (self._peaks | {one.peak_id: one for one in self._memory.open_peaks}).values():
-            peak.since = corrected(peak.since, step_ms, now_ms)
+        known = (*self._changed.values(), *self.overview.record.fix_starts(), *self._memory.open_peaks)
+        for one in {id(one): one for one in known}.values():
+            one.since = corrected(one.since, step_ms, now_ms)
         self.revision += 1
         self._store.shift(step_ms, now_ms)
 
@@ -204,13 +204,9 @@ class Recorder(Component):
     def _note_changes(self) -> None:
         changes = self.overview.record.changes
         for key, episode in changes.episodes.items():
-            if len(self._episodes) >= PENDING_MAX and key not in self._episodes:
-                self._lost += changes.has_news
-            else:
-                self._episodes[key] = episode
-                # The stored chart lacks at most its newest step. The steps grow, so a long episode writes rarely.
-                step_s = min(max(NEWS_WITHIN_S, episode.chart.step_ms / 1000), REST_WITHIN_S)
-                self._write_within(NEWS_WITHIN_S if changes.has_news else step_s)
+            # The stored chart lacks at most its newest step. The steps grow, so a long episode writes rarely.
+            step_s = min(max(NEWS_WITHIN_S, episode.chart.step_ms / 1000), REST_WITHIN_S)
+            self._note(Kind.EPISODE, key, episode, NEWS_WITHIN_S if changes.has_news else step_s)
         for kill in changes.kills:
             report = kill.report
             self._add(Kind.KILL, f"{report.node}/{report.workload_id}/{report.killed_at}", report, kill.stored())
@@ -222,55 +218,49 @@ class Recorder(Component):
                 self._write_within(NEWS_WITHIN_S)
 
     def _note_peak(self, peak: MemoryPeak) -> None:
-        if len(self._peaks) >= PENDING_MAX and peak.peak_id not in self._peaks:
-            self._lost += peak.lasted_ms is not None
-            return
-        self._peaks[peak.peak_id] = peak
         creeps = peak.lasted_ms is None and peak.grew_ms > 1000 * STEADY_S  # a leak must not write every second
-        self._write_within(REST_WITHIN_S if creeps else NEWS_WITHIN_S)
+        self._note(Kind.PEAK, peak.peak_id, peak, REST_WITHIN_S if creeps else NEWS_WITHIN_S)
 
-    def _add(
-        self, kind: Kind, key: str, about: ScalingStatus | PerfOutcome | PerfEffect | WorkloadHealth, body: object
-    ) -> None:
+    def _note(self, kind: Kind, key: str, one: Episode | MemoryPeak, within_s: float) -> None:
+        if len(self._changed) >= PENDING_MAX and (kind, key) not in self._changed:
+            self._lost += one.lasted_ms is not None
+            return
+        self._changed[kind, key] = one
+        self._write_within(within_s)
+
+    def _add(self, kind: Kind, key: str, about: _About, body: object) -> None:
         if len(self._entries) >= PENDING_MAX:
             self._lost += 1
             return
-        text = to_json(body, exclude_none=True).decode()
-        self._entries.append(self._entry(kind, key, (about.node, about.workload_id), text))
+        self._entries.append(self._entry(kind, key, about, body))
         self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
 
-    def _entry(self, kind: Kind, key: str, workload: Key, body: str) -> Entry:
+    def _entry(self, kind: Kind, key: str, about: _About, body: object) -> Entry:
+        workload, text = (about.node, about.workload_id), to_json(body, exclude_none=True).decode()
         return Entry(
-            kind, key, self._now.epoch_ms, *workload, body, self.overview.measures.stable_name_of(workload)
+            kind, key, self._now.epoch_ms, *workload, text, self.overview.measures.stable_name_of(workload)
         )
 
     def _write_within(self, seconds: float) -> None:
         self._write_at = min(self._write_at, self._now.monotonic + seconds)
 
     def _write(self) -> None:
-        episodes = [
-            self._entry(Kind.EPISODE, key, (one.node, one.workload_id), _body_of(one))
-            for key, one in self._episodes.items()
-        ]
-        peaks = [
-            self._entry(Kind.PEAK, key, (one.node, one.workload_id), _body_of(one))
-            for key, one in self._peaks.items()
-        ]
+        changed = [self._entry(kind, key, one, one) for (kind, key), one in self._changed.items()]
         self._write_at = math.inf
         try:
-            self._store.write([*episodes, *peaks, *self._entries])
+            self._store.write([*changed, *self._entries])
         except StorageError as error:
             self._failure = str(error)
             self._write_within(NEWS_WITHIN_S)
             return
         if self._lost:
             _log.warning("the history lacks %d entries that could not be written", self._lost)
-        self.revision += bool(episodes or peaks)
-        self._episodes, self._peaks, self._entries, self._lost, self._failure = {}, {}, [], 0, None
+        self.revision += bool(changed)
+        self._changed, self._entries, self._lost, self._failure = {}, [], 0, None
 
     def _find(self, episode_id: str) -> Episode | None:
-        if episode_id in self._episodes:
-            return self._episodes[episode_id]
+        if isinstance(changed := self._changed.get((Kind.EPISODE, episode_id)), Episode):
+            return changed
         body = self._store.episode(episode_id) if self._store.is_open else None
         return self._restored(body) if body else None
 
@@ -286,11 +276,8 @@ class Recorder(Component):
             return tracked
         if episode.state is EpisodeState.OPEN:
             episode.state = EpisodeState.INTERRUPTED
-        return self._episodes.get(episode.episode_id, episode)
-
-
-def _body_of(entry: Episode | MemoryPeak) -> str:
-    return entry.model_dump_json(exclude_none=True)
+        changed = self._changed.get((Kind.EPISODE, episode.episode_id))
+        return changed if isinstance(changed, Episode) else episode
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Recorder:

@@ -359,6 +359,8 @@ class Overview:
         self._states[kind][0].pop(key, None)
         if kind is ResourceState:
             self.measures.forget(key)
+        elif kind is PerfState:
+            self.record.end_open(key)
         elif kind is NodeInfo:
             self.measures.forget_node(key)
         if not any(key in kept for kept in (self.workloads, self.health, self.demands, self.degraded)):

@@ -15,7 +15,7 @@ from components.tools.overview.measures import Measures
 from components.tools.overview.missed_raises import Kills
 from components.tools.overview.newest import WORKLOADS_MAX, Key
 from schemas.allocation import WorkloadDemand
-from schemas.codec import Cleared, Decoded
+from schemas.codec import Decoded
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType
 from schemas.limits import Amount
@@ -99,10 +99,10 @@ class Record:
         """The last action that has ended on a workload since its newest episode began."""
         return self._workloads[key].last_action if key in self._workloads else None
 
-    def fix_starts(self) -> dict[str, Episode]:
-        """Return the episodes by id, and freeze their starts: a later message may still have the old time."""
-        found = {one.episode_id: one for workload in self._workloads.values() if (one := workload.episode)}
-        self._fixed = set(found)
+    def fix_starts(self) -> list[Episode]:
+        """Return the episodes, and freeze their starts: a later message may still have the old time."""
+        found = [one.episode for one in self._workloads.values() if one.episode]
+        self._fixed = {one.episode_id for one in found}
         return found
 
     def update(self, message: Decoded, now: Instant, *, retained: bool = False) -> None:
@@ -125,8 +125,6 @@ class Record:
             case PerfEffect() if episode := self._named_in(message):
                 episode.add_effect(message)
                 self._changed(episode)
-            case Cleared(message=kind) if kind is PerfState:
-                self._end_open((message.values["node"], message.values["workload_id"]), EpisodeState.ENDED)
         self.changes.kills = self.kills.update(message, now, self._demands, retained=retained)
         for kill in self.changes.kills:
             self._take_kill(kill)
@@ -178,16 +176,21 @@ class Record:
         for episode in list(self._open.values()):
             self._end(episode, EpisodeState.INTERRUPTED)
 
+    def end_open(self, key: Key, state: EpisodeState = EpisodeState.ENDED) -> None:
+        """End the open episode of a workload, if it has one, although no message has said how it ended."""
+        if key in self._open:
+            self._end(self._open[key], state)
+
     def forget(self, key: Key) -> None:
-        """The workload is gone. An episode that is still open stays until its end is reported."""
-        if key not in self._open:
-            self._workloads.pop(key, None)
+        """Nothing is retained of the workload any more."""
+        self.end_open(key)
+        self._workloads.pop(key, None)
 
     def _workload(self, key: Key) -> _Workload:
         """Anybody can publish under any name. So the oldest workload without an open episode makes room."""
         if key not in self._workloads and len(self._workloads) >= WORKLOADS_MAX:
             oldest = next((one for one in self._workloads if one not in self._open), next(iter(self._workloads)))
-            self._end_open(oldest, EpisodeState.INTERRUPTED)
+            self.end_open(oldest, EpisodeState.INTERRUPTED)
             del self._workloads[oldest]
         return self._workloads.get(key) or self._workloads.setdefault(key, _Workload())
 
@@ -227,10 +230,6 @@ class Record:
         episode.ending = message.ending
         self._end(episode, EpisodeState.after(message.ending or Ending.RECOVERED))
 
-    def _end_open(self, key: Key, state: EpisodeState) -> None:
-        if key in self._open:
-            self._end(self._open[key], state)
-
     def _end(self, episode: Episode, state: EpisodeState) -> None:
         episode.state, key = state, (episode.node, episode.workload_id)
         if self._open.get(key) is episode:
@@ -260,7 +259,7 @@ class Record:
         self._changed(episode, is_news=begins)
 
     def _begin(self, key: Key, workload: _Workload, episode: Episode) -> None:
-        self._end_open(key, EpisodeState.ENDED)
+        self.end_open(key)
         if episode is not workload.episode:
             workload.last_action, workload.sampled = None, False
         episode.resumed |= episode.state is EpisodeState.INTERRUPTED

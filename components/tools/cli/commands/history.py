@@ -1,36 +1,29 @@
-"""`history`: how scalings ended and what was decided, read from the components' databases on this machine."""
+"""`history`: how scalings ended and what was decided, as tables or as JSON."""
 
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import Annotated, Any, Final
 
 import typer
 from pydantic import BaseModel
 from rich.text import Text
 
-from components.action_controller.journal import Ending, read_endings
-from components.common.database.storage import StorageError, read_rows
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.settings import Settings
-from components.tools.cli.assembly import database_of
 from components.tools.cli.errors import CliError
-from components.tools.cli.journals import as_kept
+from components.tools.cli.journals import Notice, Past, as_kept, read_notices, read_past
 from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import (
-    Decision,
     ListedKill,
     Since,
     Until,
     incomplete,
-    merged,
     no_history,
     read_each_kill,
     read_episodes,
     read_file,
-    read_kept,
     read_peaks,
     remark,
     show_episodes,
@@ -53,28 +46,14 @@ from components.tools.overview.decisions import (
     would,
 )
 from components.tools.overview.episode import Episode
-from components.tools.overview.instant import is_listed, marks_of
 from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import joined, listed
-from schemas.enums import CauseType, EventOutcome, Reason
-from schemas.limits import Limits
+from schemas.enums import EventOutcome, Reason
 from schemas.performance import PerfEffect, PerfOutcome
-from schemas.scaling import OURS, Cause, ScalingStatus
+from schemas.scaling import ScalingStatus
 from schemas.topics import Role
 from schemas.wording import describe, for_people
 
-_DECISIONS: Final = (
-    "SELECT decided_ms, outcome FROM event WHERE outcome IS NOT NULL"
-    " AND (? IS NULL OR json_extract(outcome, '$.node') = ?)"
-    " AND (? IS NULL OR json_extract(outcome, '$.workload_id') = ?) ORDER BY rowid DESC LIMIT ?"
-)
-_EFFECTS: Final = "SELECT effect FROM event WHERE effect IS NOT NULL ORDER BY rowid DESC LIMIT ?"
-_EVENTS: Final = "SELECT event_id FROM event WHERE event_id IN (SELECT value FROM json_each(?))"
-_NOTICES: Final = (
-    "SELECT at_ms, node, workload, message FROM notice"
-    " WHERE ifnull(node = ?, 1) AND ifnull(workload = ?, 1) ORDER BY rowid DESC LIMIT ?"
-)
-_HAS_COLUMN: Final = "SELECT 1 FROM pragma_table_info(?) WHERE name = ?"
 LIMIT: Final = 20
 LIMIT_SINCE: Final = 200
 LIMIT_MAX: Final = 10_000
@@ -154,21 +133,6 @@ class Entry:
         return {"at_ms": self.at_ms, **_plain(self.end), **self.more, **effect}
 
 
-@dataclass(frozen=True)
-class Notice:
-    """A change that was no scaling, such as a pause that ended because its topic was deleted."""
-
-    at_ms: int
-    node: str | None
-    workload: str | None
-    message: str
-
-    def document(self) -> dict[str, Any]:
-        """For scripts."""
-        fields = {"at_ms": self.at_ms, "node": self.node, "workload_id": self.workload, "message": self.message}
-        return {name: value for name, value in fields.items() if value is not None}
-
-
 def history(
     settings: Configured,
     name: OneWorkload = None,
@@ -198,7 +162,7 @@ def history(
     path = settings.history_file
     if lack := incomplete(path):
         remark(lack)
-    parts: dict[str, Any] = {} if episodes else _read_journals(settings, selection)
+    parts: dict[str, Any] = {} if episodes else _entries(settings, selection)
     with suppress(CliError):  # the other readers of this file report it
         if peaks := read_peaks(path, selection, is_copy=data is not None):
             parts["peaks"] = peaks
@@ -222,7 +186,7 @@ def history(
 def _document(one: Episode | MemoryPeak | ListedKill | Entry | Notice) -> dict[str, Any]:
     if isinstance(one, Episode):
         return document_of(one)
-    return _plain(one) if isinstance(one, MemoryPeak | ListedKill) else one.document()
+    return one.document() if isinstance(one, Entry) else _plain(one)
 
 
 def _show_parts(parts: Mapping[str, Any]) -> None:
@@ -236,34 +200,18 @@ def _show_parts(parts: Mapping[str, Any]) -> None:
         _show_journals(parts["actions"], parts["decisions"], parts.get("notices", ()))
 
 
-def _read_journals(settings: Settings, selection: Selection) -> dict[str, Any]:
-    """The journals have the newest entries, also those that the recorder missed. Its file has the older ones."""
-    controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
-    endings = read_file(
-        controller, lambda: read_endings(controller, selection.rows, selection.node, selection.workload)
-    )
-    outcomes = read_file(manager, lambda: _outcomes(manager, selection))
-    effects = read_file(manager, lambda: _effects(manager)) or {}
-    named = {one.final.action_id: one.final.cause for one in endings or ()}
-    known = read_file(manager, lambda: _known_events(manager, named)) or {}
-    try:
-        kept = read_file(settings.history_file, lambda: read_kept(settings.history_file, selection.stored, named))
-    except CliError as error:
-        remark(f"older entries are left out: {error}")
-        kept = None
-    if kept is not None:
-        endings = merged(endings or [], kept.endings, lambda one: one.final.action_id)
-        outcomes = merged(outcomes or [], kept.decisions, lambda one: one.outcome.event_id)
-        effects |= kept.effects
-    if endings is None and outcomes is None:
-        raise CliError(
-            f"neither action_controller nor policy_manager keeps its journal here ({controller}, {manager}); "
-            "run this on their machine as their user (sudo), or name their `database` in the configuration"
-        )
-    notices = _notices((controller, manager, database_of(Role.RESOURCE_MANAGER, settings)), selection)
+def _entries(settings: Settings, selection: Selection) -> dict[str, Any]:
+    past = read_past(settings, selection.stored, selection.rows)
+    by_event = {effect.event_id: effect for effect in past.effects.values()}
+    actions = [_entry_of(one, past) for one in past.actions or ()]
+    decisions = [
+        Entry(at_ms, one, by_event.get(one.event_id), why=proposal_of(one), observed=bool(proposal_of(one)))
+        for at_ms, one in past.decisions or ()
+    ]
+    notices = [] if selection.needs else read_notices(settings, selection, selection.rows)
     return {
-        "actions": endings and selection.apply(_scalings(endings, known, effects)),
-        "decisions": outcomes and selection.apply(_decisions(outcomes, effects)),
+        "actions": past.actions and selection.apply(actions),
+        "decisions": past.decisions and selection.apply(decisions),
     } | ({"notices": notices} if notices else {})
 
 
@@ -283,7 +231,9 @@ def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None, 
     if rest != []:
         _show("other decisions", "DECIDED", rest, Role.POLICY_MANAGER)
     if notices:
-        rows = [(utc(one.at_ms), one.node or "", one.workload or "", for_people(one.message)) for one in notices]
+        rows = [
+            (utc(one.at_ms), one.node or "", one.workload_id or "", for_people(one.message)) for one in notices
+        ]
         show_table(console(), "pauses, modes and releases", ("AT (UTC)", "NODE", "WORKLOAD", "WHAT"), rows)
 
 
@@ -305,75 +255,9 @@ def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role) -> 
     show_table(console(), title, heads, [group[0].row(len(group)) for group in same.values()], none=none)
 
 
-def _effects(manager: Path) -> dict[str, PerfEffect]:
-    """Whether scalings helped, by action."""
-    if not read_rows(manager, _HAS_COLUMN, "event", "effect"):
-        return {}  # the first release's journal, which PolicyManager has not opened since
-    rows = (PerfEffect.model_validate_json(str(row[0])) for row in read_rows(manager, _EFFECTS, LIMIT_MAX))
-    return {effect.action_id: effect for effect in rows}
-
-
-def _known_events(manager: Path, causes: Mapping[str, Cause]) -> dict[str, bool]:
-    """For each action that claims to answer an event: whether PolicyManager made it."""
-    events = {key: one.event_id for key, one in causes.items() if one.event_id and one.type is CauseType.PERF}
-    known = {event_id for (event_id,) in read_rows(manager, _EVENTS, json.dumps([*events.values()]))}
-    return {key: key.startswith(OURS) and event_id in known for key, event_id in events.items()}
-
-
-def _outcomes(manager: Path, selection: Selection) -> list[Decision]:
-    names = (selection.node, selection.node, selection.workload, selection.workload)
-    rows: Sequence[Any] = read_rows(manager, _DECISIONS, *names, selection.rows)
-    return [Decision(at_ms, PerfOutcome.model_validate_json(body)) for at_ms, body in rows]
-
-
-def _decisions(decisions: Sequence[Decision], effects: Mapping[str, PerfEffect]) -> list[Entry]:
-    """What became of performance events."""
-    by_event = {effect.event_id: effect for effect in effects.values()}
-    return [
-        Entry(
-            at_ms,
-            outcome,
-            by_event.get(outcome.event_id),
-            why=(would_do := proposal_of(outcome)),
-            observed=bool(would_do),
-        )
-        for at_ms, outcome in decisions
-    ]
-
-
-def _notices(paths: Sequence[Path], selection: Selection) -> list[Notice]:
-    """The latest notices of all databases. One that cannot be read hides no scaling, and is told in one line."""
-    found: list[Notice] = []
-    for path in () if selection.needs else paths:
-        try:
-            if path.exists() and read_rows(path, _HAS_COLUMN, "notice", "message"):
-                rows: Sequence[Any] = read_rows(path, _NOTICES, selection.node, selection.workload, selection.rows)
-                found += (Notice(*row) for row in rows if selection.has(row[0]))
-        except (StorageError, PermissionError) as error:
-            remark(f"notices are left out: {error}")
-    return sorted(found, key=lambda one: -one.at_ms)[: selection.limit]
-
-
-def _scalings(
-    endings: Sequence[Ending], known: Mapping[str, bool], effects: Mapping[str, PerfEffect]
-) -> list[Entry]:
-    """The latest endings. If an action does not name the limits before it, the previous ending does."""
-    marks = {mark for one in endings for mark in marks_of(one.final, one.at_ms)}
-    in_force: dict[tuple[str, str], Limits] = {}
-    found = []
-    for ending in reversed(endings):
-        final, key = ending.final, (ending.final.node, ending.final.workload_id)
-        if not is_listed(final, ending.at_ms, marks):
-            request = Action.of_request(ending.action, ending.at_ms, in_force.get(key))
-            action = Action.of_status(final, ending.at_ms, request)
-            found.append(_entry_of(action, known.get(final.action_id), effects.get(final.action_id)))
-        if final.actual is not None and not final.dry_run:
-            in_force[key] = in_force.get(key, Limits()).merged(final.actual)
-    return found[::-1]
-
-
-def _entry_of(action: Action, is_event_known: bool | None, effect: PerfEffect | None) -> Entry:
+def _entry_of(action: Action, past: Past) -> Entry:
     final, observed = action.status, is_observed(action.status)
+    is_event_known = past.is_event_known.get(final.action_id)
     has_limits = final.actual is not None and not final.dry_run
     unchanged = f"stays {describe(action.after)}" if has_limits else f"asked {describe(action.target)}"
     more = {"before": None if action.before.empty else _plain(action.before), "event_known": is_event_known}
@@ -381,7 +265,7 @@ def _entry_of(action: Action, is_event_known: bool | None, effect: PerfEffect | 
     return Entry(
         action.began_ms,
         final,
-        None if final.dry_run else effect,
+        None if final.dry_run else past.effects.get(final.action_id),
         limits=action.change or for_whom(unchanged, final.cause),
         why=would(action.before, action.target, final.cause) if observed else why_of(final.cause),
         asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),
