@@ -56,9 +56,11 @@ class Budget:
     def _holding(self, key: str) -> Holding:
         member, limit = self.members[key], self.held[key]
         parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
-        counted = min(limit, member["counts_up_to"].get(self.name, limit))
+        baseline = member["counts_up_to"].get(self.name)  # a loan is neither allocated nor a part of the baseline
         sets = list(member.get("sets", {}).items()) if self.name == CPU else []
-        return Holding(counted, parents, self.baselines.get(key), sets)
+        return Holding(
+            limit if baseline is None else min(limit, baseline), parents, baseline or self.baselines.get(key), sets
+        )
 
     @property
     def total(self) -> int:
