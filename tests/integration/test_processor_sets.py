@@ -170,6 +170,19 @@ def test_a_service_beside_a_protected_container(board, cpuset, shares, limit, pa
     assert weight(car, "web") > 1024 and (weight(car, "web") > 2048) == passes
 
 
+@pytest.mark.parametrize(("shares", "is_raised"), [(2048, False), (None, True)])
+def test_a_protected_weight_also_counts_where_the_runtime_maps_it_below_the_default(board, shares, is_raised):
+    car = board()
+    car.runtime.default_shares = 2598
+    serve(car, "control", 600, "7", labels=PROTECTED, shares=shares, threads=1, load=0.5)
+    web = serve(car, "web", 400, "7", threads=2)
+    car.runtime.add("hog", Limits(cpuset_cpus="7"), Amount(cpu=1000))
+    car.wait(3)
+    web.load = 1
+    car.wait(8)
+    assert (weight(car, "web") > 2598) == is_raised
+
+
 def test_a_lender_lends_within_its_set(board):
     car = board()
     serve(car, "lender", 700, "7", labels=SERVICE | {"piriscale.lend": "true"})

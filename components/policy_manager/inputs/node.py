@@ -209,7 +209,9 @@ class Node:
         for other in self.protected:
             actual = other.reported.state.actual if other.reported else None
             weight = (actual and actual.cpu_shares) or 0
-            if CPU_SHARES.exceeds(weight, self.default_weight) and overlap(cpus, runs_on(other)):
+            # 2048 shares are meant as a raise, even where the runtime maps them below the default weight.
+            is_raised = CPU_SHARES.exceeds(weight, KERNEL_CPU_SHARES) and weight != self.default_weight
+            if is_raised and overlap(cpus, runs_on(other)):
                 bound = (weight, f"{other.name}, which is protected, has only {weight} shares")
                 found[WEIGHT] = min(bound, found.get(WEIGHT, bound))
         return found
