@@ -113,6 +113,20 @@ def test_the_page_has_one_scaling_for_each_raise_and_no_correction(missed, chang
     assert "verified" in [step.title for step in next(iter(lines)).steps]
 
 
+def test_the_page_does_not_list_a_raise_again_when_its_container_ends():
+    car, lines = SmallNode(), Timelines()
+    car.serve("app")
+    assert car.peak("app", 180)
+    car.runtime.remove("app")
+    car.needs.pop("app", None)
+    car.changed()
+    car.wait(1)
+    assert [one for one in car.all(ScalingStatus) if one.final]
+    for at, message in car.said:
+        lines.update(message, at * 1000)
+    assert len(list(lines)) == len(car.all(InstantChange))
+
+
 def test_history_and_why_show_each_raise_with_its_reason(drive):
     record(drive, peaked())
     drive.advance(31)

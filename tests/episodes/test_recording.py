@@ -11,7 +11,8 @@ from schemas.codec import Cleared
 from schemas.enums import CauseType
 from schemas.metrics import AppValue
 from schemas.performance import Indicator, PerfDegraded, PerfState
-from tests.episodes.drive import LATE, Drive, about, demand
+from tests.cli.fleet import use
+from tests.episodes.drive import LATE, NODE, Drive, about, demand
 
 DAY_S = 86_400
 
@@ -53,14 +54,17 @@ def test_a_long_chart_stays_small_and_keeps_the_lowest_frame_rate(drive):
 
 
 @pytest.mark.parametrize("seconds", [5, 27, 55, 200])
-@pytest.mark.parametrize("has_samples", [True, False], ids=["samples", "events alone"])
+@pytest.mark.parametrize("has_samples", [True, False], ids=["samples", "the kernel's metric"])
 def test_the_stored_chart_of_an_open_episode_reaches_its_newest_step(drive, seconds, has_samples):
     if has_samples:
         drive.degrade()
         drive.samples(*[500] * seconds)
-    for number in range(0 if has_samples else seconds + 1):
-        drive.advance(1)
-        drive.say(PerfDegraded(event_id=f"e{number}", episode_id="p", **about(), indicators=LATE))
+    else:
+        throttled = Indicator(metric="throttled_percent", value=90, threshold=10)
+        drive.say(PerfDegraded(event_id="e", episode_id="p", **about(), indicators=(throttled,)))
+        for _ in range(seconds):
+            drive.advance(1)
+            drive.say(use(NODE, web=200))
     drive.advance(1)
     episode = drive.json("why", "web")["episode"]
     assert episode["recorded_ms"] >= 1000 * seconds - episode["chart"]["step_ms"]

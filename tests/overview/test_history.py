@@ -1,6 +1,10 @@
 """Points for charts: of those workloads that somebody cares for, and no more than fit."""
 
-from components.tools.overview.history import POINTS_MAX, History, Series
+from itertools import pairwise
+
+import pytest
+
+from components.tools.overview.history import POINTS_MAX, History, Points, Series
 from components.tools.overview.newest import NODES_MAX
 from components.tools.overview.overview import SETTLE_MS, Overview
 from schemas.codec import Cleared
@@ -107,11 +111,11 @@ def test_what_is_scaled_or_followed_takes_the_place_of_what_nobody_cared_for_lon
 def test_old_points_give_way_and_what_is_gone_is_forgotten() -> None:
     history = History()
     for number in range(POINTS_MAX + 5):
-        history.update(app(), number)
+        history.update(app(), 1000 * number)
     series = kept(history, "cam")
     assert series is not None
-    assert (len(series.measured), series.measured.since()["at"][0]) == (POINTS_MAX, 5)
-    assert series.measured.since(POINTS_MAX + 2)["at"] == [POINTS_MAX + 3, POINTS_MAX + 4]
+    assert (len(series.measured), series.measured.since()["at"][0]) == (POINTS_MAX, 5000)
+    assert series.measured.since(1000 * (POINTS_MAX + 2))["at"] == [1000 * (POINTS_MAX + more) for more in (3, 4)]
 
     history.update(Cleared(ResourceState, {"node": "n", "workload_id": "cam"}), 1)
     assert kept(history, "cam") is None
@@ -127,3 +131,13 @@ def test_points_do_not_pile_up_while_ever_other_workloads_are_scaled() -> None:
 
     assert kept[239] == kept[60] < 50
     assert len(overview.history.follow("n", "measured").measured) == 240
+
+
+@pytest.mark.parametrize("per_second", [1, 10, 150])
+def test_the_chart_of_a_fast_sender_is_not_shorter(per_second):
+    points = Points("latency_ms")
+    for number in range(300 * per_second):
+        points.add(1 + number * 1000 // per_second, 450)
+    times = points.since()["at"]
+    assert len(times) <= POINTS_MAX
+    assert times[0] <= 30_000 and max(later - at for at, later in pairwise(times)) < 2000

@@ -61,8 +61,8 @@ class Chart(BaseModel):
     step_ms: int = CHART_STEP_MS
     values: list[float | None] = Field(default_factory=list)
 
-    def add(self, offset_ms: int, value: float, *, lower_is_worse: bool) -> None:
-        """Add a sample, taken `offset_ms` after the chart's start."""
+    def add(self, offset_ms: int, value: float | None, *, lower_is_worse: bool) -> None:
+        """Add a sample, taken `offset_ms` after the chart's start. None only extends the chart."""
 
         def worst(*values: float | None) -> float | None:
             return (min if lower_is_worse else max)((one for one in values if one is not None), default=None)
@@ -71,7 +71,7 @@ class Chart(BaseModel):
             self.values = [worst(*self.values[first : first + 2]) for first in range(0, len(self.values), 2)]
             self.step_ms *= 2
         self.values += [None] * (index + 1 - len(self.values))
-        self.values[index] = worst(self.values[index], float(f"{value:.4g}"))
+        self.values[index] = worst(self.values[index], value and float(f"{value:.4g}"))
 
 
 class Finding(BaseModel):
@@ -353,17 +353,18 @@ class Episode(BaseModel):
                 explains = abs(self.worst.value - self.worst.threshold) <= OUTLIER_SIGMAS * one.noise
                 self.noise = one.noise if one.crosses_by_chance and explains else None
 
-    def add_sample(self, value: float, offset_ms: int) -> None:
-        """Add a value of the episode's metric, measured `offset_ms` after the chart's start."""
+    def add_sample(self, value: float | None, offset_ms: int) -> None:
+        """Add a value of its metric, measured `offset_ms` after the chart's start. None: the last one holds."""
         if self.worst is None:
             return
         lower_is_worse = self.worst.lower_is_worse
-        self.latest = self.worst.model_copy(update={"value": value})
-        if value < self.worst.value if lower_is_worse else value > self.worst.value:
-            self.worst = self.latest
+        if value is not None:
+            self.latest = self.worst.model_copy(update={"value": value})
+            if value < self.worst.value if lower_is_worse else value > self.worst.value:
+                self.worst = self.latest
         self.chart.add(offset_ms, value, lower_is_worse=lower_is_worse)
         passed_ms, self.recorded_ms = max(0, offset_ms - self.recorded_ms), max(offset_ms, self.recorded_ms)
-        if self.latest.over:
+        if self.latest and self.latest.over:
             self.late_ms += passed_ms
             if self.present in self.findings:
                 self.findings[self.present].late_ms += passed_ms

@@ -20,6 +20,8 @@ from schemas.scaling import ScalingAction
 WORKLOADS_MAX: Final = 200
 POINTS_MAX: Final = 600
 """Of each kind and workload: ten minutes at one a second."""
+NEWEST_KEPT: Final = 100
+"""Of a faster sender, the points before these are thinned to one a second, so that its chart is not shorter."""
 HIGHEST_S: Final = 0.9
 """A point shows the highest memory usage of this time. Otherwise the late report of a peak would draw it twice."""
 UNNEEDED_MS: Final = 600_000
@@ -39,8 +41,10 @@ class Points:
         """Add a row: its time (UTC epoch ms, own clock), and a value or None for each column."""
         for column, value in zip(self._columns.values(), (at_ms, *values), strict=True):
             column.append(nan if value is None else value)
-            if len(column) > POINTS_MAX:
-                del column[0]
+        if len(times := self._columns["at"]) > POINTS_MAX:
+            is_dense = times[-NEWEST_KEPT] // 1000 == times[-NEWEST_KEPT - 1] // 1000
+            for column in self._columns.values():
+                del column[-NEWEST_KEPT if is_dense else 0]
 
     def since(self, after_ms: int = 0) -> dict[str, list[float | None]]:
         """What came later than a moment, by column."""

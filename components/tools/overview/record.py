@@ -19,6 +19,7 @@ from schemas.codec import Decoded
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType
 from schemas.limits import Amount
+from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot
 from schemas.performance import (
     Ending,
@@ -111,6 +112,8 @@ class Record:
         match message:
             case NodeSnapshot():
                 self._on_snapshot(message)
+            case ContainerMetrics() if self._open:
+                self._on_usage(message)
             case PerfRecovered() | PerfState(ending=Ending()):
                 self._on_ending(message)
             case PerfDegraded() | PerfState():
@@ -218,6 +221,13 @@ class Record:
                     self._open[key].restarted_after_ms = max(0, self._now.epoch_ms - self._open[key].since)
                     self._changed(self._open[key])
                 self._workloads[key].started_at = report.started_at
+
+    def _on_usage(self, samples: ContainerMetrics) -> None:
+        """Only events have the value of a kernel's metric. Between them, its episode grows with each sample."""
+        for key in ((samples.node, one.workload_id) for one in samples.containers):
+            if (episode := self._open.get(key)) and episode.worst and not episode.worst.is_app_metric:
+                episode.add_sample(None, self._workloads[key].offset_ms(self._now.monotonic))
+                self._changed(episode, is_news=False)
 
     def _on_ending(self, message: PerfRecovered | PerfState) -> None:
         episode = self._named_in(message)

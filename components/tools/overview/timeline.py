@@ -166,7 +166,8 @@ class Timelines:
         lines = self.of(message.node, message.workload_id)
         line = next((one for one in lines if one.action and one.action.status.cause.instant_from), None)
         target = line.action.target if line and line.action else Limits()
-        return line if (message.desired or Limits()).only(target.by_name) == target else None
+        recorded = message.desired if isinstance(message, Reconcile) else message.desired or message.target
+        return line if (recorded or Limits()).only(target.by_name) == target else None
 
     def _begin(self, message: ChainMessage, now_ms: float) -> Timeline | None:
         """A new time line; None: none begins with such a message."""
