@@ -96,7 +96,7 @@ def test_a_memory_raise_by_an_action_ends_a_hold_but_not_during_a_restart(absent
     car.until(lambda: car.all(ScalingAction, "slow"), 5)
     asked_at = car.seconds
     car.until(lambda: car.memory("slow") > 64, 5)
-    assert stopped_at + RESTART_S <= car.seconds <= max(asked_at, stopped_at + RESTART_S) + 0.6
+    assert stopped_at + RESTART_S <= car.seconds <= max(asked_at, stopped_at + RESTART_S) + 0.35
     assert {one.workload_id for one in car.all(ScalingAction)} == {"slow"}
     assert f"resources/state/{NODE}/job" not in car.retained
 

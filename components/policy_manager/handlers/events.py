@@ -85,7 +85,7 @@ def on_status(state: State, status: ScalingStatus, work: Work) -> None:
             _answer(state, facts, workload, action, status, work)
     elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
         _on_manual_action(workload, status, work)
-    elif action is None or status.phase is not Phase.WAITING:  # the next plan names what a waiting one lacks
+    else:
         return
     state.changed.add(status.node)
 
