@@ -6424,9 +6424,9 @@ components:
       description: Some CPUs of a node. The containers that can run on no others share them.
       properties:
         processors:
+          description: their numbers, such as "4-7"
           maxLength: 1024
           type: string
-          description: ''
         usable:
           description: the millicores that these containers can really use together
           maximum: 9007199254740992

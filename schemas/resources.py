@@ -240,7 +240,7 @@ class Processors(Frozen):
 class ProcessorSet(Frozen):
     """Some CPUs of a node. The containers that can run on no others share them."""
 
-    processors: CpuList
+    processors: CpuList = Field(description='their numbers, such as "4-7"')
     usable: Count = Field(description="the millicores that these containers can really use together")
     allocatable: Count = Field(description="the millicores that their limits may add up to")
     allocated: Count | None = Field(None, description="the millicores that their limits take; absent in a permit")
