@@ -253,7 +253,9 @@ def _shortfall(
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),
         gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else None if by_usage else node.newest,
         for_lender=any(plan.facts.account(name).lent_to for plan in rising),
-        is_left_to_watcher=bool(rising) and not waiting and all(awaits_watcher(plan.facts) for plan in rising),
+        is_left_to_watcher=bool(rising)
+        and not waiting
+        and all(awaits_watcher(node, plan.facts) for plan in rising),
     )
 
 

@@ -47,17 +47,18 @@ def _only_chain_lowers(node: Node, workload: Workload) -> bool:
     return has_extra and workload.is_service and workload.policy.reclaim and not (bounds and bounds.cpu)
 
 
-def awaits_watcher(facts: Facts) -> bool:
+def awaits_watcher(node: Node, facts: Facts) -> bool:
     """Whether the watcher is about to make a service's first raise, and to take what that needs from the others.
 
     The gate opens with the event, and the permit then arrives sooner than an action could lower a neighbour.
+    Beside a lender, the event first waits for the lender's report. A raise in that time would get no verdict.
     """
-    record = facts.record
+    record, has_lender = facts.record, any(one.policy.lend for one in node.workloads.values())
     is_first = record.search is not None and facts.limits.get(CPU_LIMIT) == record.search.from_limit
     is_new = facts.now - record.searched_at < tuning.MEAN_S
     is_followed = facts.saturated and facts.now - facts.running_since >= tuning.START_S
     is_permitted = facts.service and facts.policy.instant and not facts.waits_for_metric
-    return is_first and is_new and is_followed and is_permitted
+    return is_first and is_new and is_followed and is_permitted and not has_lender
 
 
 def waits_for_calm(node: Node, job: Facts) -> bool:
