@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from components.resource_manager.capacity import Share, limits_together
+from components.resource_manager.capacity import Share, limits_together, together
 from components.resource_manager.records import NodeRecord, WorkloadRecord, replace
-from schemas._processors import is_confined, processors_of, sets_of, shared_of
+from schemas._processors import is_bound, is_confined, processors_of, sets_of, shared_of
 from schemas.limits import parse_cpuset
 from schemas.resources import PINNED_NAMED, NodeCapacity
 from schemas.units import MILLICORES_PER_CPU
@@ -44,10 +44,18 @@ def with_sets(room: NodeCapacity, records: Sequence[WorkloadRecord], shares: Map
         return room
     sets = []
     for cpus, one in found.items():
-        allocated = limits_together(shares[name] for name, its in runs_on.items() if is_confined(its, cpus)).cpu
+        members = [shares[name] for name, its in runs_on.items() if is_confined(its, cpus)]
+        allocated = limits_together(members).cpu
+        # Real-time threads leave less for the limits. On the whole node, its ceiling sees to that.
+        beyond = round(sum(map(_real_time_beyond_limit, members)), -2) if is_bound(room, one) else 0
         pinned = tuple(name for name, its in runs_on.items() if its == cpus != shared_of(room))[:PINNED_NAMED]
-        sets.append(one.model_copy(update={"allocated": allocated, "pinned": pinned or None}))
+        amounts = {"allocatable": max(0, one.allocatable - beyond), "allocated": allocated}
+        sets.append(one.model_copy(update=amounts | {"pinned": pinned or None}))
     return room.model_copy(update={"sets": tuple(sets)})
+
+
+def _real_time_beyond_limit(one: Share) -> int:
+    return one.real_time_cpu and min(one.real_time_cpu, together([one]).cpu - limits_together([one]).cpu)
 
 
 def _processors(record: WorkloadRecord) -> frozenset[int]:

@@ -76,6 +76,18 @@ def test_their_usage_is_shown_and_counted_and_the_watcher_does_not_give_it_away(
     assert any(one.text.startswith("real-time threads") for one in stacks_of(overview)[NODE]["cpu_limit"])
 
 
+@pytest.mark.parametrize("instant", [True, False])
+@pytest.mark.parametrize(("processors", "left"), [("4-7", 4000 - 1800), ("0-3", 4000)])
+def test_they_take_their_usage_from_the_processors_that_they_are_pinned_to(queues, processors, left, instant):
+    vehicle, how = queues(8, policy_manager={"instant": instant}), {"labels": {"piriscale.class": "service"}}
+    vehicle.serve_as("loop", {"cpu_limit": 300, "cpuset_cpus": processors}, how, threshold_ms=None)
+    web = vehicle.serve_as("web", {"cpu_limit": 500, "cpuset_cpus": "4-7"}, how, threshold_ms=None, threads=6)
+    add_usage(vehicle, "loop", 1800)
+    vehicle.wait(4)
+    web.load = 3.9
+    assert 0.9 * left <= max(vehicle.cpu("web") for _ in vehicle.run(5)) <= left, vehicle.history()
+
+
 def test_the_node_gets_their_cpu_back_when_they_rest(queues):
     vehicle = queues(4)
     vehicle.serve("loop", 300, **SERVICE)

@@ -24,6 +24,7 @@ from schemas.limits import (
     ROOMS,
     Amount,
     is_lowest_weight,
+    parse_cpuset,
     rooms,
 )
 from schemas.resources import NodeCapacity, ProcessorSet
@@ -263,6 +264,7 @@ class Node:
         if (capacity := self.capacity) is None:
             return {}
         found = sets_of(capacity, map(runs_on, self.workloads.values()))
+        found |= {cpus: one for one in capacity.sets or () if (cpus := parse_cpuset(one.processors)) in found}
         return {cpus: one for cpus, one in found.items() if is_bound(capacity, one)}
 
     def parts(self) -> dict[frozenset[int] | None, tuple[int, Collection[Workload]]]:
