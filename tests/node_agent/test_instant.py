@@ -133,7 +133,7 @@ def test_the_holds_of_a_brake_add_up_for_prometheus():
     car.serve("app")
     car.wait(2)
     agent = car.components[-1]
-    for news in (WatcherMeasured(held={"app": 0.25}), WatcherMeasured(), WatcherMeasured(held={"app": 0.5})):
+    for news in (WatcherMeasured(braked={"app": 0.25}), WatcherMeasured(), WatcherMeasured(braked={"app": 0.5})):
         agent.handle(news, car.now)
     (held,) = (one for one in agent.samples() if one.name == "piriscale_brake_held_seconds")
     assert [(one.labels["workload"], one.value) for one in held.samples] == [("app", 0.75)]

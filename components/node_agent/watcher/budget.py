@@ -16,11 +16,11 @@ STEP: Final = {CPU: 10, MEMORY: 1}
 
 @dataclass(frozen=True)
 class Budget:
-    """One moment of one resource. `held` has what each member takes, by container id."""
+    """One moment of one resource. `allocated` has what each member takes, by container id."""
 
     name: str
     members: Mapping[str, Member]
-    held: Amounts
+    allocated: Amounts
     baselines: Amounts
     usage: Callable[[str], int | None]
     node: int
@@ -29,32 +29,34 @@ class Budget:
 
     @classmethod
     def of(
-        cls, plan: Plan, name: str, held: Amounts, baselines: Amounts, usage: Callable[[str], int | None]
+        cls, plan: Plan, name: str, allocated: Amounts, baselines: Amounts, usage: Callable[[str], int | None]
     ) -> "Budget":
         """The budget under a plan's ceiling. Where the host needs more than the reserve, that is its bound."""
         ceiling, for_host = plan["ceiling"].get(name, 0), plan["kept_for_host"] if name == MEMORY else 0
         return cls(
-            name, plan["members"], held, baselines, usage, ceiling + for_host, ceiling if for_host else None
+            name, plan["members"], allocated, baselines, usage, ceiling + for_host, ceiling if for_host else None
         )
 
     def having(self, limits: Mapping[str, int]) -> "Budget":
         """The budget in which some members hold other amounts."""
-        return replace(self, held={**self.held, **limits}) if limits else self
+        return replace(self, allocated={**self.allocated, **limits}) if limits else self
 
     def with_floors(self, taker: str | None) -> "Budget":
         """The budget in which each member but `taker` also holds the capacity that it is owed."""
         owed = {key: member["owed"].get(self.name, 0) for key, member in self.members.items() if key != taker}
-        return self.having({key: limit for key, limit in owed.items() if limit > self.held[key]})
+        return self.having({key: limit for key, limit in owed.items() if limit > self.allocated[key]})
 
     @cached_property
     def capacity(self) -> Capacity:
         """The same moment, in the terms that the control plane shares."""
-        holdings = {key: self._holding(key) for key in self.held}
-        ran_out = {key for key in self.held if self.members[key].get("ran_out")} if self.name == MEMORY else ()
+        holdings = {key: self._holding(key) for key in self.allocated}
+        ran_out = (
+            {key for key in self.allocated if self.members[key].get("ran_out")} if self.name == MEMORY else ()
+        )
         return Capacity(holdings, self.node, self.host, self.usage, ran_out=ran_out)
 
     def _holding(self, key: str) -> Holding:
-        member, limit = self.members[key], self.held[key]
+        member, limit = self.members[key], self.allocated[key]
         parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
         baseline = member["counts_up_to"].get(self.name)  # a loan is neither allocated nor a part of the baseline
         sets = list(member.get("sets", {}).items()) if self.name == CPU else []
@@ -77,7 +79,7 @@ class Budget:
         if not (sets := self.capacity.holdings[key].sets):
             return 0
         rested = self.having(
-            {one: min(held, self.baselines[one]) for one, held in self.held.items() if one != key}
+            {one: min(allocated, self.baselines[one]) for one, allocated in self.allocated.items() if one != key}
         )
         rooms = zip(self.capacity.in_parents(key), rested.capacity.in_parents(key), strict=True)
         short = (wanted - now.limit for now, best in rooms if now.parent in dict(sets) and wanted <= best.limit)
@@ -85,11 +87,11 @@ class Budget:
 
     def permitted(self, key: str, wanted: int) -> int:
         """An update that is under way already has its capacity, and is not undercut within the permit."""
-        return min(max(wanted, self.held[key]), self.members[key]["most"].get(self.name, 0))
+        return min(max(wanted, self.allocated[key]), self.members[key]["most"].get(self.name, 0))
 
     def attainable(self, key: str) -> int:
         """The highest limit that fits for a member."""
-        return max(self.held[key], rounded_down(self.name, self.held[key] + self.free(key)))
+        return max(self.allocated[key], rounded_down(self.name, self.allocated[key] + self.free(key)))
 
 
 def is_worth(name: str, lower: int, higher: int) -> bool:

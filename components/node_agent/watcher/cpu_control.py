@@ -126,12 +126,14 @@ class CpuControl:
             return other.cpu.usage(now)
 
         def decide(budget: Budget, floors: Amounts) -> Transfer:
-            held = {key: budget.held[key] for key, floor in floors.items() if floor < budget.held[key]}
+            allocated = {
+                key: budget.allocated[key] for key, floor in floors.items() if floor < budget.allocated[key]
+            }
             return cpu_rule.transfer(
                 taker,
                 short,
                 budget.permitted(one.key, wanted),
-                {key: _party(budget.members[key], held[key], floors[key], usage(key)) for key in held},
+                {key: _party(budget.members[key], allocated[key], floors[key], usage(key)) for key in allocated},
                 lambda lowered: budget.having(lowered).attainable(one.key),
             )
 

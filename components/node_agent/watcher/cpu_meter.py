@@ -16,7 +16,7 @@ from components.node_agent.watcher.plan import CpuCounters
 from components.node_agent.watcher.pressure import Pressure
 
 CPU_PERIOD_S: Final = 0.025
-HELD_BACK_SHARE: Final = 0.1
+THROTTLED_SHARE: Final = 0.1
 SUSPECT_PERIOD_S: Final = 0.01
 """The time between two readings of a container that has just been held back."""
 QUOTA_SHARE: Final = 0.8
@@ -51,10 +51,10 @@ class Shortage(NamedTuple):
     """What its running threads could use without a limit."""
     demand: float = 0.0
     """Its mean within `WINDOW_S`. Each raise brings a fresh quota, so a queue takes this beyond the limit."""
-    is_held: bool = False
+    is_throttled: bool = False
     """Whether this very limit has held it back. After a raise, it may only have used most of the new quota."""
-    held_s: float = 0.0
-    """For how long it has been held back, if it `is_held`."""
+    throttled_s: float = 0.0
+    """For how long it has been held back, if it `is_throttled`."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
@@ -68,7 +68,7 @@ class Usage(NamedTuple):
     """Its busiest period within `WINDOW_S`."""
     busiest_of_minute: float
     has_only_bursts: bool
-    was_held_back: bool
+    was_throttled: bool
     """Whether its limit had really held it back before its last raise."""
 
 
@@ -96,7 +96,7 @@ class CpuMeter:
         """Real-time threads use up any quota, so beside them only throttling shows a shortage."""
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[_Reading] = deque()
-        self._held_since = self._held_at = self._raised_at = self._short_at = self._queued_at = -math.inf
+        self._throttled_since = self._throttled_at = self._raised_at = self._short_at = self._queued_at = -math.inf
         self._suspicion: _Suspicion | None = None
         self._granted_at = -math.inf
         """When anybody last raised its limit, unless that was a guess."""
@@ -109,7 +109,7 @@ class CpuMeter:
         self._windows: deque[float] = deque(maxlen=USUAL_WINDOWS)
         self._window_start = (-math.inf, 0)
         """When the present window began, and the CPU time by then."""
-        self._was_held_back = False
+        self._was_throttled = False
         self.pressure = Pressure()
 
     @property
@@ -134,14 +134,14 @@ class CpuMeter:
             self._suspicion = None
         if counters.throttled_us == before.throttled_us:
             return self._suspicion is not None
-        since = max(now - self._period_s, self._held_at)  # one period's throttling can be reported in parts
+        since = max(now - self._period_s, self._throttled_at)  # one period's throttling can be reported in parts
         earlier = next((one.counters for one in self._readings if since <= one.at < now), before)
-        held_us = counters.throttled_us - earlier.throttled_us
-        if (limit := read_limit()) and self._is_held_back(held_us, limit):
-            self._note_held_back(now)
+        throttled_us = counters.throttled_us - earlier.throttled_us
+        if (limit := read_limit()) and self._is_throttled(throttled_us, limit):
+            self._note_throttled(now)
             if now >= self._deaf_until:
                 first = self._suspicion or _Suspicion(now, read_at, before.used_us, 0)
-                self._suspicion = first._replace(until=now + self._period_s, throttled_ms=held_us // 1000)
+                self._suspicion = first._replace(until=now + self._period_s, throttled_ms=throttled_us // 1000)
         return self._suspicion is not None
 
     def shortage(self, limit: int) -> Shortage | None:
@@ -152,12 +152,12 @@ class CpuMeter:
         has_queue, self._short_at = now - self._short_at <= QUEUE_PERIODS * self._period_s, now
         self._suspicion, usage = None, self._mean(min(WINDOW_S, now - self._raised_at))
         if usage >= limit:  # only the fresh quota of its last raise has let it run
-            self._note_held_back(now)
+            self._note_throttled(now)
         self._reach = _reach((used_us - suspicion.used_us) / 1000 / max(now - suspicion.since, SUSPECT_PERIOD_S))
         if self._reach > THREAD or limit >= THREAD:
             # Several threads run. Those that wait for processors show only in the sum of their throttled times.
             self._reach = max(self._reach, _reach(limit + suspicion.throttled_ms / self._period_s))
-        self._queued_at, is_held = now if has_queue else self._queued_at, self._held_at > self._raised_at
+        self._queued_at, is_throttled = now if has_queue else self._queued_at, self._throttled_at > self._raised_at
         return Shortage(
             limit,
             min(usage, limit),
@@ -165,8 +165,8 @@ class CpuMeter:
             has_queue,
             self._reach,
             demand=self._mean(WINDOW_S),
-            is_held=is_held,
-            held_s=self._held_at - self._held_since if is_held else 0.0,
+            is_throttled=is_throttled,
+            throttled_s=self._throttled_at - self._throttled_since if is_throttled else 0.0,
         )
 
     def guessed_shortage(self, limit: int, now: float) -> Shortage | None:
@@ -174,7 +174,7 @@ class CpuMeter:
 
         The guess that such a program could use more is repeated only after it has been right.
         """
-        is_settled = now - WINDOW_S >= max(self._deaf_until, self._held_at) and self._guessed_from is None
+        is_settled = now - WINDOW_S >= max(self._deaf_until, self._throttled_at) and self._guessed_from is None
         if not (is_settled and self._uses_whole(limit) and _reach(limit) > THREAD) or self._has_real_time():
             return None
         return Shortage(limit, limit, 0, has_queue=False, reach=limit, is_guess=True)
@@ -195,7 +195,7 @@ class CpuMeter:
     def raised(self, short: Shortage, limit: int, now: float) -> None:
         """Note the watcher's own raise."""
         self.changed_limit(limit, now)
-        self._raised_at, self._was_held_back = now, short.is_held
+        self._raised_at, self._was_throttled = now, short.is_throttled
         if short.is_guess:
             self._guessed_from = short.limit
         else:
@@ -235,29 +235,30 @@ class CpuMeter:
     def usage(self, now: float) -> Usage | None:
         """None: the container was short of CPU a moment ago, or that is not known."""
         readings = self._readings
-        if now - max(self._held_at, self._raised_at) < WINDOW_S or not readings or now - readings[0].at < WINDOW_S:
+        if not readings or now - max(self._throttled_at, self._raised_at, readings[0].at) < WINDOW_S:
             return None
         busiest = max((one.period for one in readings if now - one.at < WINDOW_S - self._period_s), default=0.0)
         mean = self._mean(WINDOW_S)
         same_load = sorted(one for one in self._windows if mean / 2 < one < 2 * mean) or [mean]
         mean = max(self.pressure.unhindered(mean, now), same_load[len(same_load) // 2])
-        return Usage(mean, busiest, self._bursts.busiest(now), self._bursts.recur(now), self._was_held_back)
+        return Usage(mean, busiest, self._bursts.busiest(now), self._bursts.recur(now), self._was_throttled)
 
-    def _is_held_back(self, throttled_us: int, limit: int) -> bool:
+    def _is_throttled(self, throttled_us: int, limit: int) -> bool:
         """The throttled time is a sum over the processors.
 
         Threads that need most of the period for their quota are hardly throttled, however long their queue is.
         That is so just below all that they can use, and while they also wait for processors.
         """
-        is_long = throttled_us >= HELD_BACK_SHARE * self._period_s * 1e6 * max(1, limit / THREAD)
+        is_long = throttled_us >= THROTTLED_SHARE * self._period_s * 1e6 * max(1, limit / THREAD)
         return is_long or (self._uses_whole(limit) and limit < _reach(limit))
 
     def _uses_whole(self, limit: int) -> bool:
         return self._mean(WINDOW_S) >= SPENT_SHARE * limit
 
-    def _note_held_back(self, now: float) -> None:
-        self._held_since = self._held_since if now - self._held_at <= max(WINDOW_S, 2 * self._period_s) else now
-        self._held_at = now
+    def _note_throttled(self, now: float) -> None:
+        if now - self._throttled_at > max(WINDOW_S, 2 * self._period_s):
+            self._throttled_since = now
+        self._throttled_at = now
 
     def _add(self, counters: CpuCounters, now: float) -> None:
         readings = self._readings

@@ -77,7 +77,7 @@ def transfer(
     taker: Party, short: Shortage, offered: int, neighbours: Mapping[str, Party], attainable: Attainable
 ) -> Transfer:
     """Apply the law for a container that its limit holds back. Beyond its reach, it gets only free CPU."""
-    step, lasts = first_step(taker.limit), short.held_s >= LASTS_S
+    step, lasts = first_step(taker.limit), short.throttled_s >= LASTS_S
     wanted = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
     smallest = min(wanted, taker.limit + SMALLEST_CHANGE if lasts else step)
 
@@ -86,11 +86,11 @@ def transfer(
             return other.limit
         # A neighbour with recurring bursts would take its raise back with the next one, so both would be late.
         takes_back = other.usage.has_only_bursts and other.rank >= taker.rank
-        is_burst = not short.has_queue or (takes_back and short.held_s < LONGEST_BURST_S)
+        is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
         bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
         slack = max(WORTH * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
-        has_won = other.usage.was_held_back and other.priority > taker.priority
+        has_won = other.usage.was_throttled and other.priority > taker.priority
         return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else keeps
 
     def of_jobs(other: Party, _target: int) -> int:  # rule 3
@@ -110,7 +110,10 @@ def transfer(
     # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
     is_large = 2 * taker.limit <= short.reach
     needed = wanted if is_large else max(step, first_step(math.ceil(short.demand)))
-    for applies, rule, most in ((is_large or short.is_held, of_lower_ranks, needed), (lasts, of_equals, step)):
+    for applies, rule, most in (
+        (is_large or short.is_throttled, of_lower_ranks, needed),
+        (lasts, of_equals, step),
+    ):
         if applies and limit < min(step, wanted):
             rules += (rule,)
             limit, lowered = _highest(smallest, min(most, wanted), rules, neighbours, attainable)

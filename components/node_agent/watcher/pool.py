@@ -89,7 +89,7 @@ class Pool:
             budget = self.budget(state, MEMORY, now).with_floors(key)
             wanted = budget.permitted(key, need.wanted)
             budget, changes = self._within_host(budget, wanted - before), list[Change]()
-            more = min(need.needed, wanted) - budget.held[key]
+            more = min(need.needed, wanted) - budget.allocated[key]
             if more > max(0, budget.free(key)):
                 if before < (first := budget.attainable(key)):
                     # What is free comes first, because a neighbour may have to give up its page cache.
@@ -99,7 +99,7 @@ class Pool:
             if before < (after := min(wanted, budget.attainable(key))):
                 changes += self._write(state, Change(key, MEMORY, before, after), now)
             if after < need.wanted and (limit := self.limit(key, MEMORY)):
-                self._refuse(state, budget.having({key: max(limit, budget.held[key])}), key, need, keeps, now)
+                self._refuse(state, budget.having({key: max(limit, budget.allocated[key])}), key, need, keeps, now)
             return changes
 
     def give_cpu(
@@ -114,10 +114,10 @@ class Pool:
             if member is None or CPU not in member["most"] or (before := self.limit(key, CPU)) is None:
                 return []
             budget, changes = self.budget(state, CPU, now).with_floors(key), list[Change]()
-            budget = budget.having({key: _own_cpu(state, key, before, budget.held[key])})
+            budget = budget.having({key: _own_cpu(state, key, before, budget.allocated[key])})
             wanted, smallest, lowered = decide(budget, self._cpu_floors(state, key, now))
             for other, limit in lowered.items():
-                if done := self._write(state, Change(other, CPU, budget.held[other], limit), now):
+                if done := self._write(state, Change(other, CPU, budget.allocated[other], limit), now):
                     budget, changes = budget.having({other: limit}), changes + done
             if (after := min(budget.permitted(key, wanted), budget.attainable(key))) >= max(smallest, before + 1):
                 changes += self._write(state, Change(key, CPU, before, after), now)
@@ -154,7 +154,7 @@ class Pool:
 
     def _refuse(self, state: State, budget: Budget, key: str, need: Need, keeps: Keeps, now: float) -> None:
         """Say what stops a memory peak. That is told early, so that the chain has time to free memory."""
-        limit, most = budget.held[key], budget.members[key]["most"].get(MEMORY, 0)
+        limit, most = budget.allocated[key], budget.members[key]["most"].get(MEMORY, 0)
         if not (is_short := need.needed > limit):
             budget = budget.having(self._donors(state, budget, key, keeps, now))
         room = budget.capacity.room(key, most)
@@ -175,14 +175,16 @@ class Pool:
         """When a member that counts with its usage grows, a raise that is unused no longer fits beside it."""
         changes = list[Change]()
         for key in (key for key, member in budget.members.items() if member["parents"]):
-            held, floor = budget.held[key], self._floor(state, key, MEMORY, now)
-            if floor is None or floor >= held:
+            allocated, floor = budget.allocated[key], self._floor(state, key, MEMORY, now)
+            if floor is None or floor >= allocated:
                 continue
             tolerated = replace(budget.capacity, margin_share=0.5).in_parents(key)
-            if all(room.limit >= held for room in tolerated):
+            if all(room.limit >= allocated for room in tolerated):
                 continue
-            after = max(floor, keeps(key) or held, min(room.limit for room in budget.capacity.in_parents(key)))
-            if after < held and (done := self._write(state, Change(key, MEMORY, held, after), now)):
+            after = max(
+                floor, keeps(key) or allocated, min(room.limit for room in budget.capacity.in_parents(key))
+            )
+            if after < allocated and (done := self._write(state, Change(key, MEMORY, allocated, after), now)):
                 budget, changes = budget.having({key: after}), changes + done
         return changes
 
@@ -215,29 +217,31 @@ class Pool:
         self, state: State, budget: Budget, taker: str | None, more: int, keeps: Keeps, now: float
     ) -> tuple[Budget, list[Change]]:
         """Lower the neighbours of `taker`, the largest surplus first, until `more` is free."""
-        name, held, changes = budget.name, budget.held, list[Change]()
+        name, allocated, changes = budget.name, budget.allocated, list[Change]()
         donors = self._donors(state, budget, taker, keeps, now)
-        if taker and budget.having(donors).attainable(taker) <= held[taker]:
+        if taker and budget.having(donors).attainable(taker) <= allocated[taker]:
             return budget, []
-        for key in sorted(donors, key=lambda one: donors[one] - held[one]):
+        for key in sorted(donors, key=lambda one: donors[one] - allocated[one]):
             free = budget.free(taker)
             if free < more and budget.having({key: donors[key]}).free(taker) > free:
-                gives = max(more - free, math.ceil(WORTH * held[key]))
+                gives = max(more - free, math.ceil(WORTH * allocated[key]))
                 # The usage is read again, because an earlier write may have taken a while.
-                after = max(self._lowest(state, budget, key, keeps, now), held[key] - gives)
-                if after < held[key] and (done := self._write(state, Change(key, name, held[key], after), now)):
+                after = max(self._lowest(state, budget, key, keeps, now), allocated[key] - gives)
+                if after < allocated[key] and (
+                    done := self._write(state, Change(key, name, allocated[key], after), now)
+                ):
                     budget, changes = budget.having({key: after}), changes + done
         return budget, changes
 
     def _donors(self, state: State, budget: Budget, taker: str | None, keeps: Keeps, now: float) -> dict[str, int]:
         """The neighbours that can give something, each with its lowest limit."""
-        lowest = {key: self._lowest(state, budget, key, keeps, now) for key in budget.held if key != taker}
-        return {key: low for key, low in lowest.items() if low < budget.held[key]}
+        lowest = {key: self._lowest(state, budget, key, keeps, now) for key in budget.allocated if key != taker}
+        return {key: low for key, low in lowest.items() if low < budget.allocated[key]}
 
     def _lowest(self, state: State, budget: Budget, key: str, keeps: Keeps, now: float) -> int:
-        name, held = budget.name, budget.held[key]
-        floor = self._floor(state, key, name, now) or held
-        return max(floor, keeps(key) or held) if floor < held else held
+        name, allocated = budget.name, budget.allocated[key]
+        floor = self._floor(state, key, name, now) or allocated
+        return max(floor, keeps(key) or allocated) if floor < allocated else allocated
 
     def _floor(self, state: State, key: str, name: str, now: float) -> int | None:
         """How far a limit may be lowered; None: not at all, as while Podman may write it.
@@ -260,10 +264,10 @@ class Pool:
         if self._available_mib(0) >= enough:  # that is enough whatever the containers use
             return budget
         resident = 0.0
-        for key, held in budget.held.items():
+        for key, allocated in budget.allocated.items():
             is_watched = MEMORY in budget.members[key]["most"]
             with suppress(OSError, ValueError):
-                resident += self.usage.resident(key, self.cgroups[key], is_watched=is_watched) if held else 0
+                resident += self.usage.resident(key, self.cgroups[key], is_watched=is_watched) if allocated else 0
         real = math.floor(resident + self._available_mib(enough - int(resident)) - margin_share * margin)
         return replace(budget, host=real if budget.host is None else min(budget.host, real))
 
@@ -374,29 +378,33 @@ class Pool:
 
     def budget(self, state: State, name: str, now: float) -> Budget:
         """Each member holds its limit, or the higher one that a call under way may leave it with."""
-        members, held, baselines = self.plan["members"], {}, {}
+        members, allocated, baselines = self.plan["members"], {}, {}
         for key, member in members.items():
             limit, note = self.limit(key, name), state["notes"].get(key, {}).get(name)
             noted = note["values"][-1] if note and not (note["recorded"] or member["ended"]) else 0
-            held[key] = max(member["limits"].get(name, 0), noted) if limit is None else limit
+            allocated[key] = max(member["limits"].get(name, 0), noted) if limit is None else limit
             for claim in state["claims"].values():
                 if claim["container_id"] == key and now < claim["until"]:
-                    held[key] = max(held[key], noted, claim["limits"].get(name, 0))
+                    allocated[key] = max(allocated[key], noted, claim["limits"].get(name, 0))
             base = note["base"] if note and limit in note["values"] else 0
-            baselines[key] = member["least"].get(name) or base or held[key]
+            baselines[key] = member["least"].get(name) or base or allocated[key]
 
         @cache
         def usage(key: str) -> int | None:
             used = self.usage.read(key, self.cgroups[key], name, members[key]["started_at"], now)
             return 0 if used is None and members[key]["ended"] else used
 
-        return Budget.of(self.plan, name, held, baselines, usage)
+        return Budget.of(self.plan, name, allocated, baselines, usage)
 
 
-def _own_cpu(state: State, key: str, limit: int, held: int) -> int:
+def _own_cpu(state: State, key: str, limit: int, allocated: int) -> int:
     """The CPU that a container may count on. What an update takes from it may be owed to another workload."""
     claim = state["claims"].get(key)
-    return max(limit, claim["limits"].get(CPU, held)) if claim and held == claim["found"].get(CPU) else held
+    return (
+        max(limit, claim["limits"].get(CPU, allocated))
+        if claim and allocated == claim["found"].get(CPU)
+        else allocated
+    )
 
 
 def is_claimed(state: State, key: str, now: float) -> bool:

@@ -233,7 +233,7 @@ RULES = {
         "a donor is lowered to its floor, whatever it uses",
         "node_agent/watcher/pool.py",
         "_lowest",
-        "keeps(key) or held",
+        "keeps(key) or allocated",
         "0",
         "peaks_overlap",
     ),
