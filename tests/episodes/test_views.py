@@ -155,7 +155,9 @@ class Views(truth.Play):
         ] == [words]
         assert any(words in row["text"] for row in self.screen.sections["timelines"].values())
         for row in self.rows():
-            assert words in row or not any(verdict in row for verdict in ("help", "needless", "cannot tell")), row
+            assert words in row or not any(
+                verdict in row for verdict in ("help: ", "helped: ", "needless: ", "tell: ")
+            ), row
         self.compared.add("verdict")
 
     def compare_with_kernel(self, episode, page):
@@ -199,7 +201,7 @@ def restarted_without_its_sleep(play):
 PLOTS = {
     truth.own_limit: {"why", "verdict"},
     truth.oom_kill: {"why", "kill"},
-    restarted_without_its_sleep: {"why", "restart"},
+    restarted_without_its_sleep: {"why", "raises", "restart"},
 }
 ALL_PLOTS = (*truth.CAUSES, *truth.KILLS, restarted_without_its_sleep)
 
