@@ -1,6 +1,7 @@
 """A container runtime in memory, for machines without Podman. NodeInfo marks it as `simulated`."""
 
 import hashlib
+import math
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -118,7 +119,7 @@ class SimulatedRuntime(ContainerRuntime):
 
     @property
     def _cpu_count(self) -> int:
-        return max(1, self.total.cpu // MILLICORES_PER_CPU)
+        return max(1, math.ceil(self.total.cpu / MILLICORES_PER_CPU))
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers."""
