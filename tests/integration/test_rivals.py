@@ -8,6 +8,7 @@ from schemas.diagnosis import Bottleneck, Detail
 from schemas.instant import PermitStatus
 from schemas.limits import Amount, Limits
 from schemas.performance import PerfDegraded, PerfEffect, RaiseVerdict
+from schemas.scaling import ScalingAction
 
 BY_KERNEL = {"labels": {"class": "service"}, "threshold_ms": None}
 BY_METRIC = {"threshold_ms": 100}
@@ -73,6 +74,16 @@ def test_a_service_that_waits_is_late_because_of_a_job_and_no_weight_helps(queue
     vehicle.wait(2)
     assert cause(vehicle) == (Bottleneck.NEIGHBOURS, detail, ("job",))
     assert verdicts_without(vehicle, "job") == {RaiseVerdict.CANNOT_TELL}
+
+
+@pytest.mark.parametrize(("labels", "raised"), [(BACKGROUND, False), ({}, True)], ids=["background", "no label"])
+def test_a_service_gets_more_weight_only_against_a_job_that_still_has_some(queues, labels, raised):
+    vehicle = queues(8)
+    vehicle.runtime.add("job", Limits(), Amount(cpu=8000, memory=10), labels=labels)
+    serve_nav(vehicle, 6500, BY_KERNEL)
+    vehicle.wait(4)
+    assert cause(vehicle) == (Bottleneck.NEIGHBOURS, Detail.DESPITE_WEIGHT, ("job",))
+    assert any(one.target.cpu_shares for one in vehicle.all(ScalingAction, "nav")) == raised
 
 
 @pytest.mark.parametrize(("busy", "bottleneck"), [(3, Bottleneck.THREADS), (0, Bottleneck.NONE)])

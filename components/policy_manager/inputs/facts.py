@@ -37,6 +37,8 @@ class Neighbourhood(NamedTuple):
     """The millicores that the others without a CPU limit use, unless they have the lowest weight."""
     borrowers: frozenset[str] = frozenset()
     """The names of the background jobs among them that may borrow CPU."""
+    lightest: frozenset[str] = frozenset()
+    """The names of those that have the lowest weight."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -252,12 +252,10 @@ class Node:
         )
         own_cpu = min(self.capacity.total.cpu, len(cpus) * MILLICORES_PER_CPU or LARGEST_QUANTITY)
         limits = {name: sample.limits for name in used if (sample := self.workloads[name].sample)}
-        unlimited = (
-            name for name, its in limits.items() if not (its.cpu_limit or is_lowest_weight(its.cpu_shares))
-        )
+        lightest = frozenset(name for name, its in limits.items() if is_lowest_weight(its.cpu_shares))
         borrowers = frozenset(name for name in used if _may_borrow(self.workloads[name]))
-        unlimited_cpu = sum(used[name] for name in unlimited)
-        return Neighbourhood(used, own_cpu, services, room, outweighs, unlimited_cpu, borrowers)
+        unlimited_cpu = sum(used[name] for name, its in limits.items() if not (its.cpu_limit or name in lightest))
+        return Neighbourhood(used, own_cpu, services, room, outweighs, unlimited_cpu, borrowers, lightest)
 
     def sets(self) -> dict[frozenset[int], ProcessorSet]:
         """The sets of processors that can be full while the node is not, the smallest first."""

@@ -33,6 +33,8 @@ class Finding(NamedTuple):
     bottleneck: Bottleneck
     workloads: tuple[str, ...] = ()
     detail: Detail | None = None
+    is_futile: bool = False
+    """Whether more weight cannot help, because it waits for jobs that have the lowest."""
 
     def diagnosis(self, limit: str) -> Diagnosis:
         """The finding as it is published."""
@@ -121,7 +123,10 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
         text += f", beside processes outside containers ({CPU.show(round(outside))} CPU)"
         return Finding(True, text, Bottleneck.OUTSIDE_LOAD)
     is_wide = (node_cpu or 0) > FEW_PROCESSORS * MILLICORES_PER_CPU
-    busy = (name for name, cpu in others.items() if cpu >= BUSY_MILLICORES)
+    busy = [name for name, cpu in others.items() if cpu >= BUSY_MILLICORES]
+    jobs = set(busy) - services
+    of_jobs_percent = 100 * sum(others[name] for name in jobs) / (node_cpu or 1)
+    only_jobs_crowd = bool(jobs) and (event.node_cpu_percent or 0) - of_jobs_percent < NODE_BUSY_PERCENT
     named = tuple(sorted(busy, key=lambda name: (is_wide and name in services, -others[name]))[:NEIGHBOURS_NAMED])
     detail = Detail.BORROWING_JOB if neighbourhood.borrowers.intersection(named[:1]) else Detail.DESPITE_WEIGHT
     beside = ", ".join(f"{name} ({CPU.show(others[name])} CPU)" for name in named)
@@ -131,6 +136,7 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
         Bottleneck.NEIGHBOURS,
         named,
         detail if is_wide else None,
+        is_futile=is_wide and only_jobs_crowd and jobs <= neighbourhood.lightest and not neighbourhood.outweighs,
     )
 
 

@@ -106,7 +106,7 @@ def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Dec
     left = _left_to_others(facts, event, {name: found[name] for name in short})
     raisable = [name for name in short if name not in left and facts.limits[name] < ceiling(facts, name).limit]
     if not raisable and (MEMORY_LIMIT in left or len(left) == len(short)):
-        return left.get(MEMORY_LIMIT) or left[CPU_LIMIT]
+        return left.get(MEMORY_LIMIT) or left.get(CPU_LIMIT) or left[WEIGHT]
     if not raisable:
         reached = {name: ceiling(facts, name) for name in short if name not in left}
         text = "; ".join(f"{found[name].text}; {most.why}" for name, most in reached.items())
@@ -136,7 +136,7 @@ def _is_lending(facts: Facts) -> bool:
 
 
 def _left_to_others(facts: Facts, event: PerfEvent, short: Mapping[str, Finding]) -> dict[str, Decision]:
-    """Of the limits that are short, those that something else sets, each with the outcome that says so."""
+    """Of the limits that are short, those that get no action, each with the outcome that says why."""
     record, left = facts.record, {}
     if CPU_LIMIT in short and facts.boosted:
         left[CPU_LIMIT] = Decision(record, Reason.COOLDOWN, "it has just started, and has more for a while")
@@ -148,6 +148,9 @@ def _left_to_others(facts: Facts, event: PerfEvent, short: Mapping[str, Finding]
         left[CPU_LIMIT] = Decision(
             record, Reason.COOLDOWN, f"{short[CPU_LIMIT].text}; its agent is moving that limit"
         )
+    # The action's own work would only add to the waiting. An application's metric can show whether a try helps.
+    if WEIGHT in short and short[WEIGHT].is_futile and facts.node_moves_cpu and _is_by_kernel(event):
+        left[WEIGHT] = Decision(record, None, f"{short[WEIGHT].text}; the jobs have the lowest weight already")
     can_grow = MEMORY_LIMIT in short and facts.limits[MEMORY_LIMIT] < ceiling(facts, MEMORY_LIMIT).limit
     if can_grow and (why := refusals.why_no_action(facts, event, short[MEMORY_LIMIT])):
         left[MEMORY_LIMIT] = Decision(record, None, why)
@@ -162,12 +165,15 @@ def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     limit, sampled = facts.limits[CPU_LIMIT], event.limits.cpu_limit if event.limits else None
     if sampled and not KINDS[CPU_LIMIT].same(sampled, limit):
         return True
-    by_kernel = event.indicators and not any(one.is_app_metric and one.over for one in event.indicators)
     has_action = any(CPU_LIMIT in step.target for step in facts.episode.steps)
     throttled = bool(event.strain and event.strain.cpu_throttled_percent)
     saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
     can_rise = facts.watcher_follows and limit < ceiling(facts, CPU_LIMIT).limit
-    return bool(by_kernel or has_action) and saturated and can_rise and not facts.starting
+    return (_is_by_kernel(event) or has_action) and saturated and can_rise and not facts.starting
+
+
+def _is_by_kernel(event: PerfEvent) -> bool:
+    return bool(event.indicators) and not any(one.is_app_metric and one.over for one in event.indicators)
 
 
 def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
