@@ -22,11 +22,12 @@ CAPPED, DRIFTING, SCALED = "sim-1", "sim-2", "sim-3"
 """Simulated containers, and what happens to each before anything is asked."""
 WITHOUT_SAMPLES = {
     "piriscale_certificate_expires_timestamp_seconds",
+    "piriscale_workload_at_bound",
     "piriscale_workload_needs_attention",
     "piriscale_leak_remaining_seconds",
     "piriscale_outgrown_memory_bytes",
 }
-"""There is no certificate here, no leak, and no workload above its created limit."""
+"""There is no certificate here, no leak, no bound but a `max`, and no workload above its created limit."""
 OURS = re.compile(r"\b(piriscale_[a-z_]+|process_[a-z_]+)")
 
 
