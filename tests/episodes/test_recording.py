@@ -1,9 +1,11 @@
 """What is recorded stays true through repeats, losses of power, clock jumps and a full disk, within its bounds."""
 
+import os
 from contextlib import closing
 
 import pytest
 
+from components.tools.episodes import unwritten
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.recorder import PRUNE_S
 from components.tools.overview.episode import CHART_POINTS_MAX
@@ -45,17 +47,12 @@ def test_a_long_chart_stays_small_and_keeps_the_lowest_frame_rate(drive):
     assert (episode.worst.value, episode.late_ms) == (3, 602_000)
     assert len(episode.chart.values) <= CHART_POINTS_MAX
     assert episode.chart.values.index(3) == 78_000 // episode.chart.step_ms
-    written = drive.component.revision
-    assert written <= 125, "each new step of the chart is written, and the steps grow"
-    for _ in range(600):
-        drive.advance(1)
-        drive.say(AppValue(**about(), metric="fps", value=20))
-    assert drive.component.revision - written <= 25, "later, samples alone are written twice a minute"
+    assert drive.component.revision <= 25, "samples alone are written twice a minute"
 
 
 @pytest.mark.parametrize("seconds", [5, 27, 55, 200])
 @pytest.mark.parametrize("has_samples", [True, False], ids=["samples", "the kernel's metric"])
-def test_the_stored_chart_of_an_open_episode_reaches_its_newest_step(drive, seconds, has_samples):
+def test_the_chart_of_an_open_episode_reaches_its_newest_step(drive, seconds, has_samples):
     if has_samples:
         drive.degrade()
         drive.samples(*[500] * seconds)
@@ -68,6 +65,40 @@ def test_the_stored_chart_of_an_open_episode_reaches_its_newest_step(drive, seco
     drive.advance(1)
     episode = drive.json("why", "web")["episode"]
     assert episode["recorded_ms"] >= 1000 * seconds - episode["chart"]["step_ms"]
+
+
+def test_the_copy_in_shared_memory_counts_only_if_it_is_the_owners_and_never_outlasts_the_recorder(
+    drive, tmp_path, monkeypatch
+):
+    (shared_memory := tmp_path / "shm").mkdir()
+    monkeypatch.setattr(unwritten, "FOLDER", shared_memory)
+
+    def recorded_s():
+        return drive.json("history", "--episodes")["episodes"][0]["recorded_ms"] // 1000
+
+    drive.degrade()
+    drive.advance(2)
+    in_file = recorded_s()
+    drive.samples(*[500] * 20)
+    drive.advance(1)
+    (copy,) = shared_memory.iterdir()
+    assert recorded_s() >= in_file + 20
+    if os.geteuid() == 0:
+        os.chown(copy, 12345, -1)
+        assert recorded_s() == in_file
+        os.chown(copy, 0, -1)
+    copy.write_text("{")
+    assert recorded_s() == in_file
+    drive.close()
+    assert not list(shared_memory.iterdir())
+
+
+def test_without_shared_memory_the_file_is_read(drive, tmp_path, monkeypatch):
+    monkeypatch.setattr(unwritten, "FOLDER", tmp_path / "missing")
+    drive.degrade()
+    drive.samples(*[500] * 40)
+    assert drive.json("why", "web")["episode"]["recorded_ms"] >= 30_000
+    assert drive.component.problem is None
 
 
 def test_a_repeated_event_does_not_open_its_episode_again(drive):
@@ -87,14 +118,14 @@ def test_a_weekend_without_power_is_not_time_spent_late(drive):
     drive.degrade()
     drive.samples(500, 500)
     drive.cut_power()
-    assert "was late for at least 3 s" in drive.text("why", "web")[0]
+    assert "was late for at least 2 s" in drive.text("why", "web")[0]
     drive.clock.epoch_s += 3 * DAY_S
     drive.boot()
     assert drive.episodes[0].state == "INTERRUPTED"
     drive.say(drive.state.model_copy(update={"ts": drive.now.epoch_ms}))
     drive.samples(500)
     drive.recover()
-    assert [(one.state, one.late_ms) for one in drive.episodes] == [("RECOVERED", 4000)]
+    assert [(one.state, one.late_ms) for one in drive.episodes] == [("RECOVERED", 3000)]
 
 
 def test_seven_days_are_kept_and_so_is_what_a_clock_not_yet_set_has_dated(drive):

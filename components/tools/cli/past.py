@@ -21,6 +21,7 @@ from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console, show_table
+from components.tools.episodes import unwritten
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.explanation import describe_cause, how_long, raises_of, sparkline, utc, verdict_of
 from components.tools.episodes.peaks import describe_peak, duration_of
@@ -96,11 +97,18 @@ def _read(path: Path, kind: Kind, wanted: Filter, parse: Callable[[str], T]) -> 
 
 def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[Episode] | None:
     """The newest episodes; None: no history is kept here. No episode of a copy is open. Raises CliError."""
-    found = _read(path, Kind.EPISODE, wanted, Episode.model_validate_json)
-    for one in found or ():
+    stored = _read(path, Kind.EPISODE, wanted, Episode.model_validate_json)
+    newer = unwritten.shared(path)
+
+    def newest(one: Episode) -> Episode:
+        if one.state is EpisodeState.OPEN and one.episode_id in newer:
+            with suppress(ValueError):
+                one = Episode.model_validate_json(newer[one.episode_id])
         if is_copy and one.state is EpisodeState.OPEN:
             one.state = EpisodeState.INTERRUPTED
-    return found
+        return one
+
+    return stored and [newest(one) for one in stored]
 
 
 def read_peaks(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[MemoryPeak]:

@@ -16,6 +16,7 @@ from components.common.component import Component, Instant, Output
 from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
 from components.common.settings import Settings
+from components.tools.episodes import unwritten
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.exposition import attention_gauge
@@ -72,8 +73,9 @@ class Recorder(Component):
         self._failure: str | None = None
         self._now = Instant(0.0, 0)
         self._steps = ClockSteps()
-        self._prune_at = math.inf
+        self._prune_at = self._share_at = math.inf
         self._write_at = math.inf if store.is_open else 0.0
+        self._share()  # a recorder that was killed has left its copy
 
     @property
     def problem(self) -> str | None:
@@ -110,14 +112,16 @@ class Recorder(Component):
 
     @property
     def due_at(self) -> float:
-        """When the next write or pruning is due."""
-        return min(self._write_at, self._prune_at)
+        """When the next write, copy or pruning is due."""
+        return min(self._write_at, self._share_at, self._prune_at)
 
     def tick(self, now: Instant) -> list[Output]:
         """Write and prune when that is due."""
         self._advance(now)
         if now.monotonic >= self._write_at:
             self._write()
+        if now.monotonic >= self._share_at:
+            self._share()
         if now.monotonic >= self._prune_at:
             self._prune_at = now.monotonic + min(PRUNE_S, self._keep_s)
             with suppress(StorageError):  # the next write reports it
@@ -204,9 +208,9 @@ class Recorder(Component):
     def _note_changes(self) -> None:
         changes = self.overview.record.changes
         for key, episode in changes.episodes.items():
-            # The stored chart lacks at most its newest step. The steps grow, so a long episode writes rarely.
-            step_s = min(max(NEWS_WITHIN_S, episode.chart.step_ms / 1000), REST_WITHIN_S)
-            self._note(Kind.EPISODE, key, episode, NEWS_WITHIN_S if changes.has_news else step_s)
+            self._note(Kind.EPISODE, key, episode, NEWS_WITHIN_S if changes.has_news else REST_WITHIN_S)
+            step_s = max(NEWS_WITHIN_S, episode.chart.step_ms / 1000)
+            self._share_at = min(self._share_at, self._now.monotonic + step_s)
         for kill in changes.kills:
             report = kill.report
             self._add(Kind.KILL, f"{report.node}/{report.workload_id}/{report.killed_at}", report, kill.stored())
@@ -236,10 +240,9 @@ class Recorder(Component):
         self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
 
     def _entry(self, kind: Kind, key: str, about: _About, body: object) -> Entry:
-        workload, text = (about.node, about.workload_id), to_json(body, exclude_none=True).decode()
-        return Entry(
-            kind, key, self._now.epoch_ms, *workload, text, self.overview.measures.stable_name_of(workload)
-        )
+        workload = (about.node, about.workload_id)
+        stable_name = self.overview.measures.stable_name_of(workload)
+        return Entry(kind, key, self._now.epoch_ms, *workload, _text_of(body), stable_name)
 
     def _write_within(self, seconds: float) -> None:
         self._write_at = min(self._write_at, self._now.monotonic + seconds)
@@ -257,6 +260,13 @@ class Recorder(Component):
             _log.warning("the history lacks %d entries that could not be written", self._lost)
         self.revision += bool(changed)
         self._changed, self._entries, self._lost, self._failure = {}, [], 0, None
+        self._share()
+
+    def _share(self) -> None:
+        self._share_at = math.inf
+        if self._store.path is not None:
+            episodes = {key: _text_of(one) for (kind, key), one in self._changed.items() if kind is Kind.EPISODE}
+            unwritten.share(self._store.path, episodes)
 
     def _find(self, episode_id: str) -> Episode | None:
         if isinstance(changed := self._changed.get((Kind.EPISODE, episode_id)), Episode):
@@ -278,6 +288,10 @@ class Recorder(Component):
             episode.state = EpisodeState.INTERRUPTED
         changed = self._changed.get((Kind.EPISODE, episode.episode_id))
         return changed if isinstance(changed, Episode) else episode
+
+
+def _text_of(body: object) -> str:
+    return to_json(body, exclude_none=True).decode()
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Recorder:
