@@ -113,10 +113,11 @@ def _bounds(facts: Facts) -> tuple[int, int]:
 
 
 def _claim(plan: Plan) -> Claim:
-    """A throttled job asks for as much as it may have. Any other job asks for its usage."""
+    """A job that its limit holds back asks for as much as it may have. Any other job asks for its usage."""
     facts, sample, used = plan.facts, plan.workload.sample, _use(plan.workload)
     least, most = _bounds(facts)
-    wanted = most if used and sample and facts.signs.cpu_in(sample).throttled else round(used * tuning.MARGIN)
+    is_short = used and sample and (used == sample.limits.cpu_limit or facts.signs.cpu_in(sample).throttled)
+    wanted = most if is_short else round(used * tuning.MARGIN)
     return Claim(name=facts.name, priority=facts.policy.priority, floor=min(least, wanted), need=min(most, wanted))
 
 
