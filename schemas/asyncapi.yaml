@@ -5145,7 +5145,7 @@ components:
             ^[A-Za-z0-9._-]{1,128}$:
               $ref: '#/components/schemas/Amount'
           type: object
-          description: what each hold yields to automatic raises, the largest first; absent without a watcher
+          description: what the largest holds yield to automatic raises of running workloads; needs a watcher
         host_usage:
           maximum: 9007199254740992
           minimum: 0

@@ -271,7 +271,7 @@ class NodeCapacity(Message):
     yielding: dict[Name, Amount] | None = Field(
         None,
         max_length=HOLDS_MAX,
-        description="what each hold yields to automatic raises, the largest first; absent without a watcher",
+        description="what the largest holds yield to automatic raises of running workloads; needs a watcher",
     )
     host_usage: Count | None = Field(
         None, description="memory that is used outside the containers and not reclaimable, MiB; absent: not known"

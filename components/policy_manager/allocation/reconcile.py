@@ -65,7 +65,7 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
         and (limit := attainable_demand(plan, name, now)) is not None
     }
     asked = pods.within_parents(node, asked, now) if name == MEMORY_LIMIT else asked
-    # What holds yield is for automatic raises of running workloads. Anybody else gets only the extra of a hold.
+    # The published yields are for automatic raises of running workloads. Room for anybody else is made without.
     yielded, sharing = node.yielded(name, now), {}
     next_starts = (plan.workload.stopped and limit > plan.facts.limits[name] for plan, limit in asked.items())
     if yielded and (any(next_starts) or any(node.waiting(name, now))):
@@ -246,8 +246,10 @@ def _shortfall(
     newest = node.workloads.get(node.newest or "")
     # If no container has just started, the capacity goes to the containers without a limit.
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
-    # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
-    unnamed = max(0, node.unexplained.get(name, 0)) if name == CPU_LIMIT and node.instant else 0
+    unnamed = node.unnamed_yield(name)
+    if name == CPU_LIMIT and node.instant:
+        # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
+        unnamed += max(0, node.unexplained.get(name, 0))
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),

@@ -154,6 +154,12 @@ class Node:
         parts = {one: min(ROOMS[name].room(published[one.name]), one.allocated(name, now)) for one in stopped}
         return {one: part for one, part in parts.items() if part}
 
+    def unnamed_yield(self, name: str) -> int:
+        """The memory that holds yield to the watcher, if ResourceManager gives only its sum, as up to 0.8.0."""
+        room, is_watched = self.capacity, self.permit and (self.permit.covers_starts or self.instant)
+        is_sum = room and room.yielding is None and is_watched and name == MEMORY_LIMIT
+        return room.held_for_absent.memory if is_sum and room and room.held_for_absent else 0
+
     def shared(
         self, name: str, allocated: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
     ) -> Capacity:
