@@ -238,9 +238,9 @@ class CpuMeter:
         if not readings or now - max(self._throttled_at, self._raised_at, readings[0].at) < WINDOW_S:
             return None
         busiest = max((one.period for one in readings if now - one.at < WINDOW_S - self._period_s), default=0.0)
-        mean = self._mean(WINDOW_S)
+        mean = self.pressure.unhindered(self._mean(WINDOW_S), now)
         same_load = sorted(one for one in self._windows if mean / 2 < one < 2 * mean) or [mean]
-        mean = max(self.pressure.unhindered(mean, now), same_load[len(same_load) // 2])
+        mean = max(mean, same_load[len(same_load) // 2])
         return Usage(mean, busiest, self._bursts.busiest(now), self._bursts.recur(now), self._was_throttled)
 
     def _is_throttled(self, throttled_us: int, limit: int) -> bool:

@@ -4,7 +4,8 @@ from random import Random
 
 import pytest
 
-from components.node_agent.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.cpu_meter import CpuMeter
+from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
 from tests.node_agent.watcher.node import FakeCgroup, Node
 
 USABLE, LOAN = 7200, 5700
@@ -227,3 +228,17 @@ def test_a_job_gives_what_a_raise_grants_before_the_service_has_to_wait_for_it(n
         nav.set_limit(CPU, 4000)
     node.run(0.4)
     assert job.limits[CPU] + nav.limits[CPU] <= USABLE
+
+
+@pytest.mark.parametrize("calm_steps", [8, 9, 10])
+@pytest.mark.parametrize("waits", [True, False], ids=["it waits", "its peak has ended"])
+def test_a_service_whose_usage_falls_while_it_waits_keeps_its_usual_usage(waits, calm_steps):
+    """The figures are from the wide board, where a neighbour's queue made a service of 3400m wait."""
+    steps = [(2000, 0)] * calm_steps + [(4500, 0.12)] * 20 + [(2360, 0.34), (1800, 0.48), (2300, 0.51)]
+    meter, used_us, waited_us = CpuMeter(0.1, -10, lambda: False), 0, 0
+    for number, (used, share) in enumerate(steps):
+        now, used_us, waited_us = number * 0.101, used_us + 101 * used, waited_us + round(101_000 * share * waits)
+        meter.may_be_short(CpuCounters(used_us, 0), now, lambda: 5700)
+        if meter.ends_window(now, 2000):
+            meter.pressure.add(waited_us, 0, now)
+    assert (meter.usage(now).mean >= 3400) == waits
