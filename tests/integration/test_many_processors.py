@@ -1,9 +1,12 @@
 """The whole chain around the watcher's law for services that wait for processors."""
 
 from contextlib import closing
+from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
+from components.policy_manager.allocation import reconcile
 from schemas.enums import Reason
 from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
@@ -139,3 +142,28 @@ def test_a_job_that_uses_its_whole_limit_borrows_all_before_it_is_seen_throttled
     for _ in car.run(3):
         car.publish(ContainerMetrics(node=NODE, containers=(fresh,)))
     assert car.cpu("xz") >= 5200 if is_lent_more else car.cpu("xz") == 500
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_service_that_is_gone_does_not_make_the_chain_compete_with_the_watcher(is_removed):
+    with closing(QueueVehicle(processors=8, resource_manager={"absent_hold_s": 2})) as car:
+        old = serve(car, "old", 1000)
+        car.wait(3)
+        old.load = 2
+        car.wait(2)
+        assert car.cpu("old") > 2000
+        (car.runtime.remove if is_removed else car.runtime.stop)("old")
+        car.changed()
+        car.wait(5)
+        media = serve(car, "media", 1000)
+        car.wait(3)
+        media.load = 9
+        with patch.object(reconcile, "watches", wraps=reconcile.watches) as watches:
+            car.until(lambda: car.plan("media").phase == "SEARCHING", 2)
+        node, now = watches.call_args.args
+        assert node.workloads["media"].record.search and node.workloads["old"].reported is None
+        assert [one.name for one in reconcile.watches(node, now)] == ["media"]
+        node.workloads["old"].record = (record := node.workloads["old"].record).with_accounts(
+            cpu_shares=replace(record.accounts["cpu_limit"], need=9999)
+        )
+        assert node.peer_needing_weight(node.workloads["media"]) is None

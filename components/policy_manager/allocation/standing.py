@@ -65,8 +65,8 @@ def _asks_for_nothing(plan: Plan) -> bool:
     follows_others = facts.policy.lend or facts.policy.background or facts.may_borrow or plan.dry_run
     wants_more = any(claim.highest > facts.limits[name] for name, claim in plan.claims.items())
     has_lent = any(account.lent_to for account in record.accounts.values())
-    runs = workload.reported is not None and not workload.stopped  # one that is gone may be forgotten meanwhile
-    return runs and not (is_under_way or follows_others or wants_more or has_lent)
+    # One that is gone may be forgotten meanwhile.
+    return workload.runs and not (is_under_way or follows_others or wants_more or has_lent)
 
 
 def _is_acted_on(workload: Workload) -> bool:

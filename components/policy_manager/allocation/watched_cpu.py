@@ -43,7 +43,7 @@ def watches(node: Node, now: float) -> dict[Workload, Watch]:
 
 def _only_chain_lowers(node: Node, workload: Workload) -> bool:
     account, bounds = workload.record.accounts.get(CPU_LIMIT), node.confirmed(workload)
-    has_extra = account is not None and account.given > account.baseline and not workload.stopped
+    has_extra = account is not None and account.given > account.baseline and workload.runs
     return has_extra and workload.is_service and workload.policy.reclaim and not (bounds and bounds.cpu)
 
 
@@ -53,7 +53,7 @@ def awaits_watcher(node: Node, facts: Facts) -> bool:
     The gate opens with the event, and the permit then arrives sooner than an action could lower a neighbour.
     Beside a lender, the event first waits for the lender's report. A raise in that time would get no verdict.
     """
-    record, has_lender = facts.record, any(one.policy.lend for one in node.workloads.values())
+    record, has_lender = facts.record, any(one.policy.lend and one.reported for one in node.workloads.values())
     is_first = record.search is not None and facts.limits.get(CPU_LIMIT) == record.search.from_limit
     is_new = facts.now - record.searched_at < tuning.MEAN_S
     is_followed = facts.saturated and facts.now - facts.running_since >= tuning.START_S

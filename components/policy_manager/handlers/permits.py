@@ -77,7 +77,7 @@ def _has_many_processors(node: Node) -> bool:
 def _protection(node: Node, donors: Sequence[InstantBounds], unbounded: Collection[Workload]) -> Protection | None:
     if node.capacity is None:
         return None
-    services = (one for one in node.workloads.values() if one.is_service and one.reported and not one.stopped)
+    services = (one for one in node.workloads.values() if one.is_service and one.runs)
     ranked = sorted((-one.priority, one.name) for one in services if one not in unbounded)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
     pressure_percent = WAITING_PERCENT if _has_many_processors(node) else STARVED_PERCENT

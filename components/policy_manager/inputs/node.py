@@ -316,15 +316,13 @@ class Node:
         for other in self.workloads.values():
             account = other.record.accounts.get(WEIGHT)
             asks = account is not None and account.need > account.baseline and not other.policy.observe
-            if asks and other is not beside and other.priority == beside.priority and not other.stopped:
+            if asks and other is not beside and other.priority == beside.priority and other.runs:
                 return other.name
         return None
 
     def lowest_weighted(self) -> Workload | None:
         """Of the running workloads whose CPU weight piriscale has raised, the one with the lowest priority."""
-        raised = (
-            one for one in self.workloads.values() if _has_raised_weight(one) and one.reported and not one.stopped
-        )
+        raised = (one for one in self.workloads.values() if _has_raised_weight(one) and one.runs)
         return min(raised, key=lambda workload: workload.priority, default=None)
 
 

@@ -194,7 +194,7 @@ class Workload:
 
     def awaits_run(self, now: float) -> bool:
         """Whether its container is stopped or gone, and time changes nothing for it until its next run."""
-        if self.reported is not None and not self.stopped:
+        if self.runs:
             return False
         record = self.record
         last_at = max(self.sampled_at, record.ended_at, record.recovered_at, record.stepped_at)
@@ -229,6 +229,11 @@ class Workload:
             and self.reported.state.reason in (Reason.NOT_RUNNING, Reason.UNKNOWN_WORKLOAD)
             and self.reported.state.actual is None
         )
+
+    @property
+    def runs(self) -> bool:
+        """Whether its container is known to run. When a hold ends, the state goes, but the record stays."""
+        return self.reported is not None and not self.stopped
 
     def _awaits_state(self, now: float) -> bool:
         """Whether the workload's last action has ended, but ResourceManager's state does not show that yet."""
