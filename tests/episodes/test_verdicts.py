@@ -9,7 +9,7 @@ import pytest
 from components.policy_manager.measurement.tuning import RETRY_S
 from components.tools.episodes.explanation import verdict_of
 from schemas.performance import PerfEffect
-from tests.episodes.truth import CAUSES, KILLS, Play, judge, main, meets_goals
+from tests.episodes.truth import CAUSES, KILLS, Play, judge, main, meets_goals, oom_kill_and_restart
 
 
 @pytest.fixture
@@ -60,6 +60,12 @@ def test_500_seeds_are_judged_truly():
 def test_an_oom_kill_is_always_named_first(seeds):
     judged = {seed: judge(seed, KILLS) for seed in range(seeds)}
     assert {seed: text for seed, (counts, text) in judged.items() if not counts["named"]} == {}
+
+
+def test_a_kill_is_not_counted_again_in_the_episode_of_the_slow_restart():
+    with closing(Play(32)) as play:
+        oom_kill_and_restart(play)
+        assert [one.killed for one in play.episodes] == [False, True]
 
 
 def test_a_raise_after_a_kill_is_judged_only_when_the_peak_returns(play):

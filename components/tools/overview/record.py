@@ -51,6 +51,7 @@ class _Workload:
     """The newest instant changes that were made for it."""
     episode: Episode | None = None
     """The newest episode. An OOM kill or a verdict can be reported after its end."""
+    episode_before: Episode | None = None
     last_action: Action | None = None
     """The last action on its limits since that episode began. Preallocation and corrections do not count."""
     started_at: int = 0
@@ -271,7 +272,7 @@ class Record:
     def _begin(self, key: Key, workload: _Workload, episode: Episode) -> None:
         self.end_open(key)
         if episode is not workload.episode:
-            workload.last_action, workload.sampled = None, False
+            workload.last_action, workload.sampled, workload.episode_before = None, False, workload.episode
         episode.resumed |= episode.state is EpisodeState.INTERRUPTED
         episode.state, workload.episode, self._open[key] = EpisodeState.OPEN, episode, episode
         workload.chart_at = self._now.monotonic - episode.recorded_ms / 1000
@@ -318,7 +319,11 @@ class Record:
                 episode.add_sample(one.value, workload.offset_ms(now))
 
     def _take_kill(self, kill: Kill) -> None:
-        episode = self.episode_of((kill.report.node, kill.report.workload_id))
+        """A kill stays with its episode, even if the next one begins at once, as with a slow restart."""
+        workload = self._workloads.get((kill.report.node, kill.report.workload_id), _Workload())
+        episode, before = workload.episode, workload.episode_before
+        if before is not None and before.killed_at == kill.report.killed_at:
+            episode = before
         if episode is not None and kill.report.killed_at and episode.has_kill(kill.report):
             episode.add_kill(kill)
             self._changed(episode)

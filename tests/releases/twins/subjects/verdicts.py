@@ -108,7 +108,7 @@ def a_hang_that_reaches_its_time_out(start, draw):
 
 def a_hang_whose_mean_approaches_its_time_out(start, draw):
     service, lag_s = Service(start, draw, "latency_ms", draw.uniform(4000, 3000, 4500)), draw.uniform(3, 1, 5)
-    service.run(10 + VERDICT_S, ONE_THREAD, lambda seconds: 5000 * (1 - math.exp(-seconds / lag_s)))
+    service.run(30 + VERDICT_S, ONE_THREAD, lambda seconds: 5000 * (1 - math.exp(-seconds / lag_s)))
     return service.outcome()
 
 
