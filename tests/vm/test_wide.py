@@ -36,6 +36,20 @@ def assert_is_served(run, service):
     assert run.caught_up(service.name), run.timeline()
 
 
+def test_the_containers_in_a_partition_have_its_processors(board):
+    """It comes first, because the hold of a pinned container from another scene would count in its set."""
+    found = board.play("sets.partition")
+    assert found["sets"] == {"0-1": 1800, "2-7": 6000}, found["log"]
+    assert found["inside"]["succeeds"] and "INFEASIBLE" in found["outside"]["text"], found["log"]
+    assert "processors 2-7 (isolated): 5 of 6 CPU allocated; pinned: inside" in found["status"]
+
+
+def test_offline_processors_are_less_capacity_and_no_drift(board):
+    found = board.play("sets.offline")
+    assert found["sets"]["4-5"] == 2000 and found["memory"]["succeeds"], found["log"]
+    assert "FAILED" not in found["states"], found["log"]
+
+
 def test_the_loads_use_what_they_should_and_the_limits_hold(play):
     run = play("wide", "fixed")
     for service in run.play.services:
@@ -89,19 +103,6 @@ def test_a_service_leaves_a_protected_container_its_limit_and_its_weight(play):
     assert run.highest_limit_cpus("web", 0, 8) == pytest.approx(0.4, abs=0.03), run.timeline()
     assert max(one.weight for one in run.steps["web"]) <= max(100, run.steps["control"][-1].weight), run.timeline()
     assert run.caught_up("control"), run.timeline()
-
-
-def test_offline_processors_are_less_capacity_and_no_drift(board):
-    found = board.play("sets.offline")
-    assert found["sets"] == {"4-5": 2000} and found["memory"]["succeeds"], found["log"]
-    assert "FAILED" not in found["states"], found["log"]
-
-
-def test_the_containers_in_a_partition_have_its_processors(board):
-    found = board.play("sets.partition")
-    assert found["sets"] == {"0-1": 1800, "2-7": 6000}, found["log"]
-    assert found["inside"]["succeeds"] and "INFEASIBLE" in found["outside"]["text"], found["log"]
-    assert "processors 2-7 (isolated): 5 of 6 CPU allocated; pinned: inside" in found["status"]
 
 
 def test_isolated_processors_count_only_for_those_that_are_pinned_to_them(tmp_path):

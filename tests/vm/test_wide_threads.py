@@ -46,7 +46,8 @@ def board(tmp_path_factory):
 
 def check_real_time(found):
     late, whole, ordinary = found["containers"].values()
-    assert late["events"] and not (late["raises"] or late["actions"] or whole["raises"] or whole["actions"])
+    assert late["events"], found["log"]
+    assert not (late["raises"] or late["actions"] or whole["raises"] or whole["actions"]), found["log"]
     assert ordinary["raises"]
     beyond_limits = 1800 - 300
     limits = sum(int(one["cpu_max"].split()[0]) // 100 for one in (late, whole, ordinary))
