@@ -41,6 +41,8 @@ class _Sample:
     cpu_limit: int | None
     snapshot: bool
     """Whether only snapshots have used this reading, so that no sample's span begins at it."""
+    real_time_us: int
+    real_time_share: float
 
 
 class UsageMeter:
@@ -58,10 +60,11 @@ class UsageMeter:
         A `snapshot` between two samples leaves their span whole, unless it shows a new CPU limit.
         """
         memory = reading.memory_bytes // BYTES_PER_MIB
-        last = self._samples.get(container.id)
+        last, real_time_us = self._samples.get(container.id), reading.counters.real_time_us or 0
         if last is None or reading.cpu_time_us < last.cpu_time_us:
             age_ms = epoch_ms - container.started_at
             cpu = reading.cpu_time_us // age_ms if container.started_at and age_ms >= YOUNGEST_AGE_MS else 0
+            share = real_time_us / max(1, reading.cpu_time_us)
         elif at - last.at < SHORTEST_SPAN_S:
             last.snapshot &= snapshot
             return Amount(cpu=last.millicores, memory=memory)
@@ -69,8 +72,16 @@ class UsageMeter:
             cpu = round((reading.cpu_time_us - last.cpu_time_us) / (at - last.at) / 1000)
             if snapshot and not last.snapshot and reading.limits.cpu_limit == last.cpu_limit:
                 return Amount(cpu=cpu, memory=memory)
-        self._samples[container.id] = _Sample(reading.cpu_time_us, at, cpu, reading.limits.cpu_limit, snapshot)
+            share = max(0, real_time_us - last.real_time_us) / max(1, reading.cpu_time_us - last.cpu_time_us)
+        self._samples[container.id] = _Sample(
+            reading.cpu_time_us, at, cpu, reading.limits.cpu_limit, snapshot, real_time_us, min(1.0, share)
+        )
         return Amount(cpu=cpu, memory=memory)
+
+    def real_time_cpu(self, container_id: str) -> int | None:
+        """The part of the last sample's millicores that real-time threads have used; None: none has ever run."""
+        sample = self._samples[container_id]
+        return round(sample.millicores * sample.real_time_share) if sample.real_time_us else None
 
     def keep_only(self, container_ids: set[str]) -> None:
         """Forget containers that are gone."""
@@ -263,14 +274,12 @@ def _without(strain: Strain, names: tuple[str, ...]) -> Strain:
 
 def _since(now: Counters, before: Counters, span_us: float) -> Strain:
     throttled_us = _risen(now.cpu_throttled_us, before.cpu_throttled_us)
-    real_time_us = _risen(now.real_time_us, before.real_time_us)
     return Strain(
         cpu_throttled_percent=_percent(
             _risen(now.cpu_throttled, before.cpu_throttled), _risen(now.cpu_periods, before.cpu_periods)
         ),
         cpu_throttled_ms=None if throttled_us is None else throttled_us / 1000,
         cpu_pressure_percent=_percent(_risen(now.cpu_pressure_us, before.cpu_pressure_us), span_us or None),
-        real_time_cpu=None if real_time_us is None else round(1000 * real_time_us / span_us),
         memory_pressure_percent=_percent(
             _risen(now.memory_pressure_us, before.memory_pressure_us), span_us or None
         ),

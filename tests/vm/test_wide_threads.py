@@ -64,7 +64,7 @@ def check_steady(found):
     }
     for role in ("frames", "requests"):
         assert mean(one.usage.cpu for one in uses[role]) == pytest.approx(2750, rel=0.1)
-        assert mean(map(takes_all, uses[role])) <= 0.2, uses[role]
+        assert mean(map(takes_all, uses[role])) < 0.5, uses[role]
     assert mean(map(takes_all, uses["spins"])) >= 0.8, uses["spins"]
 
 

@@ -222,7 +222,7 @@ class Reporter:
             reached=reading.reached or None,
             cpu_time_ms=reading.cpu_time_us // 1000,
             cpu_shares_default=None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares,
-            **vars(strain),
+            **vars(strain) | {"real_time_cpu": self._usage.real_time_cpu(container.id)},
         )
 
 
