@@ -108,7 +108,8 @@ def transfer(
     rules: tuple[_Keeps, ...] = (unused, of_jobs)
     limit, lowered = _highest(smallest, wanted, rules, neighbours, attainable)
     # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
-    is_large = 2 * taker.limit <= short.reach
+    # The queue of several threads counts as large, because they show less than their reach while they wait.
+    is_large = 2 * taker.limit <= short.reach or (short.has_queue and short.reach > THREAD)
     needed = wanted if is_large else max(step, first_step(math.ceil(short.demand)))
     for applies, rule, most in (
         (is_large or short.is_throttled, of_lower_ranks, needed),

@@ -4,7 +4,8 @@ from random import Random
 
 import pytest
 
-from components.node_agent.watcher.cpu_meter import CpuMeter
+from components.node_agent.watcher.cpu_meter import CpuMeter, Shortage
+from components.node_agent.watcher.cpu_rule import Party, transfer
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
 from tests.node_agent.watcher.node import FakeCgroup, Node
 
@@ -242,3 +243,14 @@ def test_a_service_whose_usage_falls_while_it_waits_keeps_its_usual_usage(waits,
         if meter.ends_window(now, 2000):
             meter.pressure.add(waited_us, 0, now)
     assert (meter.usage(now).mean >= 3400) == waits
+
+
+@pytest.mark.parametrize(
+    ("has_queue", "limit", "reach", "kept"),
+    [(True, 2000, 3000, 2100), (False, 2000, 3000, 2900), (True, 600, 1000, 3040)],
+)
+def test_a_lower_priority_gives_the_queue_of_several_threads_all_that_they_can_use(has_queue, limit, reach, kept):
+    short = Shortage(limit, limit, 50, has_queue, reach, demand=limit, is_throttled=True)
+    urgent, low = Party(limit, 500, 100, "service"), Party(3100, 1000, 10, "service")
+    moved = transfer(urgent, short, 2 * limit, {"low": low}, lambda less: limit + 3100 - less.get("low", 3100))
+    assert moved.lowered == {"low": kept}
