@@ -121,6 +121,11 @@ class SharedPool:
             self._pool.refresh()
         return self._pool.plan["members"]
 
+    def highest(self, key: str) -> Limits:
+        """The highest limits that the watcher may write. That includes the loan which it gives back to a job."""
+        borrowed = member.get("most_borrowed") if (member := self._pool.plan["members"].get(key)) else None
+        return Limits.model_validate({**self.most.get(key, {}), **({CPU: borrowed} if borrowed else {})})
+
     def bases(self) -> dict[str, int]:
         """For each container whose memory limit was set automatically, the limit that it had before."""
         with suppress(QueryFailedError):

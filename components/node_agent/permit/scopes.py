@@ -63,7 +63,7 @@ class Scopes:
             try:
                 if not self._pool.instant_parts({key: Limits()}):
                     continue
-                container, most = self._runtime.resolve(key), Limits.model_validate(self._pool.most.get(key, {}))
+                container, most = self._runtime.resolve(key), self._pool.highest(key)
                 if not self._runtime.widen_scope(container, most):
                     with self._pool.rewriting(container) as limits:
                         self._runtime.set_scope(container, limits)
