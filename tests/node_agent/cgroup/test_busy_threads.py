@@ -50,13 +50,21 @@ def test_a_real_job_without_a_limit_has_its_threads_counted_and_its_usage_is_no_
     monkeypatch.setattr("components.node_agent.cgroup.processes.COUNTED_FROM_CPUS", 0.05)  # on a busy machine
     idle = box(cpus=None).name
     job = box(None, "sh", "-c", "sleep 999 & while :; do :; done", cpus=None).name
-    live = LiveAgent(private_podman.url, tmp_path, metrics_interval_s=1)
+    live = LiveAgent(private_podman.url, tmp_path, metrics_interval_s=1, sync_interval_s=2)
+
+    def with_its_usage():
+        return [
+            snapshot
+            for snapshot in live.heard(NodeSnapshot)
+            if any(one.workload_id == job and one.usage.cpu > 50 for one in snapshot.containers)
+        ]
+
     try:
         wait_for(lambda: any(use.busy_threads for use in told(live, job)), "its threads are counted", 30)
-        snapshot = live.wait(NodeSnapshot, lambda one: any(report.usage.cpu > 50 for report in one.containers))
+        wait_for(with_its_usage, "a snapshot has its usage", 30)
     finally:
         live.stop()
     assert {use.busy_threads for use in told(live, job)} <= {None, 1}
     assert told(live, idle)[-1].busy_threads is None
-    needs = {report.workload_id: report.needs_its_cpu for report in snapshot.containers}
+    needs = {report.workload_id: report.needs_its_cpu for report in with_its_usage()[0].containers}
     assert (needs[job], needs[idle]) == (None, True)
