@@ -66,7 +66,9 @@ def test_nobody_gets_more_than_their_threads_can_use(queues, threads, most):
     vehicle.serve("app", 100, load=5, threads=threads)
     vehicle.wait(8)
     assert (vehicle.changes("app")[0], {vehicle.cpu("app") for _ in vehicle.run(3)}) == (200, {most})
-    assert vehicle.plan("app").diagnoses[0].bottleneck is Bottleneck.THREADS
+    found = vehicle.plan("app").diagnoses[0]
+    assert found.bottleneck is Bottleneck.THREADS
+    assert found.evidence.startswith("it seems to keep"), "an estimate is not stated as a count"
 
 
 def test_every_raise_of_an_episode_helped_although_the_queue_grew_meanwhile(queues):

@@ -220,7 +220,9 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         bounds.append(Ceiling(most, "it is a background job without a `max` beside a Pullpiri Policy"))
     if name == CPU_LIMIT and (threads := facts.usage.cpu.threads) and not facts.boosted:
         most = threads * MILLICORES_PER_CPU
-        why = f"its {'one busy thread' if threads == 1 else f'{threads} busy threads'} can use only {show(most)}"
+        # The number is an estimate. Under a low limit, it can be less than the program has.
+        busy = "one thread" if threads == 1 else f"{threads} threads"
+        why = f"it seems to keep {busy} busy, which can use only {show(most)}"
         # A remembered peak proves that the program can use more, even if its start has a single thread.
         least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
         least = max(least, limit) if limit > most and _may_need_more_than(facts, threads) else least
