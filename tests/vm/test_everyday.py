@@ -33,6 +33,10 @@ def test_a_memory_peak_has_a_brake_and_survives(found):
     assert found["memory"] == {"has_brake": True, "survived": True, "kills": 0}, found["log"]
 
 
+def test_the_recorder_can_share_the_chart_of_an_open_episode(found):
+    assert found["shares_memory"], found["log"]
+
+
 def test_the_published_limits_are_those_of_the_kernel(found):
     assert found["wrong_limits"] == [], found["log"]
 

@@ -86,6 +86,15 @@ def test_a_loan_comes_back_only_up_to_a_lower_maximum(node):
     assert job.limits[CPU] == 3000
 
 
+def test_a_scope_is_widened_to_the_whole_loan_that_may_come_back(node):
+    """Otherwise systemd would write the lowered limit again after the watcher has returned the loan."""
+    lend(node)
+    serve(node, "nav", 2000)
+    assert (node.agent.highest("job").cpu_limit, node.agent.highest("job").memory_limit) == (USABLE, 256)
+    assert node.agent.highest("nav").cpu_limit == node.size[CPU]
+    assert node.agent.highest("gone").cpu_limit is None
+
+
 def test_a_service_that_waits_for_its_own_threads_makes_nobody_late_on_a_node_with_room(node):
     web = serve(node, "web", 3000, priority=100, threads=24, frames_hz=30, load=2000)
     low = serve(node, "low", 500, priority=10, threads=4, load=2500)

@@ -2,7 +2,9 @@
 
 import contextlib
 import math
+import os
 import time
+from pathlib import Path
 
 from tests.vm.guest.board import system
 from tests.vm.guest.board.pipelines import THRESHOLD, Pipeline, raise_and_stop
@@ -40,6 +42,7 @@ def play(stage, way):
     _wait(lambda: "action" in (order := _order(stage, measured)) and "final" in order and "recovered" in order)
     found["metric"]["order"] = _order(stage, measured)
     found["memory"] = _memory_peak(grows) | {"kills": system.kills() - kills}
+    found["shares_memory"] = _shares_memory()
     _wait(lambda: not witness.wrong_limits())
     return found | {"wrong_limits": witness.wrong_limits(), "throttling": witness.throttling()}
 
@@ -77,3 +80,10 @@ def _order(stage, service):
 def _memory_peak(service):
     has_brake = (service.cgroup / "memory.high").read_text() != "max\n"
     return {"has_brake": has_brake, "survived": service.survives("grow", 200, PEAK_MIB)}
+
+
+def _shares_memory():
+    """Whether the sandbox of the control plane lets it write to the shared memory that a command reads."""
+    ours = "/dev/shm"  # noqa: S108 - nothing is written
+    theirs = f"/proc/{system.property_of('piriscale-control', 'MainPID')}/root{ours}"
+    return Path(ours).samefile(theirs) and not os.statvfs(theirs).f_flag & os.ST_RDONLY
