@@ -236,7 +236,7 @@ class Transitions:
     def _rollback_is_right(self, row: ActionRow, before: WorkloadRecord | None) -> None:
         """Per limit: what was synchronized last, else what is in force; beside a failure, what desired is.
 
-        An instant change comes before all of these.
+        An instant change comes before all of these. Withheld limits have no capacity, so nothing returns to them.
         """
         known = self._synchronized.get(row.key)
         if before is None or known is None:
@@ -248,14 +248,13 @@ class Transitions:
             if one != row.action_id
         )
         settled = (before.desired or Limits()).by_name if held else known
-        settled = {} if before.withheld else settled
         in_force = (before.actual or Limits()).by_name
         recorded = (before.instant or Limits()).by_name.items() & before.desired_limits.by_name.items()
         unrecorded = dict((before.unrecorded or Limits()).by_name)
         more_is_desired = unrecorded.get("memory_limit", math.inf) < (before.desired_limits.memory_limit or 0)
         if more_is_desired and before.confirmed_start != before.start:  # the reconcile of this run covers it
             del unrecorded["memory_limit"]
-        settled = {**settled, **dict(recorded), **unrecorded}
+        settled = ({} if before.withheld else {**settled, **dict(recorded)}) | unrecorded
         for name in row.target.by_name:
             goes_to = row.rollback.by_name.get(name)
             wanted = settled[name] if name in settled else in_force.get(name, goes_to)
