@@ -31,7 +31,7 @@ STARTED_S = 11
 
 class Box(Pipes):
     def __init__(self, stage, way, name, mib=64, *options, holds=20, label=SERVICE):
-        self.name, self.mib, self._stage = f"{name}-{os.urandom(2).hex()}", mib, stage
+        self.name, self.mib, self._stage = f"{name}-{os.urandom(4).hex()}", mib, stage
         (folder := stage.folder / self.name).mkdir()
         super().__init__(folder)
         stage.enter_context(self)

@@ -66,7 +66,7 @@ class Stage(contextlib.ExitStack):
     def __init__(self):
         super().__init__()
         self.began, self._events, self._last, self._names = time.time(), [], {}, []
-        self._suffix = os.urandom(2).hex()  # piriscale remembers workloads by name
+        self._suffix = os.urandom(4).hex()  # piriscale remembers workloads by name
         self.folder = Path("/srv") / f"scene-{self._suffix}"
         self.folder.mkdir()
         self.callback(shutil.rmtree, self.folder)
