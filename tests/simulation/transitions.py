@@ -342,7 +342,9 @@ class Transitions:
             return  # it may take what an action gave that it forgot for given by somebody else
         observed = isinstance(item, NodeSnapshot | StatusReply) or item == "tick"
         observed = observed or (isinstance(item, ActualReport) and new.last_failure is old.last_failure)
-        if not observed or new.generation == old.generation or new.sync_state is SyncState.FAILED:
+        # The record of a container that is gone does not stay FAILED when its action expires and is rolled back.
+        has_expired = item == "tick" and not new.running and new.last_failure not in (None, old.last_failure)
+        if not observed or new.generation == old.generation or new.sync_state is SyncState.FAILED or has_expired:
             return
         before, given = (old.desired or Limits()).by_name, self._system.kernels[key[0]].given
         for name, value in (new.desired or Limits()).by_name.items():
