@@ -137,13 +137,15 @@ class Pool:
     def return_borrowed(self, key: str, more: float, least: float, now: float) -> list[Change]:
         """Give a background job back up to `more` of what was taken from it. Less than `least` must be the rest.
 
-        Borrowed CPU takes no capacity.
+        Borrowed CPU takes no capacity. A raise that the job has given does, so that part must fit again.
         """
         with self.locked() as state:
             note, member = self.note(state, key, CPU), self.plan["members"].get(key)
             if not (note and member and (before := self.limit(key, CPU))) or is_claimed(state, key, now):
                 return []
-            lent = min(note["base"], member.get("most_borrowed", 0))
+            lent, own = min(note["base"], member.get("most_borrowed", 0)), member["counts_up_to"].get(CPU, 0)
+            if before < own and (fits := self.budget(state, CPU, now).with_floors(key).attainable(key)) < own:
+                lent = min(lent, fits)
             after = lent if before + more >= lent else rounded_down(CPU, before + math.floor(more))
             is_due = before < after and (after == lent or more >= least)
             return self._write(state, Change(key, CPU, before, after), now) if is_due else []

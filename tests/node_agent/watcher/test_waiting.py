@@ -86,6 +86,18 @@ def test_a_loan_comes_back_only_up_to_a_lower_maximum(node):
     assert job.limits[CPU] == 3000
 
 
+@pytest.mark.parametrize(("nav_cpu", "returned"), [(USABLE - 2700, 2700), (USABLE - 3000, LOAN)])
+def test_a_raise_that_a_job_gave_comes_back_only_as_far_as_it_fits(node, nav_cpu, returned):
+    """Up to 3 CPUs, this job's limit is allocated. Only what is above that is borrowed."""
+    job = lend(node, counts_up_to={CPU: 3000})
+    nav = serve(node, "nav", 6000, threads=6, frames_hz=30, load=4500)
+    node.run(2)
+    assert job.limits[CPU] < 2700
+    nav.load, nav.limits[CPU] = 0, nav_cpu
+    node.run(10)
+    assert job.limits[CPU] == returned
+
+
 def test_a_scope_is_widened_to_the_whole_loan_that_may_come_back(node):
     """Otherwise systemd would write the lowered limit again after the watcher has returned the loan."""
     lend(node)
