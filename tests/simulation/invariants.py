@@ -3,6 +3,7 @@
 Each check derives its truth anew, from the kernel, the records and the frames; none calls the code it checks.
 """
 
+import math
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any, Final
 
@@ -69,6 +70,7 @@ class Monitor:
         self.carried = Carried(system)
         self.released: set[Key] = set()  # a person deleted what was desired: what is in force is nobody's wish
         self._late: dict[str, object] = {}  # by topic, what was heard while the disk was full: a tick takes it in
+        self._rebuilt_at = self._turned_at = -math.inf
         self.ledger_lost_at: float | None = None
         self.checked, self.old_copy = 0, False
         self._last_write: dict[tuple[str, str, int], tuple[tuple[int, int], Any]] = {}
@@ -118,11 +120,17 @@ class Monitor:
             self.fences.take(process.component, item, outputs)
             self.permits.heard(process, item, outputs)
 
-    def _after_turn(self, process: Process, item: object, outputs: list[Output]) -> None:
-        step = Step(process, item, outputs, self.ledger, *self._before)
+    def _follow_life(self, process: Process) -> None:
         if self._life != process.this_life:
             self._life = process.this_life
             self._corrections.clear()  # a new process knows of none
+            if self._turned_at < self._rebuilt_at:  # the last one ended before it could have seen everything
+                self._begin_rebuilding()
+        self._turned_at = self.system.world.now
+
+    def _after_turn(self, process: Process, item: object, outputs: list[Output]) -> None:
+        step = Step(process, item, outputs, self.ledger, *self._before)
+        self._follow_life(process)
         if item == "tick":
             self.grants.reservations_end(step)
         self.retained.take(step)
@@ -272,6 +280,7 @@ class Monitor:
         if ledger:
             self.old_copy = old_copy  # which looks healthy, so that retained states count as forged
             self.ledger_lost_at = self.system.world.now
+            self._begin_rebuilding()
             self._ledger_lost_epoch_s = int(self.system.world.epoch(self.system.central))
             self.wished.clear()  # an old copy may not know that what was wished came true
             self.spoken.ledger_lost = True
@@ -335,7 +344,9 @@ class Monitor:
         for text in uncovered(self.system.kernels, self.ledger, self.released):
             self.fail("2 (the kernel is covered)", text)
 
+    def _begin_rebuilding(self) -> None:
+        self._rebuilt_at = self.system.world.now + 2 * self.system.settings.resource_manager.lease_s
+
     def _rebuilding(self) -> bool:
         """Whether a lost ledger may not have seen everything again."""
-        lease = self.system.settings.resource_manager.lease_s
-        return self.ledger_lost_at is not None and self.system.world.now < self.ledger_lost_at + 2 * lease
+        return self.system.world.now < self._rebuilt_at
