@@ -347,7 +347,9 @@ class Kernel(ContainerRuntime):
         """Give the scope the maximum, if an inner cgroup carries the limits."""
         if self.layout is Layout.CRUN:
             cgroups = self._running(container).cgroups
-            if (wide := cgroups.files[INNER].only(ROOMS).at_least(most)) != cgroups.properties:
+            if (carried := cgroups.files[INNER].only(ROOMS)) != cgroups.enforced.only(ROOMS):
+                return False
+            if (wide := carried.at_least(most)) != cgroups.properties:
                 self.set_scope(container, wide)
         return self.layout is not Layout.RUNC
 

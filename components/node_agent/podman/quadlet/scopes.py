@@ -18,7 +18,7 @@ from components.node_agent.runtime import (
     RuntimeUnavailableError,
 )
 from components.node_agent.watcher.cgroup import CgroupFiles
-from components.node_agent.watcher.plan import CPU, MEMORY
+from components.node_agent.watcher.plan import CPU, MEMORY, Place
 from schemas.limits import ROOMS, Limits
 from schemas.units import BYTES_PER_MIB
 
@@ -38,12 +38,12 @@ class ScopeLimits:
         if self._widened.get(container.id) == (container.pid, most) or self._scope(container) is None:
             return True
         place = self._kernel.place(container)
-        inner = CgroupFiles(place | {"cpu": place["cpu"][:-1], "memory": place["memory"][:-1]})
-        try:
-            carried = Limits.model_validate({name: inner.limit(name) for name in ROOMS})
+        try:  # the watcher raises the scope first, so that is read last
+            carried, of_scope = _limits(place, slice(-1)), _limits(place, slice(-1, None))
         except OSError as error:
             raise NotRunningError(f"{container.name} has just stopped") from error
-        if most.by_name.keys() - carried.by_name.keys():
+        # If systemd has undone a raise in the scope, the inner cgroup still has it, and is not in force.
+        if most.by_name.keys() - carried.by_name.keys() or carried.at_most(of_scope) != carried:
             return False
         # Noted first, so that an update which ends during the call can undo the note.
         self._widened[container.id] = (container.pid, most)
@@ -82,3 +82,8 @@ class ScopeLimits:
         if placement.version == 1:
             raise RuntimeUnavailableError("scopes are changed only under cgroup v2")
         return Unit(levels.own[-1].removeprefix(levels.above[-1]))
+
+
+def _limits(place: Place, levels: slice) -> Limits:
+    files = CgroupFiles(place | {"cpu": place["cpu"][levels], "memory": place["memory"][levels]})
+    return Limits.model_validate({name: files.limit(name) for name in ROOMS})
