@@ -96,6 +96,10 @@ def overfull(step: Any, settings: Settings, key: Key) -> Iterator[str]:
     has, gets = allocation(replace(record, withheld=True), rows), allocation(record, rows)
     reserved = settings.resource_manager.reserved.of(total)
     here = allocations(step, settings, key[0])
+    for other in here.keys() - {key}:
+        # Its return can end a loan, as that of a job in a pod. The job must give that back, and comes second.
+        if (old := step.records.get(other)) and old.borrows_above and ledger.workloads[other].not_borrowing:
+            here[other] = min(here[other][0], old.borrows_above), here[other][1]
     for place, what in enumerate(("cpu", "memory")):
         taken = together(ledger, here, place) + getattr(reserved, what)
         if gets[place] > has[place] and taken > getattr(total, what):
