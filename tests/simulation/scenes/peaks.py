@@ -137,7 +137,7 @@ def systemd_reloads_during_peaks(stage: Stage) -> Script:
     load.grow("w2", 1.5, 600, lasts_s=12)
     yield 8
     stage.kernel.reload_systemd()
-    stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=1900), Amount(cpu=100, memory=100))
+    stage.kernel.create("w3", "image-a", Limits(cpu_limit=500, memory_limit=2600), Amount(cpu=100, memory=100))
     yield 25
     stage.kernel.reload_systemd()
     stage.kernel.remove("w3")
