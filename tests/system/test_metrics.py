@@ -53,6 +53,7 @@ def test_nothing_measured_outlives_a_managed_container(bench: Bench, box: MakeBo
     bench.client.final(bench.client.scale(NODE, container.name, target={"cpu_limit": 300}))
     labels = {"node": NODE, "workload": container.name}
     eventually(lambda: all(bench.samples(name, **labels) for name in MEASURED), "its usage is shown")
+    time.sleep(2)  # until the agent has watched it that long, another test's OOM kill could explain its SIGKILL
 
     removed = bench.client.mark()
     container.podman.command(*(["rm", "--force", "--time", "0"] if how == "rm" else ["kill"]), container.name)
