@@ -70,6 +70,9 @@ def test_a_stack_is_raised_gets_the_advised_limits_and_returns_to_them(tmp_path)
     steps = zip(STEPS.items(), blocks(PAGE, "sh"), strict=True)
     script = {name: f"{step}kernel '{awaited}'\n" if awaited else step for (name, awaited), step in steps}
     script["up"] = KERNEL + script["up"]
+    # Here the containers' files are in memory, where the log of a fast machine would dominate the advice.
+    no_log = "  volumes: [/dev/null:/var/log/nginx/access.log]\n"
+    script["stack"] = script["stack"].replace("services:\n", f"{no_log}services:\n")
     script["remove"] = f"{PEAK}\n{script['remove']}"
     script["scale"] += "piriscale resume\n"
     script["message"] += "sleep 2\n"  # the action ends while the reader types

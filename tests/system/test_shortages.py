@@ -303,13 +303,15 @@ SPINS = "while true; do :; done"
 
 
 def test_a_service_that_waits_longer_after_its_raise_was_not_helped(system, podman):
-    """It waits behind a neighbour on one processor. Just as its weight is raised, it starts eight more workers."""
-    crowd = f"trap 'for one in 1 2 3 4 5 6 7 8; do {SPINS} & done' USR1; {SPINS}"
+    """It waits behind a neighbour on one processor. Just as its weight is raised, a heavier one wakes up."""
+    wakes = f"trap '{SPINS}' USR1; /bin/busybox sleep 1000 & wait"
     how = {"options": ["--cpuset-cpus=0"], "memory_mib": 64}
     programs.program(podman, "rival", "/bin/busybox", "sh", "-c", SPINS, **how)
-    box = programs.program(podman, "waits", "/bin/busybox", "sh", "-c", crowd, cpus=1, labels=SERVICE, **how)
+    weighs_more = how | {"options": [*how["options"], "--cpu-shares=16384"]}
+    heavy = programs.program(podman, "heavy", "/bin/busybox", "sh", "-c", wakes, **weighs_more)
+    programs.program(podman, "waits", "/bin/busybox", "sh", "-c", SPINS, cpus=1, labels=SERVICE, **how)
     system.client.await_message("scaling/action", lambda body: body["workload_id"] == "waits", timeout_s=60)
-    os.kill(box.pid, signal.SIGUSR1)
+    os.kill(heavy.pid, signal.SIGUSR1)
     effect = system.client.await_message("perf/effect", lambda body: body["workload_id"] == "waits", timeout_s=90)
     assert effect["after"] > effect["before"], effect
     assert (effect["helped"], effect["verdict"]) == (False, "CANNOT_TELL")
