@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from components.policy_manager.allocation import reconcile
+from components.policy_manager.allocation.watched_cpu import awaits_watcher
 from schemas.enums import Reason
 from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
@@ -167,3 +168,30 @@ def test_a_service_that_is_gone_does_not_make_the_chain_compete_with_the_watcher
             cpu_shares=replace(record.accounts["cpu_limit"], need=9999)
         )
         assert node.peer_needing_weight(node.workloads["media"]) is None
+
+
+@pytest.mark.parametrize("is_gone", [False, True])
+def test_the_first_raise_is_left_to_the_watcher_unless_a_lender_is_there(is_gone):
+    with closing(QueueVehicle(processors=8, resource_manager={"absent_hold_s": 2})) as car:
+        lender = serve(car, "lender", 1000, lend="true")
+        car.wait(3)
+        lender.load = 2  # after a raise, its record outlives its container
+        car.wait(2)
+        lender.load = 0
+        if is_gone:
+            car.runtime.remove("lender")
+            car.changed()
+        car.wait(5)
+        media = serve(car, "media", 1000, threshold_ms=100)
+        car.wait(10)
+        answers = []
+
+        def noted(node, facts):
+            assert "lender" in node.workloads
+            answers.append(awaits_watcher(node, facts))
+            return answers[-1]
+
+        media.load = 3
+        with patch.object(reconcile, "awaits_watcher", noted):
+            car.until(lambda: car.cpu("media") > 3000, 10)
+        assert answers and answers[0] == is_gone
