@@ -4,6 +4,7 @@ import pytest
 
 from tests.releases.release import (
     EIGHTH,
+    ELEVENTH,
     FIFTH,
     FIRST,
     FOURTH,
@@ -66,6 +67,11 @@ def ninth(tmp_path_factory):
 @pytest.fixture(scope="session")
 def tenth(tmp_path_factory):
     return install(TENTH, tmp_path_factory.mktemp(TENTH))
+
+
+@pytest.fixture(scope="session")
+def eleventh(tmp_path_factory):
+    return install(ELEVENTH, tmp_path_factory.mktemp(ELEVENTH))
 
 
 @pytest.fixture(scope="session", params=NAMES[1:])

@@ -13,7 +13,7 @@ from tests.requirements import require
 
 ROOT = Path(__file__).parents[2]
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "5c7cd41", "03a27da", "d1b184d", "52b0390d", "5bcce37d", "4d604b67"
-SEVENTH, EIGHTH, NINTH, TENTH = "0a317d3b", "6a3f7b0a", "3ab79a8f", "e4f30557"
+SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH = "0a317d3b", "6a3f7b0a", "3ab79a8f", "e4f30557", "62fed83d"
 VERSIONS = {
     FIRST: "0.1.0",
     SECOND: "0.1.0",
@@ -25,8 +25,9 @@ VERSIONS = {
     EIGHTH: "0.7.0",
     NINTH: "0.8.0",
     TENTH: "0.9.0",
+    ELEVENTH: "0.10.0",
 }
-NAMES = ("first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth")
+NAMES = ("first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth", "eleventh")
 """The names of their fixtures."""
 FIXTURES = ("tests/fixtures/instant.py", "tests/fixtures/simulated.py")
 """With these, a release's watcher runs on simulated containers."""

@@ -55,7 +55,7 @@ def test_among_any_two_metrics_a_label_reads_what_the_newest_release_that_chose_
     }
     old, new, newest, ours = (
         {name: read["values"] for name, read in releases[version].probe("readings", given).items()}
-        for version in ("0.2.0", "0.3.0", "0.9.0", "ours")
+        for version in ("0.2.0", "0.3.0", "0.10.0", "ours")
     )
     assert sum(bool(old[name]) and not new[name] for name in given) > 20
     assert ours == {name: newest[name] or new[name] or old[name] for name in given}

@@ -6,6 +6,7 @@ import pytest
 
 from tests.releases.release import (
     EIGHTH,
+    ELEVENTH,
     FIFTH,
     FIRST,
     FOURTH,
@@ -54,7 +55,7 @@ KNOWN_LABELS = {
     SIXTH: LABELS | LABELS_OF_THIRD | LABELS_OF_FOURTH | LABELS_OF_FIFTH | LABELS_OF_SIXTH,
 }
 KNOWN_LABELS[SEVENTH] = KNOWN_LABELS[EIGHTH] = KNOWN_LABELS[NINTH] = KNOWN_LABELS[SIXTH] | {"instant": "false"}
-KNOWN_LABELS[TENTH] = KNOWN_LABELS[NINTH] | {"raise-on": "throttling"}
+KNOWN_LABELS[TENTH] = KNOWN_LABELS[ELEVENTH] = KNOWN_LABELS[NINTH] | {"raise-on": "throttling"}
 ENTRIES_OF_FIFTH = """
 [[monitoring.thresholds]]
 workload = "nav"
@@ -100,7 +101,7 @@ ENTRIES = {FIFTH: ENTRIES_OF_FIFTH, SIXTH: ENTRIES_OF_FIFTH.replace("lend =", 'p
 """Since 0.4.0 the example has no entries, and the page lists their keys in a table."""
 ENTRIES[SEVENTH] = ENTRIES[EIGHTH] = ENTRIES[SIXTH].replace("lend =", "instant = false\nlend =")
 ENTRIES[NINTH] = ENTRIES[EIGHTH]
-ENTRIES[TENTH] = ENTRIES[NINTH].replace("lend =", 'raise_on = "throttling"\nlend =')
+ENTRIES[TENTH] = ENTRIES[ELEVENTH] = ENTRIES[NINTH].replace("lend =", 'raise_on = "throttling"\nlend =')
 
 
 def differences(before, now, path=""):

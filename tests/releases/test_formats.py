@@ -11,7 +11,7 @@ from tests.cli.commands.test_recommend_formats import advice
 from tests.cli.system import configuration, until
 from tests.fixtures.broker import running_broker
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import OURS, VERSIONS
+from tests.releases.release import NAMES, OURS, VERSIONS
 
 pytestmark = pytest.mark.slow
 
@@ -58,12 +58,10 @@ def columns(lines, without=()):
     return [column for column in zip(*csv.reader(lines), strict=True) if column[0] not in without]
 
 
-def test_each_format_has_the_exit_code_and_the_lines_of_each_release_since_0_5_0(
-    printed, sixth, seventh, eighth, ninth, tenth
-):
+def test_each_format_has_the_exit_code_and_the_lines_of_each_release_since_0_5_0(printed, request):
     plain, bare = printed(OURS), printed(OURS, "--bare")
     assert bare["compose", "web"] == (0, ["cpus: 0.35", "mem_limit: 96m"]) != plain["compose", "web"]
-    for release in (sixth, seventh, eighth, ninth, tenth):
+    for release in map(request.getfixturevalue, NAMES[5:]):
         version = VERSIONS[release.name]
         for (form, name), theirs in printed(release).items():
             code, lines = (bare if (version, form) in NEEDS_BARE else plain)[form, name]

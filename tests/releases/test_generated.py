@@ -53,13 +53,18 @@ BROKEN_BY_0_4_0 = [
 
 
 @pytest.fixture(scope="module")
-def releases(ninth, tenth):
-    return {"0.8.0": ninth, "0.9.0": tenth}
+def releases(tenth, eleventh):
+    return {"0.9.0": tenth, "0.10.0": eleventh}
 
 
 @pytest.fixture(scope="module")
 def released(releases):
     return {version: played(release, SETUPS + LIVES + RUNS, whole=True) for version, release in releases.items()}
+
+
+@pytest.fixture(scope="module")
+def under_0_8_0(ninth):
+    return played(ninth, SETUPS + LIVES + RUNS, whole=True)
 
 
 @pytest.fixture(scope="module")
@@ -111,8 +116,9 @@ def test_also_with_further_seeds(releases, seeds):
 
 
 @pytest.mark.extended
-def test_also_from_the_first_releases_with_a_watcher(under_0_6_0, under_0_7_0):
-    assert_only_allowed_differences(SETUPS + LIVES + RUNS, {"0.6.0": under_0_6_0, "0.7.0": under_0_7_0})
+def test_also_from_the_first_releases_with_a_watcher(under_0_6_0, under_0_7_0, under_0_8_0):
+    released = {"0.6.0": under_0_6_0, "0.7.0": under_0_7_0, "0.8.0": under_0_8_0}
+    assert_only_allowed_differences(SETUPS + LIVES + RUNS, released)
 
 
 @pytest.mark.extended
@@ -127,8 +133,8 @@ def test_the_comparison_finds_each_regression_of_0_4_0(under_0_3_0, under_0_4_0)
 
 
 @pytest.mark.extended
-def test_the_comparison_finds_each_regression_of_0_8_0(under_0_7_0, released):
-    assert missed(BROKEN_BY_0_8_0, unexplained("0.7.0", RUNS, under_0_7_0, released["0.8.0"])) == []
+def test_the_comparison_finds_each_regression_of_0_8_0(under_0_7_0, under_0_8_0):
+    assert missed(BROKEN_BY_0_8_0, unexplained("0.7.0", RUNS, under_0_7_0, under_0_8_0)) == []
 
 
 @pytest.mark.extended

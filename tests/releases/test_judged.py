@@ -9,7 +9,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.releases.disputed import KNOWN, PROBE_SOURCE, histogram, source
-from tests.releases.release import OURS, VERSIONS
+from tests.releases.release import NAMES, OURS, VERSIONS
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -121,8 +121,8 @@ def differences(version, theirs, ours):
 
 
 @pytest.fixture(scope="module")
-def released(fifth, sixth, seventh, eighth, ninth, tenth):
-    return {VERSIONS[one.name]: judged(one) for one in (fifth, sixth, seventh, eighth, ninth, tenth)}
+def released(request):
+    return {VERSIONS[one.name]: judged(one) for one in map(request.getfixturevalue, NAMES[4:])}
 
 
 def test_each_difference_has_a_reason_and_each_reason_a_difference(released):

@@ -12,8 +12,8 @@ AT_EVERY_CHANGE = {
     ("second", "first"),
     ("second", "last"),
     ("fourth", "last"),
-    ("tenth", "first"),
-    ("tenth", "last"),
+    ("eleventh", "first"),
+    ("eleventh", "last"),
 }
 """The oldest and the newest release in both orders, and one between them. The other mixes run before a release."""
 

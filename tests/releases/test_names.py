@@ -2,7 +2,20 @@
 
 import pytest
 
-from tests.releases.release import EIGHTH, FIFTH, FIRST, FOURTH, NINTH, OURS, SECOND, SEVENTH, SIXTH, TENTH, THIRD
+from tests.releases.release import (
+    EIGHTH,
+    ELEVENTH,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    NINTH,
+    OURS,
+    SECOND,
+    SEVENTH,
+    SIXTH,
+    TENTH,
+    THIRD,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +42,7 @@ PROMISED = {
     ),
     SECOND: (MODULES, ["components.tools.cli.main:main"]),
     **dict.fromkeys(
-        (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH),
+        (THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH, TENTH, ELEVENTH),
         ([*MODULES, "components.metrics_adapter"], ["components.tools.cli.main:main", *OF_THE_AGENT]),
     ),
 }

@@ -14,7 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from components.action_controller.journal import read_endings
 from components.resource_manager import Ledger
-from tests.releases.release import FIRST, OURS, SECOND, THIRD
+from tests.releases.release import FIRST, NAMES, OURS, SECOND, THIRD
 from tests.releases.vehicle import FAST_MS, NODE, WITHIN_S, Vehicle, rows, running_vehicle
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -126,7 +126,7 @@ def test_no_key_or_type_of_a_command_or_route_and_no_metric_or_label_is_lost(rel
 
 @pytest.mark.parametrize(
     "fixture",
-    [*(pytest.param(one, marks=pytest.mark.extended) for one in ("sixth", "seventh", "eighth", "ninth")), "tenth"],
+    [*(pytest.param(one, marks=pytest.mark.extended) for one in NAMES[5:-1]), NAMES[-1]],
 )
 def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
     """Both ask the same system. It may change meanwhile, so ours asks before, and if need be also afterwards."""
@@ -138,10 +138,10 @@ def test_the_other_commands_lose_no_key_or_type(request, ours, fixture):
 
 
 @pytest.mark.extended
-def test_the_demo_loses_no_key_or_type(seventh, eighth, ninth, tenth):
+def test_the_demo_loses_no_key_or_type(seventh, eighth, ninth, tenth, eleventh):
     *theirs, now = (
         keys(json.loads(one.run("demo", "--simulated", "--json").stdout))
-        for one in (seventh, eighth, ninth, tenth, OURS)
+        for one in (seventh, eighth, ninth, tenth, eleventh, OURS)
     )
     assert all(".sync_state: text" in one for one in theirs)
     assert set().union(*theirs) - now == set()

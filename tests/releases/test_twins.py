@@ -8,7 +8,7 @@ from tests.releases.twins.table import PAIRS, answers
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900), pytest.mark.parametrize("pair", PAIRS)]
 
 EXTENDED = pytest.mark.extended
-RELEASES = [pytest.param("eighth", marks=EXTENDED), "ninth", "tenth"]
+RELEASES = [pytest.param("eighth", marks=EXTENDED), pytest.param("ninth", marks=EXTENDED), "tenth", "eleventh"]
 
 
 def numbers(version):
