@@ -225,13 +225,15 @@ def test_a_damaged_file_means_no_permit_and_a_warning(node, boot, tmp_path, capl
     assert not node.agent.starting and not node.fill("db", 50) and f"{file} is unreadable" in caplog.text
 
 
-@pytest.mark.parametrize("version", [1, 2], ids=["up to 0.8.0", "0.9.0"])
+@pytest.mark.parametrize("version", [1, 2, 3], ids=["up to 0.8.0", "0.9.0", "0.10.0"])
 def test_the_file_of_an_earlier_release_opens_whole(node, boot, tmp_path, version):
     node.agent.close()
     stored = json.loads((file := tmp_path / FILE_NAME).read_text())
     assert stored["runs"]["db"].keys() == {"needed", "raised_to", "ran_out_at"}
     if version == 1:
         del stored["runs"]["db"]["ran_out_at"]
+    if version == 3:
+        stored["runs"]["db"]["suspicion"] = {"exit_code": 1, "lasted_s": 8.0, "ran_out_before": 0}
     file.write_text(json.dumps(stored | {"version": version}))
     assert boot(alone=True).create("db") == 128
 

@@ -112,30 +112,28 @@ each_way_to_start = pytest.mark.parametrize("how", ["start", "restart policy", "
 
 
 @each_way_to_start
-def test_a_larger_heap_that_changes_nothing_is_taken_back_and_not_tried_again(boot, how):
-    assert starts(boot, [(ALL, 3, 1)] * 4, how) == [320, 640, 320, 320, 320]
+def test_each_failure_after_a_raise_enlarges_the_heap_up_to_the_maximum(boot, how):
+    assert starts(boot, [(ALL, 3, 1)] * 4, how) == [320, 640, 1280, 1280, 1280]
 
 
 @each_way_to_start
-def test_a_heap_is_doubled_again_if_the_larger_one_lasted_longer(boot, how):
-    assert starts(boot, [(900, 2, 1), (900, 4, 1), (900, 5, 0)], how) == [320, 640, 1280, 1280]
+@pytest.mark.parametrize("seconds", [2, 4], ids=["as long as the first", "longer"])
+def test_a_heap_is_doubled_again_however_long_the_second_run_lasted(boot, how, seconds):
+    assert starts(boot, [(900, 2, 1), (900, seconds, 1), (900, 5, 0)], how) == [320, 640, 1280, 1280]
 
 
 @pytest.mark.parametrize(
     ("runs", "limits"),
     [
-        pytest.param([(290, 3, 1), (290, 3, 1)], [640, 320], id="the same error without a second raise"),
-        pytest.param([(ALL, 6, 1), (50, 1, 1)], [640, 640], id="an early error tells nothing"),
-        pytest.param([(ALL, 3, 1), (ALL, 3, 2)], [640, 640], id="nor does another error"),
-        pytest.param([(ALL, 3, 1), (ALL, 3, 143), (ALL, 3, 1)], [640, 640, 320], id="nor does a stop"),
-        pytest.param([(ALL, 3, 1), (340, 3, 0), (ALL, 3, 1)], [640, 640, 1280], id="a success confirms it"),
-        pytest.param(
-            [(ALL, 3, 1), (50, 1, 143), (ALL, 3, 1)], [640, 320, 640], id="only a larger heap refutes it"
-        ),
-        pytest.param([(ALL, 3, 1), (ALL, 3, 1), (ALL, 6, 1)], [640, 320, 640], id="a later error is a new one"),
+        pytest.param([(290, 3, 1), (290, 3, 1)], [640, 640], id="the same error without a second raise"),
+        pytest.param([(ALL, 6, 1), (50, 1, 1)], [640, 640], id="an early error"),
+        pytest.param([(ALL, 3, 1), (ALL, 3, 2)], [640, 1280], id="another error after a raise"),
+        pytest.param([(ALL, 3, 1), (ALL, 3, 143), (ALL, 3, 1)], [640, 640, 1280], id="a stop in between"),
+        pytest.param([(ALL, 3, 1), (340, 3, 0), (ALL, 3, 1)], [640, 640, 1280], id="a success in between"),
+        pytest.param([(ALL, 3, 1), (50, 1, 143), (ALL, 3, 1)], [640, 320, 640], id="a run that needed little"),
     ],
 )
-def test_what_confirms_or_refutes_a_full_heap(boot, runs, limits):
+def test_only_an_error_after_a_raise_enlarges_the_heap(boot, runs, limits):
     assert starts(boot, runs)[1:] == limits
 
 

@@ -6,10 +6,6 @@ unused is not carried over. Otherwise a program that sizes its heap by its limit
 A program that is told to take a share of its limit as its heap would grow even so, because it fills that heap.
 Such a run starts with its baseline, and gets the rest once it has sized itself. Only a run that has failed for
 lack of memory enlarges the next start, up to the limit that it had at its end.
-
-The kernel cannot see a full heap, so an error exit after a raise is suspected to be one. That enlarges the heap
-once. If a run with that heap fails in the same way, the start returns to what it was. There is no new suspicion
-until a run has succeeded, or has lasted clearly longer.
 """
 
 import math
@@ -20,7 +16,7 @@ from typing import Final
 from components.node_agent.heaps import sizes_heap_by_limit
 from components.node_agent.observing.endings import ORDINARY_EXITS
 from components.node_agent.observing.observe import Observation
-from components.node_agent.permit.store import LastRun, StoredPermit, Suspicion
+from components.node_agent.permit.store import LastRun, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
 from schemas.instant import PERMITTED_MAX, InstantBounds
 from schemas.limits import Limits
@@ -29,16 +25,6 @@ from schemas.performance import START_MAX_S
 
 STARTS_S: Final = 2.0
 """For this long a run may get the limit that is carried over. The report of the last run's kill can be late."""
-LONGER: Final = 1.5
-"""Two runs have ended at the same point unless one lasted this many times as long as the other."""
-
-
-@dataclass
-class _Attempt:
-    began_at: float
-    start_limit: int
-    """The limit by which it has sized its heap."""
-    last_raise: int = 0
 
 
 @dataclass
@@ -56,10 +42,9 @@ class _Run:
     """What the run before it needed."""
     sizes_itself: bool = False
     ran_out_at: int = 0
-    suspicion: Suspicion | None = None
-    attempt: _Attempt | None = None
-    last_attempt: _Attempt | None = None
-    """This run and the one before it, each until its exit code is known."""
+    last_raise: int = 0
+    inherited_raise: int = 0
+    """The limit that the watcher has given to this run, and the one with which the run before it ended."""
 
     def ran_out(self, limit: int) -> None:
         """Record that a run ran out of memory at this limit. The next run may have begun already."""
@@ -67,29 +52,10 @@ class _Run:
         self.needed, self.inherited = max(self.needed, needed), max(self.inherited, needed)
         self.ran_out_at = max(self.ran_out_at, limit)
 
-    def has_lasted(self, seconds: float) -> None:
-        """A run that outlasts a suspected one has got past its error."""
-        if self.suspicion and seconds > LONGER * self.suspicion.lasted_s:
-            self.suspicion = None
-
-    def exited(self, code: int | None, at: float, *, is_newest: bool) -> None:
-        """Record an exit. It may be reported twice, and after the next run has begun."""
-        attempt = self.attempt if is_newest else self.last_attempt
-        if attempt is None or code is None:
-            return
-        self.attempt, self.last_attempt = (None, self.last_attempt) if is_newest else (self.attempt, None)
-        lasted_s = max(0, (at if is_newest else self.began_at) - attempt.began_at)
-        self.has_lasted(lasted_s if code else math.inf)
-        if not self.sizes_itself or code in ORDINARY_EXITS:
-            return
-        if suspicion := self.suspicion:
-            is_repeated = code == suspicion.exit_code and LONGER * lasted_s >= suspicion.lasted_s
-            if is_repeated and attempt.start_limit >= self.ran_out_at:
-                self.ran_out_at = suspicion.ran_out_before
-        elif attempt.last_raise > self.ran_out_at:
-            self.suspicion = Suspicion(exit_code=code, lasted_s=lasted_s, ran_out_before=self.ran_out_at)
-            self.ran_out_at = attempt.last_raise
-        self.ran_out(min(attempt.last_raise, self.ran_out_at))
+    def exited(self, code: int | None, last_raise: int) -> None:
+        """Record an exit. The kernel cannot see a full heap, so any error after a raise counts as one."""
+        if self.sizes_itself and code not in ORDINARY_EXITS:
+            self.ran_out(last_raise)
 
 
 class Runs:
@@ -100,15 +66,13 @@ class Runs:
         for name, known in stored.workloads.items() if stored else ():
             if stored and (last := stored.runs.get(name)):
                 origin = (known.identity.image_id, known.identity.created_with)
-                self._runs[name] = _Run(known.bounds.runtime_id, origin, **dict(last))
+                self._runs[name] = _Run(known.bounds.runtime_id, origin, **last.model_dump())
 
     @property
     def last(self) -> dict[str, LastRun]:
         """What each run would leave if it ended now."""
         return {
-            name: LastRun(
-                needed=run.needed, raised_to=run.raised_to, ran_out_at=run.ran_out_at, suspicion=run.suspicion
-            )
+            name: LastRun(needed=run.needed, raised_to=run.raised_to, ran_out_at=run.ran_out_at)
             for name, run in self._runs.items()
         }
 
@@ -127,23 +91,19 @@ class Runs:
         """Learn of an instant raise."""
         if run := self._runs.get(name):
             run.needed, run.raised_to = max(run.needed, used), max(run.raised_to, limit)
-            if run.attempt:
-                run.attempt.last_raise = limit
+            run.last_raise = limit
 
     def killed(self, report: ContainerUse) -> None:
         """Learn of an OOM kill. Its run may go on, if the victim was a child process."""
         if (run := self._runs.get(report.workload_id)) and report.oom_cause in (None, OomCause.CONTAINER):
-            run.ran_out(limit := report.limits.memory_limit or 0)
-            if run.suspicion:  # a kill is no guess, so it is never taken back
-                proven = max(limit, run.suspicion.ran_out_before)
-                run.suspicion = run.suspicion.model_copy(update={"ran_out_before": proven})
+            run.ran_out(report.limits.memory_limit or 0)
 
     def note_endings(self, seen: Observation) -> None:
         """Learn which runs may have failed with a full heap."""
         for ended in seen.ended:
             if run := self._runs.get(ended.name):
                 is_newest = (ended.id, ended.pid) == (run.container_id, run.pid)
-                run.exited(ended.exit_code, seen.at, is_newest=is_newest)
+                run.exited(ended.exit_code, run.last_raise if is_newest else run.inherited_raise)
 
     def start_limits(
         self, permitted: tuple[InstantBounds, ...], seen: Observation, now: float, epoch_ms: int
@@ -156,8 +116,6 @@ class Runs:
                 run = self._follow(container, limit, now, max(0, epoch_ms - container.started_at) / 1000)
                 if now - run.began_at < STARTS_S and (wanted := _start_limit(run, bounds[container.id])):
                     found[container.id] = wanted
-                    if run.attempt:
-                        run.attempt.start_limit = wanted
             elif limit:
                 self._runs.pop(container.name, None)
         for name in list(self._runs)[:-PERMITTED_MAX]:
@@ -187,12 +145,10 @@ class Runs:
                 limit,
             )
             run.inherited, run.needed = run.needed, 0 if age_s < STARTS_S else min(run.needed, limit)
-            run.last_attempt, run.attempt = run.attempt, _Attempt(run.began_at, limit)
-            run.exited(container.exit_code, now, is_newest=False)
-        elif run.attempt:
-            run.has_lasted(now - run.began_at)
-            if limit < run.limit:
-                run.needed, run.attempt.last_raise = min(run.needed, limit), min(run.attempt.last_raise, limit)
+            run.inherited_raise, run.last_raise = run.last_raise, 0
+            run.exited(container.exit_code, run.inherited_raise)
+        elif limit < run.limit:
+            run.needed, run.last_raise = min(run.needed, limit), min(run.last_raise, limit)
         run.sizes_itself = sizes_heap_by_limit(container.program)
         run.limit, self._runs[container.name] = limit, run
         return run

@@ -76,5 +76,5 @@ def _is_outdated(saved: StoredPermit | None, wanted: StoredPermit | None) -> boo
 
 
 def _has_grown(before: LastRun, run: LastRun) -> bool:
-    is_other_failure = (run.ran_out_at, run.suspicion) != (before.ran_out_at, before.suspicion)
-    return is_other_failure or run.raised_to > before.raised_to or run.needed > (1 + NOTICEABLE) * before.needed
+    is_higher = run.ran_out_at > before.ran_out_at or run.raised_to > before.raised_to
+    return is_higher or run.needed > (1 + NOTICEABLE) * before.needed

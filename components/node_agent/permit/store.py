@@ -35,17 +35,8 @@ class Known(Frozen):
     bounds: InstantBounds
 
 
-class Suspicion(Frozen):
-    """An error exit that was taken for a full heap. No later run has got further yet."""
-
-    exit_code: int
-    lasted_s: float = Field(ge=0)
-    ran_out_before: Count
-    """The `ran_out_at` that returns if a run with the larger heap ends in the same way."""
-
-
 class LastRun(Frozen):
-    """What a run leaves to the next one, in MiB."""
+    """What a run leaves to the next one, in MiB. The key `suspicion`, which 0.10.0 could write, is ignored."""
 
     needed: Count = 0
     """Its highest usage, unless its limit has stepped back below that since."""
@@ -53,8 +44,6 @@ class LastRun(Frozen):
     """The highest limit that the watcher gave to its container. Podman 5.1 and later may start it with that."""
     ran_out_at: Count = 0
     """The highest limit under which a run was killed, or failed for lack of memory. Version 1 lacks it."""
-    suspicion: Suspicion | None = None
-    """Versions 1 and 2 lack it."""
 
 
 class StoredPermit(Frozen):

@@ -54,8 +54,19 @@ def a_full_heap(start, draw):
     return heaps(start, draw, run)
 
 
+def a_full_heap_after_a_slow_start(start, draw):
+    """Its first two runs take about as long."""
+    seconds = draw.uniform(8, 8, 20)
+
+    def run(stage, app, full_mib):
+        stage.wait(seconds)
+        grow(stage, app, min(800, full_mib + 1), 150, FAST_STEP_S)
+
+    return heaps(start, draw, run)
+
+
 def another_error_exit(start, draw):
-    """Its cache fills most of any heap, and it gives up waiting for a database. The answer is its last heap."""
+    """Its cache fills most of any heap, and it gives up waiting for a database. A larger heap harms nobody."""
     seconds, code = draw.uniform(8, 7, 20), draw.choice(1, 2)
 
     def run(stage, app, full_mib):
@@ -64,7 +75,7 @@ def another_error_exit(start, draw):
         stage.wait(ends_at - stage.seconds)
         stage.fail(app, code)
 
-    return heaps(start, draw, run)[-1]
+    return heaps(start, draw, run)
 
 
 # Growth.
@@ -130,12 +141,8 @@ PAIRS = [
     Pair(
         "heap",
         Scene(a_full_heap, [1, 2, 4], wrong_in=("0.8.0",), since="0.8.0"),
-        Scene(
-            another_error_exit,
-            answer=1,
-            wrong_in=("0.9.0",),
-            since="0.8.0",
-        ),
+        Scene(a_full_heap_after_a_slow_start, [1, 2, 4], wrong_in=("0.8.0", "0.10.0"), since="0.8.0"),
+        Scene(another_error_exit, [1, 2, 4], wrong_in=("0.8.0", "0.10.0"), since="0.8.0"),
     ),
     Pair(
         "warm-up",
