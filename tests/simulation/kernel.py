@@ -255,9 +255,10 @@ class Kernel(ContainerRuntime):
         )
 
     def host(self) -> Host:
-        """The machine."""
-        cpus = frozenset(range(self.total.cpu // 1000))
-        return Host(self.total, cpus, Processors(shared=ranges(cpus)) if cpus else None)
+        """The machine. It has more CPU than the node if a capacity is configured."""
+        cpus = frozenset(range(self.cpu.processors))
+        total = self.total.larger(Amount(cpu=1000 * len(cpus)))
+        return Host(total, cpus, Processors(shared=ranges(cpus)) if cpus else None)
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers."""
@@ -297,7 +298,8 @@ class Kernel(ContainerRuntime):
         seen = Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
         if self.throttling is not None:
             throttling = self.throttling[truth.id].add(truth.periods.read())
-            seen = replace(seen, counters=Counters(**throttling, cpu_pressure_us=truth.pressure_us or None))
+            others = {"cpu_pressure_us": truth.pressure_us or None, "busy_threads": truth.busy_threads}
+            seen = replace(seen, counters=Counters(**throttling, **others))
         return replace(seen, parents=truth.pod.parent.limits, groups=(truth.pod.parent,)) if truth.pod else seen
 
     def meter(self, truth: Truth) -> None:

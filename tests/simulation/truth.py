@@ -37,6 +37,7 @@ class Truth:
     born_with: Limits
     cgroups: Cgroups
     pod: Pod | None = None
+    labels: dict[str, str] = field(default_factory=dict)
     running: bool = True
     started_at: int = 0
     usage: Amount = field(default_factory=Amount)
@@ -55,6 +56,7 @@ class Truth:
     program: Group | None = None
     """None: its CPU usage is set by hand, and it never waits for a processor."""
     pressure_us: int = 0
+    busy_threads: int | None = None
     ours: dict[str, int] = field(default_factory=dict)
     """Generation of our write that each limit in force comes from; absent: not from us."""
     instant: dict[str, tuple[int, float]] = field(default_factory=dict)
@@ -97,8 +99,8 @@ class Truth:
         """What the runtime tells of it."""
         state = ContainerState.RUNNING if self.running else ContainerState.STOPPED
         pid = 4711 if self.running else 0
-        born = self.born_with
-        seen = Container(self.name, self.id, state, self.image, self.started_at, pid, created_with=born)
+        made = {"created_with": self.born_with, "labels": self.labels}
+        seen = Container(self.name, self.id, state, self.image, self.started_at, pid, **made)
         if self.image == "pause":
             seen = replace(seen, infra=True, deployment=Deployment(tool="pause"))
         return replace(seen, pod=self.pod.name) if self.pod else seen
