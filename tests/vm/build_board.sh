@@ -28,6 +28,9 @@ chmod 755 "$root/usr/sbin/policy-rc.d"
 
 in_root apt-get -q update
 in_root apt-get -q -y --no-install-recommends install /tmp/piriscale.deb redis-server runc "${programs[@]}"
+if [ -e "$root/vmlinuz" ]; then # one of the programs is a kernel
+    cp --dereference "$root"/{vmlinuz,initrd.img} "$copy"
+fi
 in_root systemctl mask redis-server nginx postgresql postgresql@.service caddy
 in_root systemctl unmask mosquitto
 in_root systemctl enable mosquitto # as Debian does

@@ -1,5 +1,7 @@
 """The figures of the wide board follow from what its guest has recorded. No machine is needed."""
 
+from itertools import chain
+
 import pytest
 
 from tests.bench.tables import markdown
@@ -19,17 +21,21 @@ def levels(limit_cpus, used_s):
     return [unit | {"cpu.max": "max 100000\n"}, unit]
 
 
-def run_of(slow_frames=(), finished_s=12):
+def run_of(slow_frames=(), finished_s=12, *, psi=True):
     """`nav` is raised half a second into its peak. The job uses 5 CPUs before that peak, and then 1."""
 
     def look(second):
         job_s = 5 * (min(second, 1) + 2) + max(0, second - 1)
-        return {"nav": levels(4 if second > 1.5 else 2, 0), "media": levels(1, 0), "job": levels(6, job_s)}
+        found = {"nav": levels(4 if second > 1.5 else 2, 0), "media": levels(1, 0), "job": levels(6, job_s)}
+        for level in () if psi else chain(*found.values()):
+            del level["cpu.pressure"]
+        return found
 
     frames = [(number / 30, 0.3 if number in slow_frames else 0.01) for number in range(30 * finished_s)]
     recorded = {
         "items": {"nav": frames, "media": [(number / 200, 0.1) for number in range(2400)], "job": []},
         "looks": [(tenth / 10, look(tenth / 10)) for tenth in range(-20, 121)],
+        "idle_s": [tenth / 4 for tenth in range(141)],
     }
     return Run(Play(SCENES["wide"]), recorded | {"own_cpu_s": 1.4, "why": "", "log": ""})
 
@@ -48,7 +54,11 @@ def test_the_figures_of_a_run():
     )
     assert run.caught_up("nav")
     assert run.highest_limit_cpus("nav", 0, 1) == 2
-    assert "  3.00 |  4.00  0.00   0%   0    100   300! |" in run.timeline()
+    assert "  3.00  2.5 |  4.00  0.00   0%   0    100   300! |" in run.timeline()
+
+
+def test_without_psi_the_timeline_claims_no_waiting():
+    assert "  3.00  2.5 |  4.00  0.00        0    100    10  |" in run_of(psi=False).timeline()
 
 
 def test_frames_that_were_never_finished_are_late():

@@ -27,6 +27,9 @@ def main(
         typer.Option("--contender", "-c", help=f"of: {', '.join(CONTENDERS)}; none: {', '.join(USUAL)}"),
     ] = None,
     seed: Annotated[list[int] | None, typer.Option("--seed", "-s", min=0, help="none: 0 to 2")] = None,
+    psi: Annotated[bool, typer.Option(help="whether the kernel measures pressure")] = True,
+    real_time: Annotated[bool, typer.Option("--real-time", help="boot Debian's real-time kernel")] = False,
+    cgroupfs: Annotated[bool, typer.Option("--cgroupfs", help="Podman makes cgroups without systemd")] = False,
     why: Annotated[
         float | None,
         typer.Option(help="the second at which `piriscale why` is asked; its own CPU spoils the figures"),
@@ -42,7 +45,10 @@ def main(
     if lack := can_build():
         raise SystemExit(f"the wide board needs {lack}")
     runs = defaultdict(list)
-    with tempfile.TemporaryDirectory() as scratch, WideBoard(Path(scratch)) as board:
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        WideBoard(Path(scratch), psi=psi, real_time=real_time, cgroupfs=cgroupfs) as board,
+    ):
         board.set_up()
         for number, scene, name in product(seed or range(3), scenes or ("wide", "urgent"), contender or USUAL):
             runs[scene, name].append(run := board.run_of(Play(SCENES[scene], name, number), why))

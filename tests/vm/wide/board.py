@@ -27,12 +27,18 @@ def build_programs():
 
 
 class WideBoard(Board):
-    def __init__(self, scratch, boots_with=""):
-        arguments = f"{KERNEL_ARGUMENTS} {boots_with}".strip()
-        super().__init__(scratch, cpus=CPUS, kernel_arguments=arguments, files=build_programs())
+    def __init__(self, scratch, boots_with="", *, psi=True, real_time=False, cgroupfs=False):
+        """`real_time` boots Debian's kernel with PREEMPT_RT. `cgroupfs` is Podman's other cgroup manager."""
+        arguments = f"{KERNEL_ARGUMENTS} psi={psi:d} {boots_with}".strip()
+        files, self._cgroupfs = build_programs(), cgroupfs
+        release = next(one.stem.removeprefix("burn-") for one in files if "-rt-" in one.name)
+        kernel = [f"linux-image-{release}"] if real_time else []
+        super().__init__(scratch, kernel, cpus=CPUS, kernel_arguments=arguments, files=files)
 
     def set_up(self):
-        self.check("insmod", f"{CHECKOUT}/burn.ko")
+        self.check("sh", "-c", f"insmod {CHECKOUT}/burn-$(uname -r).ko")
+        if self._cgroupfs:
+            self.check("tee", "/etc/containers/containers.conf", stdin='[engine]\ncgroup_manager = "cgroupfs"\n')
         super().set_up()
         self.check("systemctl", "start", *OURS, timeout_s=SCENE_TIMEOUT_S)  # the target does not wait for them
 

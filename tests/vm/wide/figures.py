@@ -23,8 +23,8 @@ class Step(NamedTuple):
     second: float
     limit_cpus: float
     used_cpus: float
-    waiting: float
-    """The share of the time in which a thread waited, as `some` of `cpu.pressure`. Throttling counts too."""
+    waiting: float | None
+    """The share of the time in which a thread waited or was throttled: `some` of `cpu.pressure`, if it exists."""
     throttled_ms: float
     """A sum over the processors."""
     weight: int
@@ -51,7 +51,7 @@ def _step(role, earlier, later):
         second,
         min(map(_limit_cpus, after)),
         growth("cpu.stat", "usage_usec") / microseconds,
-        growth("cpu.pressure", "total") / microseconds,
+        growth("cpu.pressure", "total") / microseconds if "cpu.pressure" in unit else None,
         max(growth("cpu.stat", "throttled_usec", level) for level in (0, 1)) / 1000,
         int(unit["cpu.weight"]),
         int(unit["cpu.idle"]) == 1,
@@ -63,6 +63,11 @@ class Run:
         self.play, self.log, self.why = play, recorded["log"], recorded["why"]
         self._items, looks = recorded["items"], recorded["looks"]
         self.steps = {role: [_step(role, *pair) for pair in pairwise(looks)] for role in self._items}
+        seconds = pairwise(zip((at for at, _ in looks), recorded["idle_s"], strict=True))
+        self.idle_cpus = {
+            at: (then_idle_s - idle_s) / (then - at) for (at, idle_s), (then, then_idle_s) in seconds
+        }
+        """The processors that had nothing to do, by the second at which a step begins."""
         self.own_cpus = recorded["own_cpu_s"] / (looks[-1][0] - looks[0][0])
         self._judged_s = looks[-1][0] - UNFINISHED_S
 
@@ -115,15 +120,16 @@ class Run:
         def cell(role, step):
             latency_ms = worst.get(role, {}).get(math.floor(step.second / SLOT_S))
             late = "" if latency_ms is None else f"{latency_ms:.0f}{'!' if latency_ms > THRESHOLD_MS else ' '}"
-            text = f"{step.limit_cpus:5.2f} {step.used_cpus:5.2f} {step.waiting:4.0%} {step.throttled_ms:3.0f}"
+            waiting = "" if step.waiting is None else f"{step.waiting:.0%}"
+            text = f"{step.limit_cpus:5.2f} {step.used_cpus:5.2f} {waiting:>4} {step.throttled_ms:3.0f}"
             return f"{text} {'idle' if step.idle else step.weight:>6} {late:>6}"
 
         columns = [
             [f"{role:34}", "limit usage wait thr weight    ms ", *(cell(role, step) for step in steps)]
             for role, steps in self.steps.items()
         ]
-        seconds = ["", "second", *(f"{step.second:.2f}" for step in next(iter(self.steps.values())))]
-        rows = (" | ".join((f"{second:>6}", *cells)) for second, *cells in zip(seconds, *columns, strict=True))
+        node = [" " * 11, "second idle", *(f"{at:6.2f} {cpus:4.1f}" for at, cpus in self.idle_cpus.items())]
+        rows = map(" | ".join, zip(node, *columns, strict=True))
         return "\n".join((*rows, "", self.why, self.log))
 
 

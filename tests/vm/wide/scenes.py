@@ -66,6 +66,8 @@ class Job:
     """The limit with which it is created."""
     more: tuple[str, ...] = ()
     labelled: bool = True
+    way: str | None = None
+    """How it is started, if not like the services."""
     program = "load"
     words = ("job", CPUS, 0, 0, 0, 0, 0)
 
@@ -84,6 +86,8 @@ class Scene:
     """The first one matters most."""
     jobs: tuple[Job, ...] = ()
     way: str = "crun"
+    host_cpus: int = 0
+    """What a program outside containers uses all the time."""
 
 
 WIDE = (
@@ -96,6 +100,13 @@ URGENT = (
     Service("low1", "frames", 6, 30, 1, 0.5, 3, (1, 11), priority=10, fixed_cpus=1.6),
     Service("low2", "frames", 6, 30, 1, 0.5, 3, (1, 11), priority=10, fixed_cpus=1.6),
 )
+TWO_RANKS = (
+    Service("nav", "frames", 6, 30, 2, 1, 3.2, (1, 7), priority=80),
+    Service("map", "requests", 16, 200, 1, 0.5, 2.4, (2, 7), priority=30),
+)
+GO = Service("go", "requests", 32, 200, 2, 0.5, 3.2, (6, 12), program="load-go")
+EARLIER_PEAK = Service("earlier", "frames", 6, 30, 1, 0.3, 4, (1, 4))
+"""It is raised to about 5 CPUs, and still has them when the peak of `GO` begins."""
 SIX = (
     Service("camera", "frames", 6, 30, 1, 0.5, 2, (1, 5)),
     Service("radar", "frames", 4, 50, 0.5, 0.25, 1, (2, 7)),
@@ -119,6 +130,9 @@ SCENES = {
     "wide-quadlets": Scene(WIDE, (Job(),), way="quadlet"),
     "wide-two-jobs": Scene(WIDE, (Job("job1"), Job("job2"))),
     "wide-unlimited": Scene(WIDE, (Job(cpus=None),)),
+    "job-beside-quadlets": Scene(WIDE, (Job(cpus=None, way="crun"),), way="quadlet"),
+    "busy-host": Scene((replace(WIDE[0], peak_cpus=3.3),), (Job(),), host_cpus=3),
+    "two-ranks": Scene(TWO_RANKS),
     "stranger": Scene(WIDE[:1], (Job(cpus=None, labelled=False),)),
     "urgent": Scene(URGENT),
     "six": Scene(SIX),
@@ -127,6 +141,8 @@ SCENES = {
     "pinned-job-elsewhere": Scene(PINNED, (Job(more=("--cpuset-cpus=0-3",)),)),
     "protected": Scene(PROTECTED),
     "go": Scene((Service("go", "requests", 32, 200, 0.5, 0.2, 3.2, (1, 11), program="load-go"),)),
+    "go-beside-raise": Scene((GO, EARLIER_PEAK)),
+    "go-alone": Scene((GO,)),
 }
 
 
@@ -155,6 +171,7 @@ class Play:
         """The arguments of the guest's `wide.play`."""
         containers = {
             one.name: {
+                "way": getattr(one, "way", None) or self.scene.way,
                 "program": one.program,
                 "options": ["--memory=128m", *one.options(self.contender), *one.more],
                 "words": list(map(str, (*one.words, 100 * self.seed + place))),
@@ -163,4 +180,9 @@ class Play:
             for place, one in enumerate((*self.services, *self.scene.jobs))
         }
         seconds = self.peaks_s[1] + self.after_s
-        return {"containers": containers, "way": self.scene.way, "calm_s": self.calm_s, "seconds": seconds}
+        return {
+            "containers": containers,
+            "host_cpus": self.scene.host_cpus,
+            "calm_s": self.calm_s,
+            "seconds": seconds,
+        }

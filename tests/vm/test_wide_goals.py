@@ -1,0 +1,76 @@
+"""How late the services of the wide board may be, on the kernels that vehicles have.
+
+The board's clock counts instructions, so these times do not depend on the host. A goal is a median of three seeds.
+"""
+
+from contextlib import contextmanager
+from statistics import median
+
+import pytest
+
+from tests.requirements import require
+from tests.vm.fleet import can_build
+from tests.vm.wide.board import WideBoard
+from tests.vm.wide.scenes import SCENES, Play
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
+
+
+@contextmanager
+def booted(scratch, **kind):
+    require(can_build() is None, can_build() or "")
+    with WideBoard(scratch, **kind) as board:
+        board.set_up()
+        yield board
+
+
+@pytest.fixture(scope="module", params=[True, False], ids=["psi", "no-psi"])
+def board(request, tmp_path_factory):
+    with booted(tmp_path_factory.mktemp("wide"), psi=request.param) as board:
+        yield board
+
+
+def play(board, scene):
+    runs = [board.run_of(Play(SCENES[scene], seed=seed)) for seed in range(3)]
+    print("", *(f"{scene}, seed {run.play.seed}: {run}" for run in runs), sep="\n")
+    return runs
+
+
+def assert_late_at_most(runs, role, goal_s, of=median):
+    worst = max(runs, key=lambda run: run.late_s(role))
+    assert of(run.late_s(role) for run in runs) <= goal_s, worst.timeline()
+
+
+@pytest.mark.parametrize(
+    ("scene", "goals_s"),
+    [
+        ("wide", {"nav": 0.75, "media": 0.75}),
+        ("urgent", {"urgent": 2}),
+        ("two-ranks", {"nav": 0.5, "map": 0.5}),
+        ("busy-host", {"nav": 1}),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_the_services_are_in_time(board, scene, goals_s):
+    runs = play(board, scene)
+    for role, goal_s in goals_s.items():
+        assert_late_at_most(runs, role, goal_s)
+
+
+def test_a_go_service_is_served_beside_an_unused_raise_as_on_an_empty_node(board):
+    alone_s = median(run.late_s("go") for run in play(board, "go-alone"))
+    runs = play(board, "go-beside-raise")
+    for run in runs:
+        begins_s = run.play.services[0].peak_s[0]
+        assert run.highest_limit_cpus("earlier", begins_s - 0.5, begins_s) > 4, run.timeline()
+    assert_late_at_most(runs, "go", alone_s + 0.75)
+
+
+def test_the_services_are_in_time_on_a_real_time_kernel_without_psi_and_under_cgroupfs(tmp_path):
+    with booted(tmp_path, psi=False, real_time=True, cgroupfs=True) as board:
+        assert "PREEMPT_RT" in board.check("uname", "-v")
+        assert board.check("podman", "info", "--format={{.Host.CgroupManager}}") == "cgroupfs\n"
+        runs = play(board, "wide")
+    for role in ("nav", "media"):
+        assert_late_at_most(runs, role, 0.75)
+        assert_late_at_most(runs, role, 1.5, of=max)
