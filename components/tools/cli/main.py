@@ -12,6 +12,7 @@ import importlib
 import io
 import logging
 import os
+import signal
 import sys
 import warnings
 from pathlib import Path
@@ -107,8 +108,14 @@ class _Commands(TyperGroup):
             discard(sys.stdout)
             code = EXIT_FAILURE
         if code == RESTART:
-            os.execv(sys.executable, sys.orig_argv)  # noqa: S606 - the same program with the same arguments
+            _restart()
         raise typer.Exit(code)
+
+
+def _restart() -> NoReturn:
+    """Signals that would be fatal or lost while Python starts are blocked. They wait for their new handlers."""
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP, *([signal.SIGTERM] if os.getpid() == 1 else [])])
+    os.execv(sys.executable, sys.orig_argv)  # noqa: S606 - the same program with the same arguments
 
 
 app = typer.Typer(
@@ -156,6 +163,9 @@ for _name, (_, _summary) in COMMANDS.items():
 
 def main() -> None:
     """The console script `piriscale`."""
+    if os.getpid() == 1:  # the first process of a container gets only the signals that it handles
+        signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
     _prepare_streams()
     gc.set_threshold(_ALLOCATIONS_OF_A_START)
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # the search reads every installed package

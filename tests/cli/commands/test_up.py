@@ -1,10 +1,15 @@
 """`up` and `run`: how components start, end, and fail."""
 
 import json
+import os
 import signal
+import subprocess
+import sys
 import tempfile
+import time
 from pathlib import Path
 
+import psutil
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -15,8 +20,9 @@ from broker.statistics import BrokerStatistics
 from components.common.settings import MonitoringSettings, Settings
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.commands.up import _statistics
-from tests.cli.system import NODE, Configuration, configuration, get, guarded_broker, status, until
+from tests.cli.system import NODE, Child, Configuration, configuration, get, guarded_broker, status, until
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
+from tests.requirements import require
 
 
 def test_up_serves_health_and_metrics_of_all_components(system: Configuration) -> None:
@@ -297,3 +303,53 @@ def test_run_reaches_the_broker_that_its_flag_names(tmp_path: Path) -> None:
             "run", "metrics-adapter", "--broker-url", url, "--metrics-port", str(settings.metrics_port)
         ):
             until(lambda: get(settings.metrics_port, "/healthz") == (200, "ok\n"), "connected")
+
+
+def reloading(child: Child) -> None:
+    """Send SIGHUP to a command that runs, and wait until it has begun to restart."""
+    while "Ctrl-C" not in child.read_line():
+        assert child.running
+    child.send(signal.SIGHUP)
+    while "restarting with" not in child.read_error():
+        assert child.running
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("after_s", [0, 0.3, 1])
+@pytest.mark.parametrize(
+    ("flags", "number"), [((), signal.SIGTERM), ((), signal.SIGINT), (("--temporary",), signal.SIGTERM)]
+)
+def test_it_ends_at_any_moment_of_a_reload(
+    tmp_path: Path, flags: tuple[str, ...], number: int, after_s: float
+) -> None:
+    with configuration(tmp_path).child("up", *flags) as child:
+        reloading(child)
+        time.sleep(after_s)
+        assert child.end(number) in (0, -number, 128 + number), child.err
+
+
+@pytest.mark.slow
+def test_further_reloads_during_a_restart_do_not_end_it(tmp_path: Path) -> None:
+    settings = configuration(tmp_path)
+    with settings.child("up") as child:
+        reloading(child)
+        for _ in range(40):
+            child.send(signal.SIGHUP)
+            time.sleep(0.05)
+        until(lambda: not child.running or get(settings.metrics_port, "/healthz") == (200, "ok\n"), "healthy")
+        assert child.running
+
+
+@pytest.mark.slow
+def test_the_first_process_of_a_container_ends_while_it_starts(tmp_path: Path) -> None:
+    """The configuration is a pipe, so the start lasts as long as the test needs."""
+    require(os.geteuid() == 0, "root, for a namespace of process ids")
+    os.mkfifo(pipe := tmp_path / "piriscale.toml")
+    program = Path(sys.executable).with_name("piriscale")
+    with subprocess.Popen(["unshare", "--pid", "--kill-child", program, "up", "-c", pipe]) as outside:
+        try:
+            with pipe.open("w"):
+                psutil.Process(outside.pid).children()[0].terminate()
+                assert outside.wait(30) == 128 + signal.SIGTERM
+        finally:
+            outside.kill()

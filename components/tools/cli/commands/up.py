@@ -204,7 +204,7 @@ def _serve(
     except PortTakenError as error:
         raise CliError(str(error)) from error
     (_keep_components if keep else _add_components)(process, roles, settings)
-    with _signals_handled(process, context), contextlib.ExitStack() as listening:
+    with _signals_handled(process, context) as ends, contextlib.ExitStack() as listening:
         listening.enter_context(statistics or contextlib.nullcontext())
         if announce:
             _announce(process, settings, options, managed)
@@ -213,13 +213,13 @@ def _serve(
         _log.info("ending: %s", why or "on request")
         try:
             if temporary:  # also before a reload, since the restarted process begins with a new folder
-                _give_back(settings, in_log=not announce)
+                _give_back(settings, () if why == _RELOAD else _SIGNALS, in_log=not announce)
         finally:
             if not (clean := process.stop()):
                 listening.pop_all()  # the loop may be blocked, and then a disconnection would never end
-    if why == _RELOAD:
+    if why == _RELOAD and not ends:
         return RESTART
-    if why is not None:
+    if why is not None and why != _RELOAD:
         raise CliError(why)
     return EXIT_OK if clean else EXIT_FAILURE
 
@@ -262,8 +262,8 @@ def _add_components(process: Process, roles: Sequence[Role], settings: Settings)
         _add_recorder(process, settings)
 
 
-def _give_back(settings: Settings, *, in_log: bool) -> None:
-    """End loans and preallocation while the components still run. Ctrl-C or SIGTERM skips what is left of that."""
+def _give_back(settings: Settings, skipped_by: Sequence[signal.Signals], *, in_log: bool) -> None:
+    """End loans and preallocation while the components still run."""
     from components.tools.cli.screen import printable  # loads rich
 
     def tell(text: str) -> None:
@@ -279,7 +279,7 @@ def _give_back(settings: Settings, *, in_log: bool) -> None:
 
     remedy = "containers may keep borrowed or preallocated limits; re-create them, or use `piriscale scale`"
     try:
-        if not run_skippable(work, tell, _SIGNALS):
+        if not run_skippable(work, tell, skipped_by):
             tell(f"skipped, so {remedy}")
     except CliError as error:
         tell(f"{error}. So {remedy}")
@@ -355,15 +355,16 @@ def _add_recorder(process: Process, settings: Settings) -> None:
 
 
 @contextlib.contextmanager
-def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]:
-    """SIGTERM and Ctrl-C end the process in order; a second one ends it at once.
+def _signals_handled(process: Process, context: typer.Context) -> Iterator[list[int]]:
+    """SIGTERM and Ctrl-C end the process in order; a second one ends it at once. Yields those that have come.
 
     SIGHUP restarts it, unless the configuration has a mistake. If SIGHUP comes from a closed terminal, it ends.
     """
-    terminal = os.isatty(0)
+    terminal, ends = os.isatty(0), list[int]()
 
     def end(number: int, _frame: FrameType | None) -> None:
         signal.signal(number, signal.SIG_DFL)
+        ends.append(number)
         process.end()
 
     def restart(number: int, frame: FrameType | None) -> None:
@@ -377,9 +378,11 @@ def _signals_handled(process: Process, context: typer.Context) -> Iterator[None]
             process.end(_RELOAD)
 
     before = {number: signal.signal(number, end) for number in _SIGNALS}
-    before[signal.SIGHUP] = signal.signal(signal.SIGHUP, restart)
+    before[signal.SIGINT] = signal.default_int_handler  # a shell starts its background jobs with it ignored
+    signal.signal(signal.SIGHUP, restart)  # for good, or a second reload would kill it just before its restart
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGHUP])  # a restart has held it back
     try:
-        yield
+        yield ends
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
