@@ -15,14 +15,16 @@ groups:
           summary: "{{ $labels.workload }} on {{ $labels.node }} runs with other limits than desired"
           description: >-
             For more than 2 minutes the limits of {{ $labels.workload }} on {{ $labels.node }} have differed from those
-            desired. CPU: desired {{ with printf `piriscale_desired_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value }}{{ else }}no{{ end }} cores,
-            in force {{ with printf `piriscale_actual_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value }}{{ else }}no{{ end }} cores.
-            Memory: desired {{ with printf `piriscale_desired_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}{{ else }}no {{ end }}B,
-            in force {{ with printf `piriscale_actual_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}{{ else }}no {{ end }}B.
+            desired. CPU: desired {{ with printf `piriscale_desired_cpu_cores{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value }} cores{{ else }}not set{{ end }},
+            in force {{ with printf `piriscale_actual_cpu_cores{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value }} cores{{ else }}no limit{{ end }}.
+            Memory: desired {{ with printf `piriscale_desired_memory_bytes{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}not set{{ end }},
+            in force {{ with printf `piriscale_actual_memory_bytes{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}no limit{{ end }}.
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleWorkloadFailed
-        expr: piriscale_sync_state{state="FAILED"} == 1
+        expr: >-
+          piriscale_sync_state{state="FAILED"} == 1
+          unless on (vehicle, node) ALERTS{alertstate="firing",alertname="PiriscaleNodeLost"}
         for: 2m
         labels:
           severity: critical
@@ -31,8 +33,8 @@ groups:
           description: >-
             For more than 2 minutes it has not been possible to bring the desired limits of {{ $labels.workload }} on
             {{ $labels.node }} into force, or to learn what is in force there. This affects
-            {{ with printf `sum(piriscale_sync_state{state="FAILED",node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} of
-            {{ with printf `sum(piriscale_sync_state{node=%q})` $labels.node | query }}{{ . | first | value }}{{ end }} workloads of this node.
+            {{ with printf `sum(piriscale_sync_state{vehicle=%q,state="FAILED",node=%q})` $labels.vehicle $labels.node | query }}{{ . | first | value }}{{ end }} of
+            {{ with printf `sum(piriscale_sync_state{vehicle=%q,node=%q})` $labels.vehicle $labels.node | query }}{{ . | first | value }}{{ end }} workloads of this node.
           runbook: components/docs/observing.md#alerts
 
       # A share of the time, so that short recoveries do not hide it.
@@ -58,10 +60,10 @@ groups:
           summary: "{{ $labels.workload }} on {{ $labels.node }} is degraded and may not have more"
           description: >-
             For more than 2 minutes {{ $labels.workload }} on {{ $labels.node }} has been degraded at the maximum of its
-            policy: it uses {{ with printf `piriscale_usage_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | printf "%.2f" }}{{ else }}unknown{{ end }} of
-            {{ with printf `piriscale_actual_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value }}{{ else }}unlimited{{ end }} cores and
-            {{ with printf `piriscale_usage_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unknown{{ end }} of
-            {{ with printf `piriscale_actual_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unlimited{{ end }} of memory.
+            policy: it uses {{ with printf `piriscale_usage_cpu_cores{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | printf "%.2f" }}{{ else }}unknown{{ end }} of
+            {{ with printf `piriscale_actual_cpu_cores{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value }}{{ else }}unlimited{{ end }} cores and
+            {{ with printf `piriscale_usage_memory_bytes{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unknown{{ end }} of
+            {{ with printf `piriscale_actual_memory_bytes{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}unlimited{{ end }} of memory.
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleWorkloadAtBound
@@ -75,7 +77,7 @@ groups:
           summary: "{{ $labels.workload }} on {{ $labels.node }} is degraded at a bound other than its `max`"
           description: >-
             For more than 2 minutes {{ $labels.workload }} on {{ $labels.node }} has been degraded. Its CPU usage is
-            {{ with printf `piriscale_usage_cpu_cores{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | printf "%.2f" }} cores{{ else }}unknown{{ end }}.
+            {{ with printf `piriscale_usage_cpu_cores{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | printf "%.2f" }} cores{{ else }}unknown{{ end }}.
             {{ if eq $labels.bound "weight" }}It waits for a processor with the highest CPU weight of its priority. Limit the load beside it, or raise its priority.
             {{- else if eq $labels.bound "hardware" }}It has all that its node or cpuset can give. Give it more hardware or less work.
             {{- else if eq $labels.bound "threads" }}All of its threads are busy. Give it more workers or less work.
@@ -111,7 +113,7 @@ groups:
           summary: "{{ $labels.workload }} on {{ $labels.node }} needs attention"
           description: >-
             It probably leaks memory, or a limit is refused again and again. It has
-            {{ with printf `piriscale_extra_memory_bytes{node=%q,workload=%q}` $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}no{{ end }} extra memory.
+            {{ with printf `piriscale_extra_memory_bytes{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query }}{{ . | first | value | humanize1024 }}B{{ else }}no{{ end }} extra memory.
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleLeakNearsMaximum
@@ -148,11 +150,13 @@ groups:
           summary: "The next start of {{ $labels.workload }} on {{ $labels.node }} may depend on piriscale"
           description: >-
             For more than 1 minute {{ $labels.workload }} has used more than the {{ $value | humanize1024 }}B that it was
-            created with. Create it with more memory, or give its unit After=piriscale-agent.service.
+            created with. If its usage still grows, it may leak. If that has levelled off, create it with more memory, or
+            give its unit After=piriscale-agent.service.
           runbook: components/docs/observing.md#alerts
 
   - name: piriscale-nodes
     rules:
+      # The count is the last one that was measured. piriscale_sync_state also has stopped and removed containers.
       - alert: PiriscaleNodeLost
         expr: piriscale_node_up == 0
         for: 1m
@@ -162,7 +166,7 @@ groups:
           summary: "Node {{ $labels.node }} cannot be scaled: its agent is away"
           description: >-
             For more than 1 minute the agent of {{ $labels.node }} has not been connected to the broker.
-            {{ with printf `sum(piriscale_sync_state{node=%q})` $labels.node | query }}{{ . | first | value }}{{ else }}0{{ end }} workloads
+            {{ with printf `last_over_time((count(piriscale_usage_cpu_cores{vehicle=%[1]q,node=%[2]q}) or 0 * count(piriscale_node_cpu_usage_cores{vehicle=%[1]q,node=%[2]q}))[1h:15s])` $labels.vehicle $labels.node | query }}{{ . | first | value }}{{ else }}Its{{ end }} workloads
             run on with the limits they had; nothing is known of them, and nothing can be changed.
           runbook: components/docs/observing.md#alerts
 
@@ -186,9 +190,9 @@ groups:
           summary: "Node {{ $labels.node }} has hardly any CPU left to give"
           description: >-
             For more than 10 minutes less than 5 % of the CPU of {{ $labels.node }} has been available: {{ $value | humanizePercentage }} of
-            {{ with printf `piriscale_node_capacity_cores{node=%q,kind="total"}` $labels.node | query }}{{ . | first | value }}{{ end }} cores, of which
-            {{ with printf `piriscale_node_capacity_cores{node=%q,kind="allocated"}` $labels.node | query }}{{ . | first | value }}{{ end }} are allocated and
-            {{ with printf `piriscale_node_capacity_cores{node=%q,kind="reserved"}` $labels.node | query }}{{ . | first | value }}{{ end }} reserved for the system.
+            {{ with printf `piriscale_node_capacity_cores{vehicle=%q,node=%q,kind="total"}` $labels.vehicle $labels.node | query }}{{ . | first | value }}{{ end }} cores, of which
+            {{ with printf `piriscale_node_capacity_cores{vehicle=%q,node=%q,kind="allocated"}` $labels.vehicle $labels.node | query }}{{ . | first | value }}{{ end }} are allocated and
+            {{ with printf `piriscale_node_capacity_cores{vehicle=%q,node=%q,kind="reserved"}` $labels.vehicle $labels.node | query }}{{ . | first | value }}{{ end }} reserved for the system.
             The next scaling may be refused.
           runbook: components/docs/observing.md#alerts
 
@@ -208,9 +212,9 @@ groups:
           summary: "Node {{ $labels.node }} has hardly any memory left to give"
           description: >-
             For more than 10 minutes less than 5 % of the memory of {{ $labels.node }} has been available: {{ $value | humanizePercentage }} of
-            {{ with printf `piriscale_node_capacity_bytes{node=%q,kind="total"}` $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }}, of which
-            {{ with printf `piriscale_node_capacity_bytes{node=%q,kind="allocated"}` $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }} are allocated and
-            {{ with printf `piriscale_node_capacity_bytes{node=%q,kind="reserved"}` $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }} reserved for the system.
+            {{ with printf `piriscale_node_capacity_bytes{vehicle=%q,node=%q,kind="total"}` $labels.vehicle $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }}, of which
+            {{ with printf `piriscale_node_capacity_bytes{vehicle=%q,node=%q,kind="allocated"}` $labels.vehicle $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }} are allocated and
+            {{ with printf `piriscale_node_capacity_bytes{vehicle=%q,node=%q,kind="reserved"}` $labels.vehicle $labels.node | query }}{{ . | first | value | humanize1024 }}B{{ end }} reserved for the system.
             The next scaling may be refused.
           runbook: components/docs/observing.md#alerts
 
@@ -239,9 +243,10 @@ groups:
           sum by (vehicle, node, workload) (
             piriscale_attention
             unless (
-              piriscale_attention{kind=~"kills|demand|degraded|failed|drift|agent|watcher"}
-              and on (vehicle, node, workload) ALERTS{alertstate="firing",alertname=~"Piriscale(OomKills|Workload.*|LeakNearsMaximum|LatenessLasting|DriftLasting|NodeLost|WatcherFailed)"}
+              piriscale_attention{kind=~"kills|demand|degraded|failed|drift|watcher"}
+              and on (vehicle, node, workload) ALERTS{alertstate="firing",alertname=~"Piriscale(OomKills|Workload.*|LeakNearsMaximum|LatenessLasting|DriftLasting|WatcherFailed)"}
             )
+            unless on (vehicle, node) ALERTS{alertstate="firing",alertname="PiriscaleNodeLost"}
             unless (piriscale_attention{kind="paused"} and on (vehicle) piriscale_policy_pauses == 0)
           )
         for: 2m
@@ -253,7 +258,7 @@ groups:
             {{- if not (or $labels.workload $labels.node) }}piriscale{{ end }} needs attention
           description: >-
             For more than 2 minutes `piriscale status` has reported:
-            {{- range printf `piriscale_attention{node=%q,workload=%q}` $labels.node $labels.workload | query | sortByLabel "kind" }} {{ .Labels.kind }}{{ end }}.
+            {{- range printf `piriscale_attention{vehicle=%q,node=%q,workload=%q}` $labels.vehicle $labels.node $labels.workload | query | sortByLabel "kind" }} {{ .Labels.kind }}{{ end }}.
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleComponentDown
@@ -266,7 +271,7 @@ groups:
           description: >-
             For more than 1 minute {{ $labels.component }} at {{ $labels.instance }} has run without a connection to the
             broker. It connected again
-            {{ with printf `piriscale_broker_reconnects_total{component=%q,instance=%q}` $labels.component $labels.instance | query }}{{ . | first | value }}{{ else }}0{{ end }} times
+            {{ with printf `piriscale_broker_reconnects_total{vehicle=%q,component=%q,instance=%q}` $labels.vehicle $labels.component $labels.instance | query }}{{ . | first | value }}{{ else }}0{{ end }} times
             since it was started.
           runbook: components/docs/observing.md#alerts
 
@@ -280,7 +285,7 @@ groups:
           description: >-
             For more than 1 minute {{ $labels.component }} at {{ $labels.instance }} has been connected to the broker and
             yet not healthy, one of
-            {{ with printf `count(piriscale_component_healthy{instance=%q} == 0)` $labels.instance | query }}{{ . | first | value }}{{ end }}
+            {{ with printf `count(piriscale_component_healthy{vehicle=%q,instance=%q} == 0)` $labels.vehicle $labels.instance | query }}{{ . | first | value }}{{ end }}
             there. Its /healthz says what is wrong: a disk that is full, for example, or a Podman that does not answer.
           runbook: components/docs/observing.md#alerts
 
@@ -293,8 +298,8 @@ groups:
           summary: "piriscale at {{ $labels.instance }} does not answer"
           description: >-
             For more than 1 minute {{ $labels.instance }} has not answered when its metrics were asked for; of
-            {{ with query `count(up{job="piriscale"})` }}{{ . | first | value }}{{ end }} processes
-            {{ with query `sum(up{job="piriscale"})` }}{{ . | first | value }}{{ end }} answer.
+            {{ with printf `count(up{vehicle=%q,job="piriscale"})` $labels.vehicle | query }}{{ . | first | value }}{{ end }} processes
+            {{ with printf `sum(up{vehicle=%q,job="piriscale"})` $labels.vehicle | query }}{{ . | first | value }}{{ end }} answer.
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleCertificateExpires
@@ -367,7 +372,7 @@ groups:
           description: >-
             In the last 5 minutes {{ $labels.component }} at {{ $labels.instance }} left out about
             {{ $value | printf "%.0f" }} messages, so that the others get their turn; most on
-            {{ with printf `topk(1, piriscale_messages_thinned_total{instance=%q,component=%q,topic!=""})` $labels.instance $labels.component | query }}{{ . | first | label "topic" }}{{ else }}many topics{{ end }}.
+            {{ with printf `topk(1, piriscale_messages_thinned_total{vehicle=%q,instance=%q,component=%q,topic!=""})` $labels.vehicle $labels.instance $labels.component | query }}{{ . | first | label "topic" }}{{ else }}many topics{{ end }}.
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleContainersLeftOut

@@ -1,5 +1,6 @@
 """Alert rules: valid, tried by promtool both ways, and each with a runbook that exists."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -64,6 +65,12 @@ def test_an_alert_says_what_is_wrong_in_numbers_and_what_to_do(rule: dict[str, A
     document, _, heading = notes["runbook"].partition("#")
     section = (ROOT / document).read_text(encoding="utf-8").partition(f"# {heading.title()}\n")[2]
     assert f"`{rule['alert'].removeprefix('Piriscale')}`" in section
+
+
+def test_the_text_of_an_alert_asks_only_about_its_own_vehicle() -> None:
+    selectors = re.findall(r"\b(?:piriscale_\w+|up)\{(?!\{)[^}]*", str([one["annotations"] for one in alerts()]))
+    assert len(selectors) > 20
+    assert [one for one in selectors if "{vehicle=" not in one] == []
 
 
 def test_every_service_of_the_configuration_is_scraped_once() -> None:

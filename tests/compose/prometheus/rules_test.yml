@@ -29,7 +29,7 @@ tests:
               summary: nav on hpc-1 runs with other limits than desired
               description: >-
                 For more than 2 minutes the limits of nav on hpc-1 have differed from those desired. CPU: desired 2 cores,
-                in force 0.5 cores. Memory: desired 512MiB, in force no B.
+                in force 0.5 cores. Memory: desired 512MiB, in force no limit.
               runbook: components/docs/observing.md#alerts
       - alertname: PiriscaleWorkloadFailed
         eval_time: 3m
@@ -150,8 +150,6 @@ tests:
         values: 1 0 1x20
       - series: 'piriscale_node_up{node="hpc-3"}'
         values: 1x20
-      - series: 'piriscale_sync_state{node="hpc-1",workload="nav",state="FAILED"}'
-        values: 1x20
     alert_rule_test:
       - alertname: PiriscaleNodeLost
         eval_time: 1m
@@ -162,7 +160,78 @@ tests:
             exp_annotations:
               summary: "Node hpc-1 cannot be scaled: its agent is away"
               description: >-
-                For more than 1 minute the agent of hpc-1 has not been connected to the broker. 1 workloads run on with
+                For more than 1 minute the agent of hpc-1 has not been connected to the broker. Its workloads run on with
+                the limits they had; nothing is known of them, and nothing can be changed.
+              runbook: components/docs/observing.md#alerts
+
+  - name: of four containers two are removed, then a node is lost; its twin in another vehicle is there
+    interval: 1m
+    input_series:
+      - {series: 'piriscale_node_up{vehicle="a",node="hpc-1"}', values: 1 1 1 0x5}
+      - {series: 'piriscale_node_cpu_usage_cores{vehicle="a",node="hpc-1"}', values: 1 1 1 stale}
+      - {series: 'piriscale_usage_cpu_cores{vehicle="a",node="hpc-1",workload="nav"}', values: 1 1 1 stale}
+      - {series: 'piriscale_usage_cpu_cores{vehicle="a",node="hpc-1",workload="map"}', values: 0 0 0 stale}
+      - {series: 'piriscale_usage_cpu_cores{vehicle="a",node="hpc-1",workload="old"}', values: 1 stale}
+      - {series: 'piriscale_usage_cpu_cores{vehicle="a",node="hpc-1",workload="older"}', values: 1 stale}
+      - {series: 'piriscale_sync_state{vehicle="a",node="hpc-1",workload="nav",state="FAILED"}', values: 0 0 0 1x5}
+      - {series: 'piriscale_sync_state{vehicle="a",node="hpc-1",workload="old",state="FAILED"}', values: 0 0 0 1x5}
+      - {series: 'piriscale_sync_state{vehicle="a",node="hpc-1",workload="older",state="FAILED"}', values: 0 0 0 1x5}
+      - {series: 'piriscale_attention{vehicle="a",node="hpc-1",kind="agent"}', values: _ _ _ 1x5}
+      - {series: 'piriscale_attention{vehicle="a",node="hpc-1",kind="adapter"}', values: _ _ _ 1x5}
+      - {series: 'piriscale_attention{vehicle="a",node="hpc-1",workload="nav",kind="samples"}', values: _ _ _ 1x5}
+      - {series: 'piriscale_node_up{vehicle="b",node="hpc-1"}', values: 1x8}
+      - {series: 'piriscale_usage_cpu_cores{vehicle="b",node="hpc-1",workload="cam"}', values: 1x8}
+      - {series: 'piriscale_sync_state{vehicle="b",node="hpc-1",workload="cam",state="FAILED"}', values: 1x8}
+      - {series: 'piriscale_attention{vehicle="b",node="hpc-1",kind="overcommitted"}', values: 1x8}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{vehicle="a"})
+        eval_time: 7m
+        exp_samples: [{labels: '{alertname="PiriscaleNodeLost"}', value: 1}]
+    alert_rule_test:
+      - alertname: PiriscaleNodeLost
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, vehicle: a, node: hpc-1}
+            exp_annotations:
+              summary: "Node hpc-1 cannot be scaled: its agent is away"
+              description: >-
+                For more than 1 minute the agent of hpc-1 has not been connected to the broker. 2 workloads run on with
+                the limits they had; nothing is known of them, and nothing can be changed.
+              runbook: components/docs/observing.md#alerts
+      - alertname: PiriscaleWorkloadFailed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, vehicle: b, node: hpc-1, workload: cam, state: FAILED}
+            exp_annotations:
+              summary: cam on hpc-1 is FAILED
+              description: >-
+                For more than 2 minutes it has not been possible to bring the desired limits of cam on hpc-1 into force,
+                or to learn what is in force there. This affects 1 of 1 workloads of this node.
+              runbook: components/docs/observing.md#alerts
+      - alertname: PiriscaleNeedsAttention
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, vehicle: b, node: hpc-1}
+            exp_annotations:
+              summary: hpc-1 needs attention
+              description: "For more than 2 minutes `piriscale status` has reported: overcommitted."
+              runbook: components/docs/observing.md#alerts
+
+  - name: the last container is removed, then the node is lost
+    interval: 1m
+    input_series:
+      - {series: 'piriscale_node_up{node="hpc-1"}', values: 1 1 1 0x5}
+      - {series: 'piriscale_node_cpu_usage_cores{node="hpc-1"}', values: 1 1 1 stale}
+      - {series: 'piriscale_usage_cpu_cores{node="hpc-1",workload="old"}', values: 1 stale}
+    alert_rule_test:
+      - alertname: PiriscaleNodeLost
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, node: hpc-1}
+            exp_annotations:
+              summary: "Node hpc-1 cannot be scaled: its agent is away"
+              description: >-
+                For more than 1 minute the agent of hpc-1 has not been connected to the broker. 0 workloads run on with
                 the limits they had; nothing is known of them, and nothing can be changed.
               runbook: components/docs/observing.md#alerts
 
@@ -783,8 +852,9 @@ tests:
             exp_annotations:
               summary: The next start of redis on a may depend on piriscale
               description: >-
-                For more than 1 minute redis has used more than the 32MiB that it was created with. Create it with
-                more memory, or give its unit After=piriscale-agent.service.
+                For more than 1 minute redis has used more than the 32MiB that it was created with. If its usage
+                still grows, it may leak. If that has levelled off, create it with more memory,
+                or give its unit After=piriscale-agent.service.
               runbook: components/docs/observing.md#alerts
 
   - name: a node with too many containers
