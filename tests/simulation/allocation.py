@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from components.common._service import is_declared_service
+from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.resource_manager.records import ActionRow, Key, WorkloadRecord
 from schemas.limits import KINDS, Amount, Limits
@@ -57,7 +58,7 @@ def allocations(step, settings, node, uses=None):
         limits = (one.actual, one.desired, *(row.target for row in rows_of(ledger, key)))
         return one.running and one.actual is not None and not any(each and each.cpu_limit for each in limits)
 
-    priorities = {key: settings.policy_of(key[1]).priority for key in records}
+    priorities = {key: policy_for(settings, key[1], one.policy).priority for key, one in records.items()}
     limited = [key for key in records if any(found[key]) and not has_no_limit(key)]
 
     def is_service(key):

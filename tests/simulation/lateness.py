@@ -50,7 +50,7 @@ class Lateness:
             since, count = self._good.pop(key, (now, 0))
             if since < self._system.monitoring_server.runs_since:  # it was paused, and heard nothing meanwhile
                 since, count = now, 0
-            if max(item.measures.values()) <= THRESHOLD:
+            if item.fps is None and max(item.measures.values()) <= THRESHOLD:  # a frame rate is bad when low
                 self._good[key] = since, count + 1
                 if count >= GOOD_SAMPLES and now - since > GOOD_S and self._is_up_to_application(key):
                     raise Violation(ENDS, f"{key} is still late after {count} good samples in {now - since:.1f} s")
