@@ -1,7 +1,7 @@
 """Turns the samples of one run of a container into the CPU and memory that its profile remembers. Pure."""
 
 from dataclasses import dataclass, field
-from math import inf
+from math import ceil, inf
 from typing import Final
 
 from components.common.measurement.signs import (
@@ -72,8 +72,8 @@ class Run:
         limit of 0.9 CPU that is 1.8 CPU, of which the thread could use only 1.
         """
         span = self.span
-        used = span.work / span.seconds
-        busy_threads: float = max(1, threads.from_peak(max(span.peak, round(used))))
+        used_cpus = span.work / span.seconds / MILLICORES_PER_CPU
+        busy_threads: float = max(1, threads.from_peak(span.peak), ceil(used_cpus / (1 + threads.WANTED_ERROR)))
         if span.throttled and span.limit:  # the limit hides threads from the peak, but not from the throttled time
             counted = threads.from_throttling(span.limit, self._throttled_ms, span.seconds)
             busy_threads = max(busy_threads, counted or inf)
