@@ -13,7 +13,7 @@ from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottle
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import describe_restarts, notes_on
+from components.tools.overview.notes import ON_PURPOSE, TIMED_OUT, describe_restarts, notes_on
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
@@ -185,13 +185,13 @@ def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_
 
 
 def _on_restarts(overview: Overview, key: Key) -> Iterator[Remark]:
-    """Runs that succeed may be a job that is repeated on purpose. OOM kills have a remark of their own."""
+    """Runs that fail. OOM kills have a remark of their own, and so has a service that is late or silent."""
     code, loop = overview.measures.report_of(key).exit_code, overview.measures.report_of(key).restarts
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         often = f" {loop.number} times in a row" if loop else ""
         text = f"it crashed with exit code {code}, and was started again{often}: see its log"
         yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
-    elif loop and loop.exit_code and not overview.has_oom_kills(key):
+    elif loop and loop.exit_code not in ON_PURPOSE and not overview.has_oom_kills(key):
         yield Remark(RESTARTS, f"{describe_restarts(loop)}: see its log", "keeps restarting")
 
 
@@ -214,8 +214,9 @@ def _on_labels(own: OwnPolicy) -> Iterator[Remark]:
 
 def _crashed(overview: Overview, key: Key) -> bool:
     """Whether its last run failed. An exit code that is no signal counts only for a container that is watched."""
-    state, code = overview.workloads.get(key), overview.measures.report_of(key).exit_code
-    if state is None or code is None or code in ASKED_TO_END:
+    state, report = overview.workloads.get(key), overview.measures.report_of(key)
+    is_planned = report.exit_code == TIMED_OUT and (report.running or report.restarting)
+    if state is None or (code := report.exit_code) is None or code in ASKED_TO_END or is_planned:
         return False
     health = overview.health.get(key)
     return code > BY_SIGNAL or bool(health and (health.watched or health.oom_kills)) or state.policy is not None

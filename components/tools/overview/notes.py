@@ -17,6 +17,10 @@ from schemas.node import Restarts
 from schemas.wording import for_people
 
 THROTTLED: Final = "throttled and unwatched"
+TIMED_OUT: Final = 124
+"""The exit code of `timeout`."""
+ON_PURPOSE: Final = (None, 0, TIMED_OUT, 130, 143)
+"""How the runs of a restart loop end if they do not fail: unknown, success, `timeout`, SIGINT or SIGTERM."""
 CLEARLY_ABOVE: Final = 1.1
 _NO_EFFECT_ALONE: Final = (
     *("priority", "factor", "reclaim", "depends_on", "scale_unit", "probe", "prometheus", "metric"),
@@ -44,8 +48,9 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
-    if (loop := overview.measures.report_of(key).restarts) and not loop.exit_code and overview.is_service(key):
-        yield Note(describe_restarts(loop), "a service keeps ending without an error")
+    loop = overview.measures.report_of(key).restarts
+    if loop and loop.exit_code in ON_PURPOSE and (loop.exit_code or overview.is_service(key)):
+        yield Note(describe_restarts(loop), "it keeps ending without an error")
     if crowded := crowded_bursts(overview, key):
         yield Note(str(crowded), "the limits that their bursts need do not fit together")
     yield from _blocked(overview, key)
