@@ -111,6 +111,7 @@ def test_the_page_has_one_scaling_for_each_raise_and_no_correction(missed, chang
         ("INSTANT", "COMPLETED", Level.GOOD, True)
     }
     assert "verified" in [step.title for step in next(iter(lines)).steps]
+    assert list(next(iter(lines)).action.status.timings_ms) == ["accepted", "updating", "confirming"]
 
 
 def test_the_page_does_not_list_a_raise_again_when_its_container_ends():

@@ -89,9 +89,12 @@ class Timeline:
                 self.end, self.ended_ms = outcome, now_ms
 
     def _take_action(self, new: Action, now_ms: float) -> None:
-        # An instant change has been in force since the agent made it, whatever becomes of its recording.
-        is_recording = self.action is not None and is_instant(self.action.status)
-        if is_recording or (new.status.action_id not in self.parts and len(self.parts) >= IDS_MAX):
+        if self.action is not None and is_instant(self.action.status):
+            # It has been in force since the agent made it. Its recording only adds the times of its phases.
+            timings = {"timings_ms": new.status.timings_ms or self.action.status.timings_ms}
+            self.action = replace(self.action, status=self.action.status.model_copy(update=timings))
+            return
+        if new.status.action_id not in self.parts and len(self.parts) >= IDS_MAX:
             return
         self.parts[new.status.action_id] = new
         first, *later = self.parts.values()
