@@ -276,7 +276,8 @@ def test_a_rise_that_is_killed_at_a_maximum_equal_to_its_created_limit_is_a_like
         assert leak_of(car).killed and advice_for(car).recommended.memory_limit > 64
         found = why(car, drive)
     assert "cause: likely a memory leak" in found["text"] and "keep its maximum" in found["remedy"]["text"]
-    assert "memory-max" not in str(found["text"])
+    assert re.search("if it leaks, mend it.*if it should level off.*memory-max=128Mi", str(found["text"]))
+    assert "memory-max" not in str(found["remedy"])
 
 
 def test_a_short_load_that_is_killed_at_such_a_maximum_is_advised_a_higher_one(drive):
@@ -292,7 +293,7 @@ def test_a_short_load_that_is_killed_at_such_a_maximum_is_advised_a_higher_one(d
     )
 
 
-def test_why_names_a_killed_leak_and_keeps_its_maximum(car, drive):
+def test_why_names_a_killed_leak_and_gives_both_remedies(car, drive):
     play(car, 54, app=lambda s: 10 + s * 246 / 54)
     kill(car)
     found = why(car, drive)
@@ -300,7 +301,8 @@ def test_why_names_a_killed_leak_and_keeps_its_maximum(car, drive):
     assert "OOM-killed" in found["text"][0] and found["cause"] == "MAXIMUM"
     assert re.search("cause: likely a memory leak\nleak: it grew by .* MiB/s", text), text
     assert "keep its maximum" in found["remedy"]["text"]
-    assert not re.search("memory-max|preallocate|--memory", text), text
+    assert re.search("or: if it should level off.*\n.*memory-max=512Mi", text), text
+    assert not re.search("preallocate|--memory", text), text
 
 
 def test_why_does_not_advise_more_memory_for_a_leak_that_a_raise_has_saved_so_far(car):

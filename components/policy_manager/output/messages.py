@@ -331,10 +331,9 @@ def _application_faults(plan: Plan, leak: Leak | None) -> Iterable[str]:
     """The signs that the application itself needs repair: a memory leak, or a hang."""
     if leak and leak.held_back:
         yield str(leak)
-    elif leak and leak.paused:
-        yield f"{leak}. If it has only loaded data, create it with more memory. Otherwise mend the application"
     elif leak:
-        yield f"{leak}. Mend the application: more memory would only delay a kill"
+        more = "If it should level off, or has only loaded data, create it with more memory or a higher maximum"
+        yield f"{leak}. If it leaks, mend the application. {more}"
     if plan.facts.episode.gave_up.spins:
         yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
 

@@ -9,7 +9,7 @@ from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.preallocation import switch_for, what_it_had
 from components.tools.episodes.raise_on import raise_on_switch_for
-from components.tools.episodes.remedies import remedy_for
+from components.tools.episodes.remedies import remedy_for, unless_it_leaks
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import name_bottleneck, some_of
 from components.tools.overview.episode import Change, Episode, EpisodeState
@@ -136,7 +136,7 @@ def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
     yield from advise(remedy_for(episode, cause))
     preallocation = switch_for(episode, cause)
     sooner = raise_on_switch_for(episode, cause, preallocation) or preallocation
-    for switch in filter(None, (brake_switch_for(episode, cause), sooner)):
+    for switch in filter(None, (unless_it_leaks(episode, cause), brake_switch_for(episode, cause), sooner)):
         yield from advise(switch, "or")
 
 

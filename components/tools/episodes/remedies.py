@@ -65,14 +65,21 @@ def remedy_for(episode: Episode, cause: Cause) -> Remedy:
 
 
 def against_leak(node: str, name: str, leak: Leak) -> Remedy:
-    """A leak fills any limit, so its maximum is what protects its neighbours."""
+    """The remedy for a likely leak, which would fill any limit."""
     recommend = f"piriscale recommend --node {node} --workload {name}"
     if leak.held_back:
         return Remedy("give it enough CPU, and see whether it still grows; see what it needs", recommend)
     if leak.paused:
         return Remedy("if it has only loaded data, create it with the limits that it needs", recommend)
-    text = "mend the leak, and keep its maximum: more memory would only delay a kill; see which process grows"
+    text = "if it leaks, mend it, and keep its maximum, which protects its neighbours; see which process grows"
     return Remedy(text, f"podman top {name} pid vsz comm")
+
+
+def unless_it_leaks(episode: Episode, cause: Cause) -> Remedy | None:
+    """The other remedy for steady growth that was killed at its maximum. Data that is loaded looks like a leak."""
+    if cause.kind is Kind.LEAK and episode.killed and cause.bottleneck is Bottleneck.MAXIMUM:
+        return _against_bound(episode, cause.diagnoses[0], doubt="if it should level off, ")
+    return None
 
 
 def _against_collector(deployment: Deployment, collector: Collector) -> Remedy:
@@ -202,7 +209,9 @@ def _against_neighbour(episode: Episode, other: str, detail: str | None) -> Reme
     return Remedy(text, f"piriscale status --node {episode.node}")
 
 
-def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
+def _against_bound(
+    episode: Episode, diagnosis: Diagnosis, doubt: str = "if that was a peak and no leak, "
+) -> Remedy:
     """No message has the workload's maximum. But its limit has reached it, so twice that limit is a higher one."""
     name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
     kind = ROOMS[name]
@@ -218,5 +227,4 @@ def _against_bound(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if not twice:
         return Remedy("raise its `max` to what it needs", _recommend(episode, episode.workload_id))
     remedy = label_for(episode, f"{kind.option}-max", kind.show(twice))
-    doubt = "if that was a peak and no leak, " if killed_under else ""
-    return remedy.after(f"{doubt}raise `max` where a [[policy]] sets it, or else")
+    return remedy.after(f"{doubt if killed_under else ''}raise `max` where a [[policy]] sets it, or else")

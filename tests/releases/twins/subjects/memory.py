@@ -114,11 +114,20 @@ def a_leak(start, draw):
     return account(stage)
 
 
-def a_leak_whose_maximum_is_its_created_limit(start, draw):
+def killed_at_its_created_limit(start, draw):
     stage, app = service(start, {"memory-max": f"{BASELINE_MIB}Mi"})
     grow(stage, app, BASELINE_MIB + 1, draw.uniform(1.2, 0.7, 1.5))
     stage.wait(3)
-    return account(stage)
+    return stage
+
+
+def a_leak_whose_maximum_is_its_created_limit(start, draw):
+    return account(killed_at_its_created_limit(start, draw))
+
+
+def a_load_that_does_not_fit_its_maximum(start, draw):
+    """Up to its kill it is the same as that leak. The answer is whether `why` advises a higher maximum."""
+    return "memory-max" in str(killed_at_its_created_limit(start, draw)._why("app")["text"])
 
 
 # The page cache.
@@ -155,6 +164,7 @@ PAIRS = [
             wrong_in=("0.9.0",),
             since="0.8.0",
         ),
+        Scene(a_load_that_does_not_fit_its_maximum, answer=True, wrong_in=("0.8.0", "0.10.0"), since="0.8.0"),
     ),
     Pair(
         "thrashing",
