@@ -10,14 +10,13 @@ from typing import Final, NamedTuple
 
 from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import least_waiting_percent
+from schemas._contention import is_full, waiting_for_others
 from schemas._room import overlap
 from schemas.metrics import ContainerUse, NodeMetrics
 from schemas.units import MILLICORES_PER_CPU
 
 OUTWEIGHED: Final = 10
 """A container whose weight is lower by this factor gives up a processor as soon as a thread is put there."""
-FULL_SHARE: Final = 0.95
-"""Processors count as full from this usage on. An outweighed job still gets a little of them."""
 QUEUEING_PERCENT: Final = 17.0
 """Waiting beside jobs counts from this percentage on. Below it, the service's threads also wait without them."""
 
@@ -28,7 +27,7 @@ class Waiting(NamedTuple):
     by_weight: float
     """As far as more weight would shorten that."""
     at_any_weight: float
-    """As far as jobs explain that by occupying processors. With 2 CPUs of 8, they explain at most 25 %."""
+    """As far as jobs and the host explain that by occupying processors. With 2 CPUs of 8, that is at most 25 %."""
 
 
 Rivals = Callable[[ContainerUse], Waiting]
@@ -66,9 +65,9 @@ class CpuUsage:
 def waiting(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None) -> Waiting:
     """For how long a service waited for its rivals.
 
-    The kernel's pressure includes the time that its threads wait for each other. But processes that use 300m can
-    keep it waiting for at most 30 % of the time. While the processors are not full, the time that its peers can
-    explain does not count. Those are the services with a CPU limit, unless they weigh more.
+    The kernel's pressure includes the time that its threads wait for each other. While the processors are not
+    full, the time that its peers can explain does not count either. Those are the services with a CPU limit,
+    unless they weigh more.
     """
     pressure = use.cpu_pressure_percent or 0.0
     if node is None:
@@ -85,13 +84,13 @@ def waiting(use: ContainerUse, usage: CpuUsage, node: NodeMetrics | None) -> Wai
         if rank.weight * OUTWEIGHED > weight_of(use):
             of_containers += cpu
             of_peers += cpu if rank.is_limited_service and rank.weight <= weight_of(use) else 0
-    of_rivals = of_containers + max(0, of_host)
+    of_rivals, of_jobs = of_containers + max(0, of_host), of_jobs + max(0, round(of_host))
     if node.processor_usage and cpus < node.cpu_count:  # the host and unpinned containers may be busy elsewhere
         beside = max(0, round(10 * node.usage_on(use.runs_on) * cpus) - use.usage.cpu)
         of_rivals = min(beside, of_containers + max(0, min(of_host, beside - of_confined)))
         of_jobs = min(beside, of_jobs)
-    is_full = use.usage.cpu + of_rivals >= FULL_SHARE * MILLICORES_PER_CPU * cpus
-    by_weight = max(0.0, min(pressure, of_rivals / 10) - (0 if is_full else of_peers / 10))
+    excused = 0 if is_full((use.usage.cpu + of_rivals) / MILLICORES_PER_CPU / cpus) else of_peers / 10
+    by_weight = max(0.0, 100 * waiting_for_others(pressure / 100, of_rivals) - excused)
     return Waiting(by_weight, min(_queueing_percent(use), of_jobs / 10 / cpus) if cpus > FEW_PROCESSORS else 0.0)
 
 

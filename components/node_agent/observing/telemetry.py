@@ -8,7 +8,7 @@ import psutil
 
 from components.common.component import Instant, Output
 from components.node_agent.runtime import ContainerRuntime, RuntimeInfo
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.idle_time import busy_shares, read_ticks
 from components.node_agent.work import Poller, explain
 from schemas.limits import Amount, Limits
 from schemas.metrics import NodeMetrics
@@ -29,19 +29,18 @@ class MachineUse:
     """The use of the machine this runs on."""
 
     def __init__(self) -> None:
-        self._last = _cpu_ticks()
+        self._last = read_ticks()
 
     def __call__(self, node: str) -> NodeMetrics:
         """The current usage. CPU counts since the previous call in any thread; psutil would count per thread."""
-        last, self._last = self._last, _cpu_ticks()
-        busy = {name: _busy_percent(last.get(name, ticks), ticks) for name, ticks in self._last.items()}
-        numbers = range(max(int(name or 0) for name in busy) + 1)
+        last, self._last = self._last, read_ticks()
+        busy = busy_shares(last, self._last)
         memory, network = psutil.virtual_memory(), _if_counted(psutil.net_io_counters)
         disks = _if_counted(psutil.disk_io_counters)  # None where there are no disks
         return NodeMetrics(
             node=node,
-            cpu_usage=round(busy[""], 1),
-            processor_usage=tuple(round(busy.get(str(number), 0)) for number in numbers),
+            cpu_usage=round(100 * sum(busy.values()) / len(busy), 1),
+            processor_usage=tuple(round(100 * busy.get(number, 0)) for number in range(max(busy) + 1)),
             cpu_count=psutil.cpu_count() or 1,
             used_memory=memory.total - memory.available,
             total_memory=memory.total,
@@ -50,18 +49,6 @@ class MachineUse:
             read_bytes=disks.read_bytes if disks else 0,
             write_bytes=disks.write_bytes if disks else 0,
         )
-
-
-def _cpu_ticks() -> dict[str, list[int]]:
-    """The counters of each online processor by its number, which psutil omits. Their sum has an empty name."""
-    lines = (line.split() for line in read_text("/proc/stat").splitlines() if line.startswith("cpu"))
-    return {name.removeprefix("cpu"): list(map(int, ticks[:8])) for name, *ticks in lines}
-
-
-def _busy_percent(earlier: list[int], later: list[int]) -> float:
-    spent = [max(0, now - before) for before, now in zip(earlier, later, strict=True)]
-    idle, whole = spent[3] + spent[4], sum(spent)  # idle, and idle while it waits for disks
-    return 100 * (whole - idle) / whole if whole else 0.0
 
 
 def _if_counted(read: Callable[[], Any]) -> Any:

@@ -1,19 +1,29 @@
 """Reads the CPU counters of the watched containers, and carries out the law of `cpu_rule.py`."""
 
 import math
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache, partial
 from typing import Final
 
 from components.node_agent.watcher import cpu_rule
 from components.node_agent.watcher.budget import Budget, rounded_down
-from components.node_agent.watcher.cpu_meter import CPU_PERIOD_S, PEAK_S, SPENT_SHARE, WINDOW_S, Shortage, Usage
+from components.node_agent.watcher.cpu_meter import (
+    CPU_PERIOD_S,
+    PEAK_S,
+    SPENT_SHARE,
+    THREAD,
+    WINDOW_S,
+    Shortage,
+    Usage,
+)
 from components.node_agent.watcher.cpu_rule import Party, Rank
+from components.node_agent.watcher.idle_time import IdleTime, Ticks
 from components.node_agent.watcher.plan import CPU, Amounts, Member, Plan, Transfer
 from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
 from components.node_agent.watcher.refusals import refusal_for_waiting
 from components.node_agent.watcher.watched import Watched
+from schemas._contention import is_full, waiting_for_others
 from schemas._room import overlap
 
 BUSY_SHARE: Final = 0.5
@@ -24,6 +34,9 @@ RETURN_SHARE: Final = 0.05
 """The background jobs together get back at least this share of the node at a time. Each change costs CPU."""
 FORGOTTEN_S: Final = 30.0
 """This long after a service has waited, the lower ranks may fill the whole node again."""
+
+Part = frozenset[int]
+"""Some processors for which containers compete."""
 
 
 def moves_cpu(member: Member) -> bool:
@@ -37,24 +50,29 @@ def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None =
 
 
 def _processors(one: Watched) -> tuple[int, ...]:
+    """Empty if all containers run on all processors."""
     return tuple(one.member.get("processors", ()))
 
 
-def _is_inside(one: Watched, part: str | None) -> bool:
-    return part is None or part in one.member.get("sets", ())
+def _is_inside(one: Watched, part: Part) -> bool:
+    return part.issuperset(_processors(one))
+
+
+def _busy_cpu(shares: Mapping[int, float], part: Iterable[int]) -> float:
+    return THREAD * sum(shares.get(number, 0) for number in part)
 
 
 class CpuControl:
     """Its methods raise OSError if the pool cannot be used."""
 
-    def __init__(self, pool: Pool) -> None:
-        self._pool = pool
+    def __init__(self, pool: Pool, read_ticks: Callable[[], Mapping[int, Ticks]]) -> None:
+        self._pool, self._idle = pool, IdleTime(read_ticks, WINDOW_S)
         self._watched: Mapping[str, Watched] = {}
         self._donors: list[tuple[Rank, str]] = []
         """The containers that give to a service which waits, the lowest rank first."""
         self._waited: dict[tuple[Rank, tuple[int, ...]], tuple[float, str]] = {}
         """For each rank that has waited for full processors, when it last waited at all, and which service did."""
-        self._full_at: dict[tuple[int, ...], float] = {}
+        self._full_at: dict[Part, float] = {}
         """When some processors were too full. It is forgotten after `RETURN_AFTER_S`."""
         self._relieved_at = -math.inf
 
@@ -84,11 +102,11 @@ class CpuControl:
         if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
             self._pool.note_busy(now)
         self._waited = {who: one for who, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
-        self._full_at = {cpus: at for cpus, at in self._full_at.items() if now - at < RETURN_AFTER_S}
+        self._full_at = {part: at for part, at in self._full_at.items() if now - at < RETURN_AFTER_S}
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
-            least = RETURN_SHARE * min(self._usable(one).values()) / len(jobs)
+            least = RETURN_SHARE * THREAD * len(_processors(one) or self._idle.online(now)) / len(jobs)
             for change in self._pool.return_borrowed(one.key, more, least, now):
                 yield self._report(change, now)
 
@@ -101,7 +119,9 @@ class CpuControl:
         limit = read_limit() if is_suspect or ends_window else None
         is_protected = now - meter.pressure.read_at >= PRESSURE_PERIOD_S and self._has_donor(one)
         if is_protected or (limit and ends_window and limit > floor):
-            meter.pressure.add(one.cgroup.waited_us(now), counters.throttled_us, now)
+            meter.pressure.add(one.cgroup.waited_us(now), counters, now)
+        if is_protected or self._waited:
+            self._idle.follow(now)
         short, period_s = None, CPU_PERIOD_S if moves_cpu(one.member) else PRESSURE_PERIOD_S
         if limit and limit < most:
             period_s = meter.period_s
@@ -141,10 +161,10 @@ class CpuControl:
         wanted, (room, waiting) = cpu_rule.next_limit(short, one.member["factor"]), self._room(one, now)
         if waiting:
             allowed = max(taker.floor, rounded_down(CPU, short.limit + math.floor(room)))
-            if allowed < min(wanted, cpu_rule.first_step(short.limit)):
+            if allowed < min(wanted, cpu_rule.smallest_worthwhile_limit(short.limit)):
                 if short.has_queue:
-                    usable = min(self._usable(one, waiting).values())
-                    refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, usable)
+                    size = THREAD * len(self._parts(now, one, waiting)[0])
+                    refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, size)
                     self._pool.refusals.add(refusal, short.limit, now)
                 return
             wanted = min(wanted, allowed)
@@ -162,12 +182,17 @@ class CpuControl:
         """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
         if now - self._relieved_at < PEAK_S:
             return
-        waits_long = one.cpu.pressure.share(now) >= self._pool.plan.get("long_waiting_share", 1)
+        cpus, parts, (seconds, busy) = _processors(one), self._parts(now, one), self._idle.busy(now)
+        of_others = _busy_cpu(busy, parts[0]) - one.cpu.recent_usage(now, seconds)
+        waiting = waiting_for_others(one.cpu.pressure.share(now), of_others)
+        if waiting < cpu_rule.WAITING_SHARE and not one.cpu.catches_up(now):
+            return
+        waits_long = waiting >= self._pool.plan.get("long_waiting_share", 1)
         taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
         used = self._usages(now, PEAK_S, lambda other: other is one)
-        cpus, parts = _processors(one), self._usable(one).items()
-        excess = {part: self._sum(used, part) - cpu_rule.FULL_SHARE * usable for part, usable in parts}
-        if (full := [part for part in excess if excess[part] > 0]) or (taker.rank, cpus) in self._waited:
+        loads = self._loads(parts, used, now)
+        full = {part: load for part, load in loads.items() if is_full(load / THREAD / len(part))}
+        if full or (taker.rank, cpus) in self._waited:
             self._waited[taker.rank, cpus] = (now, one.key)
         if not full:
             return
@@ -175,14 +200,14 @@ class CpuControl:
         def decide(limits: Amounts, floors: Amounts) -> Amounts:
             """The smallest full set comes first. What its members give also relieves those around it."""
             beside = [it for key, it in self._watched.items() if key in limits and overlap(cpus, _processors(it))]
-            for part in full:
+            for part, load in full.items():
                 inside = (it for it in beside if _is_inside(it, part))
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
-                if lowered := cpu_rule.relief(taker, excess[part], others, used):
+                if lowered := cpu_rule.relief(taker, -cpu_rule.room(len(part), load), others, used):
                     return lowered
             return {}
 
-        self._full_at[cpus] = now
+        self._full_at |= dict.fromkeys(full, now)
         for change in self._pool.lower_cpu(one.key, decide, now):
             self._relieved_at = now
             yield self._report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
@@ -194,13 +219,15 @@ class CpuControl:
         at, key = max(higher, default=(0.0, ""))
         if (waiting := self._watched.get(key)) is None:
             return math.inf, None
-        if any(now - full_at < RETURN_AFTER_S and overlap(cpus, its) for its, full_at in self._full_at.items()):
+        if any(
+            now - full_at < RETURN_AFTER_S and _is_inside(one, part) for part, full_at in self._full_at.items()
+        ):
             return 0, waiting
         used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
         for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
             used[key] = min(used[key], self._watched[key].member["least"][CPU])
-        parts = self._usable(one, waiting).items()
-        return min(cpu_rule.room(usable, self._sum(used, part), now - at) for part, usable in parts), waiting
+        loads = self._loads(self._parts(now, one, waiting), used, now)
+        return min(cpu_rule.room(len(part), load, now - at) for part, load in loads.items()), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
         """A job that only its weight holds back fills whatever the others leave, so only its baseline counts."""
@@ -213,14 +240,23 @@ class CpuControl:
             found[key] = max(used, unhindered)
         return found
 
-    def _usable(self, *together: Watched) -> dict[str | None, int]:
-        """The usable CPU of each set of processors that holds all of these, and last that of the node."""
-        sets = self._pool.plan.get("usable_in_sets", {})
-        parts = (*sets.items(), (None, self._pool.plan.get("usable_cpu", 0)))
-        return {part: usable for part, usable in parts if all(_is_inside(one, part) for one in together)}
+    def _parts(self, now: float, *together: Watched) -> list[Part]:
+        """The processors of these containers, and their unions with those of each rival; the smallest first."""
+        sets = {_processors(one) for one in self._watched.values()}
+        own = Part().union(*(_processors(one) or self._idle.online(now) for one in together))
+        return sorted({own, *(own.union(its) for its in sets if not own.isdisjoint(its))}, key=len)
 
-    def _sum(self, used: Mapping[str, float], part: str | None) -> float:
-        return sum(cpu for key, cpu in used.items() if _is_inside(self._watched[key], part))
+    def _loads(self, parts: list[Part], used: Mapping[str, float], now: float) -> dict[Part, float]:
+        """How busy each part would be if the containers used so much, beside the programs outside containers."""
+        seconds, busy = self._idle.busy(now)
+        measured = {key: one.cpu.recent_usage(now, seconds) for key, one in self._watched.items()}
+        outside = _busy_cpu(busy, busy) - sum(measured.values())
+        loads = {}
+        for part in parts:
+            inside = [key for key, one in self._watched.items() if _is_inside(one, part)]
+            unexplained = _busy_cpu(busy, part) - sum(measured[key] for key in inside)
+            loads[part] = sum(used[key] for key in inside) + max(0, min(outside, unexplained))
+        return loads
 
     def _report(self, change: Change, now: float) -> Report:
         if changed := self._watched.get(change.container_id):

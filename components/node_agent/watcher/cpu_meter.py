@@ -33,6 +33,10 @@ USUAL_WINDOWS: Final = 10
 """The usual usage is the median of this many windows. A neighbour that keeps asking would find every short dip."""
 QUEUE_PERIODS: Final = 2.5
 """A container that is short twice within this many periods has a queue."""
+LASTS_S: Final = 0.5
+"""By then, a limit that is enough has usually worked off a burst, or the queue from before its raise."""
+GUESS_EXPIRES_S: Final = 5.0
+"""After this time, the guess that a container could use more may be made again at the same limit."""
 THREAD: Final = 1000
 """What one running thread uses."""
 TICK_ERROR: Final = 0.25
@@ -50,11 +54,13 @@ class Shortage(NamedTuple):
     reach: int
     """What its running threads could use without a limit."""
     demand: float = 0.0
-    """Its mean within `WINDOW_S`. Each raise brings a fresh quota, so a queue takes this beyond the limit."""
+    """Its mean since it was first held back, within `WINDOW_S`. That much work has certainly arrived."""
     is_throttled: bool = False
     """Whether this very limit has held it back. After a raise, it may only have used most of the new quota."""
     throttled_s: float = 0.0
     """For how long it has been held back, if it `is_throttled`."""
+    lasts: bool = False
+    """Whether its queue has outlasted a period, or `LASTS_S` if its recent queues were only bursts."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
@@ -103,8 +109,8 @@ class CpuMeter:
         self.limit = math.inf
         """As it was last read or written."""
         self._reach = THREAD
-        self._guessed_from: float | None = None
-        """The limit before a raise that was a guess, until the container has used that raise."""
+        self._guessed_from, self._guessed_at = 0, -math.inf
+        """The limit before the last raise that was a guess, and its time."""
         self._bursts = Bursts()
         self._windows: deque[float] = deque(maxlen=USUAL_WINDOWS)
         self._window_start = (-math.inf, 0)
@@ -158,24 +164,29 @@ class CpuMeter:
             # Several threads run. Those that wait for processors show only in the sum of their throttled times.
             self._reach = max(self._reach, _reach(limit + suspicion.throttled_ms / self._period_s))
         self._queued_at, is_throttled = now if has_queue else self._queued_at, self._throttled_at > self._raised_at
+        held_s = self._throttled_at - self._throttled_since
         return Shortage(
             limit,
             min(usage, limit),
             suspicion.throttled_ms,
             has_queue,
             self._reach,
-            demand=self._mean(WINDOW_S),
+            demand=self._mean(min(WINDOW_S, now - self._throttled_since + self._period_s)),
             is_throttled=is_throttled,
-            throttled_s=self._throttled_at - self._throttled_since if is_throttled else 0.0,
+            throttled_s=held_s if is_throttled else 0.0,
+            lasts=held_s >= (LASTS_S if self._bursts.recur(now) else self._period_s / 2),
         )
 
     def guessed_shortage(self, limit: int, now: float) -> Shortage | None:
         """Go runs only as many threads as its limit allows, and at least two. So it is never throttled.
 
-        The guess that such a program could use more is repeated only after it has been right.
+        The guess that such a program could use more is repeated at once only if it has been right.
         """
-        is_settled = now - WINDOW_S >= max(self._deaf_until, self._throttled_at) and self._guessed_from is None
-        if not (is_settled and self._uses_whole(limit) and _reach(limit) > THREAD) or self._has_real_time():
+        is_settled = now - WINDOW_S >= max(self._deaf_until, self._throttled_at)
+        is_new = limit > self._guessed_from or now - self._guessed_at >= GUESS_EXPIRES_S
+        if not (is_settled and is_new and self._uses_whole(limit) and _reach(limit) > THREAD):
+            return None
+        if self._has_real_time():
             return None
         return Shortage(limit, limit, 0, has_queue=False, reach=limit, is_guess=True)
 
@@ -197,7 +208,7 @@ class CpuMeter:
         self.changed_limit(limit, now)
         self._raised_at, self._was_throttled = now, short.is_throttled
         if short.is_guess:
-            self._guessed_from = short.limit
+            self._guessed_from, self._guessed_at = short.limit, now
         else:
             self._granted_at = now
         self._follow_raise(None if short.is_guess else short.throttled_ms, now)
@@ -224,8 +235,6 @@ class CpuMeter:
         self._bursts.add_window(WINDOW_S if used > floor or self._queued_at > at else 0.0, now)
         if now - at > 2 * WINDOW_S:  # it has slept, and nobody looked at it meanwhile
             self._bursts.add_window(0.0, now)
-        if self._guessed_from and used > self._guessed_from * (1 + WORTH):
-            self._guessed_from = None
         return True
 
     def recent_usage(self, now: float, seconds: float = WINDOW_S) -> float:

@@ -1,21 +1,21 @@
 """The CPU law. Pure. Amounts are in millicores.
 
-A service is held back if its limit throttles it, if it uses its whole limit, or if it waits for processors on a
-node that is nearly full. `cpu_meter.py` finds that out. The permit has each container's floor and maximum.
+A service is held back if its limit throttles it, if it uses its whole limit, or if it waits for processors that
+are full. `cpu_meter.py` finds that out. The permit has each container's floor and maximum.
 
-1. A service that its limit throttles gets that limit times `factor`, from free CPU first. One that only uses its
-   whole limit gets nothing but free CPU.
+1. A service that its limit holds back gets that limit times `factor`, from free CPU first.
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
    recent period. The time that it waits for a processor counts as usage. Against a burst, it keeps the room for
    its own bursts, up to an even share.
-3. Then the lower ranks give what they use, at once and down to their baselines: first the jobs, and then the
-   services of a lower priority. The winner gives back only when another tenth is unused, or every dip in its usage
-   would move both limits.
+3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
+   give at once, down to their baselines. Services of a lower priority give only to a queue that lasts, and only
+   as much as it has shown that it needs. The winner gives back only when another tenth is unused, or every dip
+   in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
 5. A service that only waits gets no higher limit. The lower ranks give all the same, background jobs first, until
-   some processors are idle. The background jobs also give for a raise, since they have borrowed the CPU that
-   counts as free. What they gave comes back gradually.
+   a fifth of the processors is idle. The background jobs also give for a raise, since they have borrowed the CPU
+   that counts as free. What they gave comes back gradually.
 6. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.
@@ -29,23 +29,19 @@ from typing import Final, NamedTuple
 
 from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_down, rounded_up
 from components.node_agent.watcher.bursts import LONGEST_BURST_S
-from components.node_agent.watcher.cpu_meter import THREAD, Shortage, Usage
+from components.node_agent.watcher.cpu_meter import LASTS_S, THREAD, Shortage, Usage
 from components.node_agent.watcher.plan import CPU, Amounts, CpuRole, Transfer
 
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
 BURST_MARGIN: Final = 2.0
 """Against a mere burst, a neighbour keeps this multiple of its own largest one. With less, they would trade."""
-LASTS_S: Final = 0.5
-"""By then, a container whose limit is enough has usually worked off the queue that grew before its raise."""
+DRAIN_FACTOR: Final = 1.25
+"""A lasting queue gets this multiple of the demand that it has shown, so that it also drains."""
 WAITING_SHARE: Final = 0.15
 """Background jobs give when a service waits for this share of its time. Its own threads cause a third of that."""
-FULL_SHARE: Final = 0.85
-"""A node is nearly full when its containers use this share of what they may use.
-
-From there on, a waking thread often finds no idle processor, whatever the weights are. It then queues behind its
-own siblings. Waiting on an emptier node has other causes, such as more threads than processors.
-"""
+RELIEVED_SHARE: Final = 0.8
+"""The lower ranks give until the processors are this busy. Just below full, the next request would wait again."""
 RETURN_PER_S: Final = 0.01
 """With each second in which no higher rank has waited, the lower ranks may fill this much more of the node."""
 
@@ -76,10 +72,10 @@ Attainable = Callable[[Mapping[str, int]], int]
 def transfer(
     taker: Party, short: Shortage, offered: int, neighbours: Mapping[str, Party], attainable: Attainable
 ) -> Transfer:
-    """Apply the law for a container that its limit holds back. Beyond its reach, it gets only free CPU."""
-    step, lasts = first_step(taker.limit), short.throttled_s >= LASTS_S
-    wanted = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
-    smallest = min(wanted, taker.limit + SMALLEST_CHANGE if lasts else step)
+    """Apply the law for a container that its limit holds back."""
+    step, is_long = smallest_worthwhile_limit(taker.limit), short.throttled_s >= LASTS_S
+    usable = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
+    smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
@@ -87,6 +83,7 @@ def transfer(
         # A neighbour with recurring bursts would take its raise back with the next one, so both would be late.
         takes_back = other.usage.has_only_bursts and other.rank >= taker.rank
         is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
+        is_burst &= not short.is_guess
         bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
         slack = max(WORTH * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
@@ -103,25 +100,21 @@ def transfer(
         is_equal = taker.role == other.role == "service" and other.rank == taker.rank
         return _even(other, taker, target) if is_equal else other.limit
 
-    if short.is_guess:
-        return Transfer(offered, smallest, {})
-    rules: tuple[_Keeps, ...] = (unused, of_jobs)
-    limit, lowered = _highest(smallest, wanted, rules, neighbours, attainable)
-    # Each decrease also gives the donor a fresh quota, so a large shortage must not take many small steps.
-    # The queue of several threads counts as large, because they show less than their reach while they wait.
-    is_large = 2 * taker.limit <= short.reach or (short.has_queue and short.reach > THREAD)
-    needed = wanted if is_large else max(step, first_step(math.ceil(short.demand)))
-    for applies, rule, most in (
-        (is_large or short.is_throttled, of_lower_ranks, needed),
-        (lasts, of_equals, step),
+    rules: tuple[_Keeps, ...] = (unused,)
+    limit, lowered = _highest(smallest, offered, rules, neighbours, attainable)
+    needed = max(step, rounded_up(CPU, math.ceil(DRAIN_FACTOR * short.demand)))
+    for applies, rule, enough, most in (
+        (not short.is_guess, of_jobs, usable, usable),
+        (short.lasts, of_lower_ranks, step, needed),
+        (is_long, of_equals, step, step),
     ):
-        if applies and limit < min(step, wanted):
+        if applies and limit < min(enough, usable):
             rules += (rule,)
-            limit, lowered = _highest(smallest, min(most, wanted), rules, neighbours, attainable)
+            limit, lowered = _highest(smallest, min(most, usable), rules, neighbours, attainable)
     return Transfer(offered, smallest, lowered)
 
 
-def first_step(limit: int) -> int:
+def smallest_worthwhile_limit(limit: int) -> int:
     """The lowest limit that is worth a raise from this one."""
     return rounded_up(CPU, limit + max(SMALLEST_CHANGE, math.ceil(WORTH * limit)))
 
@@ -141,9 +134,9 @@ def claimant(service: Party, *, waits_long: bool) -> Party:
     return service if waits_long else service._replace(priority=-1)
 
 
-def room(usable: int, used: float, calm_s: float) -> float:
+def room(processors: int, used: float, calm_s: float = 0.0) -> float:
     """How much more the lower ranks may use, when a higher one last waited `calm_s` ago."""
-    return usable * (FULL_SHARE + RETURN_PER_S * calm_s) - used
+    return THREAD * processors * (RELIEVED_SHARE + RETURN_PER_S * calm_s) - used
 
 
 def relief(waiting: Party, excess: float, neighbours: Mapping[str, Party], used: Mapping[str, float]) -> Amounts:

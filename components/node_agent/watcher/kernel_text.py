@@ -3,18 +3,22 @@
 import os
 
 
-def read_bytes(path: str, most: int = 8192) -> bytes:
-    """A small file of the kernel, in one read. Some files of /proc take longer the more is asked for."""
+def read_bytes(path: str) -> bytes:
+    """A file of the kernel that is shorter than a page, in one read."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return os.read(descriptor, most)
+        return os.read(descriptor, 8192)
     finally:
         os.close(descriptor)
 
 
 def read_text(path: str) -> str:
-    """The same as text. The file may hold names that are not valid UTF-8."""
-    return read_bytes(path, 65_536).decode(errors="replace")
+    """A file of any length. It may hold names that are not valid UTF-8."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:  # one read of a list, such as a cgroup's threads, returns at most a page
+        return b"".join(iter(lambda: os.read(descriptor, 65_536), b"")).decode(errors="replace")
+    finally:
+        os.close(descriptor)
 
 
 def write_text(path: str, text: str) -> None:

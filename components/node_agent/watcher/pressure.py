@@ -1,8 +1,14 @@
-"""The share of its time in which a container has waited for a processor. Pure."""
+"""The share of its time in which a container has waited for a processor. Pure.
+
+It has the scale of the kernel's CPU pressure (PSI), which is a mean over the processors that the container
+occupies. Throttled time and time in the run queue are sums, which `per_processor` converts.
+"""
 
 import math
 from collections import deque
 from typing import Final
+
+from components.node_agent.watcher.plan import CpuCounters
 
 PRESSURE_PERIOD_S: Final = 0.1
 """The time between two readings of a service for which others give."""
@@ -11,20 +17,25 @@ MEAN_S: Final = 0.19
 VALID_S: Final = 0.6
 
 
+def per_processor(stalled: float, running: float) -> float:
+    """The mean share of a stall. Both arguments are sums in CPUs: 2 stalled beside 2 running give 0.5."""
+    return stalled / max(1.0, stalled + running)
+
+
 class Pressure:
     """Follows one container. The kernel counts throttling as waiting too, so that is subtracted."""
 
     def __init__(self) -> None:
-        self._readings: deque[tuple[float, int]] = deque()
+        self._readings: deque[tuple[float, int, CpuCounters]] = deque()
 
     @property
     def read_at(self) -> float:
         """The time of the last reading."""
         return self._readings[-1][0] if self._readings else -math.inf
 
-    def add(self, waited_us: int | None, throttled_us: int, now: float) -> None:
-        """Add a reading of both counters. A kernel that does not count waiting gives None."""
-        self._readings.append((now, 0 if waited_us is None else waited_us - throttled_us))
+    def add(self, waited_us: int | None, counters: CpuCounters, now: float) -> None:
+        """Add a reading of its counters. A kernel that does not count waiting gives None."""
+        self._readings.append((now, waited_us or 0, counters))
         while len(self._readings) > 2 and now - self._readings[1][0] >= MEAN_S:
             self._readings.popleft()
 
@@ -32,8 +43,10 @@ class Pressure:
         """From 0 to 1. Without recent readings it is 0."""
         if now - self.read_at > VALID_S:
             return 0.0
-        (began_at, before_us), (at, waited_us) = self._readings[0], self._readings[-1]
-        return min(1.0, max(0, waited_us - before_us) / 1e6 / max(MEAN_S, at - began_at))
+        (began_at, waited_before_us, before), (at, waited_us, after) = self._readings[0], self._readings[-1]
+        span_us = 1e6 * max(MEAN_S, at - began_at)
+        running, throttled = ((later - earlier) / span_us for earlier, later in zip(before, after, strict=True))
+        return min(1.0, max(0.0, (waited_us - waited_before_us) / span_us - per_processor(throttled, running)))
 
     def unhindered(self, usage: float, now: float) -> float:
         """What a container with this usage could have used if it had never waited."""

@@ -19,6 +19,7 @@ from components.node_agent.watcher import memory_usage, reclaiming
 from components.node_agent.watcher.brake_files import BrakeFiles
 from components.node_agent.watcher.cgroup import MIB, CgroupFiles, oom_kills
 from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.idle_time import read_ticks
 from components.node_agent.watcher.plan import MEMORY, Member, Plan
 from components.node_agent.watcher.pool import Pool, Report
 from components.node_agent.watcher.priority import raise_priority
@@ -43,7 +44,7 @@ def main() -> None:
     def open_lever(_id: str, member: Member) -> BrakeFiles | None:
         return BrakeFiles(member["place"]["memory"][0], alarms) if member["place"]["version"] == 2 else None
 
-    watcher = Watcher(pool, open_lever if "brake" in sys.argv[2:] else None)
+    watcher = Watcher(pool, read_ticks, open_lever if "brake" in sys.argv[2:] else None)
     try:
         _watch(watcher, pool, alarms)
     finally:

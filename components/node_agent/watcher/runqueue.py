@@ -1,7 +1,7 @@
 """CPU pressure where the kernel has no PSI for a cgroup: the time that its tasks spent in the run queue.
 
 The kernel counts this for each task, in /proc/TID/schedstat. A task that begins and ends between two readings is
-missed. Tasks that wait at the same time are added up, so the result can be above PSI's, but not above 100 %.
+missed. The sum over the tasks is converted to PSI's scale.
 
 The kernel adds a wait to the counter only when the task gets a CPU. A task with the lowest weight can wait for
 seconds, so for such tasks a wait that is still going on is counted too.
@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.pressure import per_processor
 
 TASKS_MAX: Final = 64
 """The most tasks of one container that one reading looks at."""
@@ -21,8 +22,11 @@ class _Task:
     waited_us: int | None
     """None: it is older than the first reading, and was not read yet."""
     read_at: float
+    ran_us: int = 0
     share: float = 0.0
     """The share of the time that it waited, between its last two readings."""
+    running: float = 0.0
+    """The same for the time that it ran."""
     runnable_with: list[str] | None = None
     """Its counters, if it was runnable at the last reading. If they stay the same, it has waited ever since."""
 
@@ -47,11 +51,11 @@ class RunQueue:
             return None
         first, since = self._read_at is None, now if self._read_at is None else self._read_at
         self._tasks = {tid: self._tasks.get(tid) or _Task(None if first else 0, since) for tid in ids}
-        found = (self._share(tid, now, may_starve=may_starve) for tid in self._chosen())
-        shares = [share for share in found if share is not None]
+        read = [self._tasks[tid] for tid in self._chosen() if self._read(tid, now, may_starve=may_starve)]
         self._read_at = now
-        if shares:
-            self._total_us = (self._total_us or 0) + round(min(1.0, sum(shares)) * (now - since) * 1_000_000)
+        if read:
+            share = per_processor(sum(task.share for task in read), sum(task.running for task in read))
+            self._total_us = (self._total_us or 0) + round(share * (now - since) * 1_000_000)
         return self._total_us
 
     def _chosen(self) -> set[str]:
@@ -64,21 +68,23 @@ class RunQueue:
         by_turn = sorted(by_share[len(waiting) :], key=lambda tid: tasks[tid].read_at)
         return {*waiting, *by_turn[: TASKS_MAX - len(waiting)]}
 
-    def _share(self, tid: str, now: float, *, may_starve: bool) -> float | None:
-        """Read one task; None: it has ended."""
+    def _read(self, tid: str, now: float, *, may_starve: bool) -> bool:
+        """Read one task. Returns False if it has ended."""
         try:
             fields = read_text(f"{self._proc}/{tid}/schedstat").split()
-            waited_us = int(fields[1]) // 1000
+            ran_us, waited_us = int(fields[0]) // 1000, int(fields[1]) // 1000
             runnable = may_starve and read_text(f"{self._proc}/{tid}/stat").rpartition(")")[2].split()[0] == "R"
         except (OSError, ValueError, IndexError):
-            return None
+            return False
         if fields == ["0", "0", "0"]:  # the file is there, but counting is switched off
-            return None
+            return False
         task = self._tasks[tid]
         if task.waited_us is not None and runnable and fields == task.runnable_with:
             # Advance the counter now, so that this time is not counted again when the kernel adds it.
             waited_us = task.waited_us + round((now - task.read_at) * 1_000_000)
         if task.waited_us is not None and now > task.read_at:
             task.share = max(0, waited_us - task.waited_us) / 1_000_000 / (now - task.read_at)
-        task.waited_us, task.read_at, task.runnable_with = waited_us, now, fields if runnable else None
-        return task.share
+            task.running = max(0, ran_us - task.ran_us) / 1_000_000 / (now - task.read_at)
+        task.waited_us, task.ran_us, task.read_at = waited_us, ran_us, now
+        task.runnable_with = fields if runnable else None
+        return True

@@ -1,7 +1,7 @@
 """Reads the permitted containers when that is due, and moves a limit when a rule calls for it."""
 
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
@@ -9,6 +9,7 @@ from components.node_agent.watcher.activity import Activity, Siblings
 from components.node_agent.watcher.brake import Brake, Lever
 from components.node_agent.watcher.cpu_control import CpuControl, moves_cpu
 from components.node_agent.watcher.cpu_meter import PEAK_S
+from components.node_agent.watcher.idle_time import Ticks
 from components.node_agent.watcher.memory_rule import SHORTEST_PERIOD_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan
 from components.node_agent.watcher.pool import Change, Pool, Report
@@ -25,7 +26,12 @@ REREAD_AT_ONCE: Final = 12
 class Watcher:
     """Applies the rules to the containers of the pool's plan."""
 
-    def __init__(self, pool: Pool, open_lever: Callable[[str, Member], Lever | None] | None = None) -> None:
+    def __init__(
+        self,
+        pool: Pool,
+        read_ticks: Callable[[], Mapping[int, Ticks]],
+        open_lever: Callable[[str, Member], Lever | None] | None = None,
+    ) -> None:
         """Without `open_lever`, no container gets a brake."""
         self.due_at = 0.0
         """When `look` has work next. One wake-up serves all containers."""
@@ -37,7 +43,7 @@ class Watcher:
         """By workload, the seconds for which its brake has held it since the caller last cleared this."""
         self.sets_brakes = open_lever is not None
         self._pool, self._open_lever = pool, open_lever
-        self._cpu = CpuControl(pool)
+        self._cpu = CpuControl(pool, read_ticks)
         self._unsettled: dict[str, Watched] = {}
         """The containers whose brakes may have to move. One stays here while it grows or is held."""
         self._plan: Plan | None = None

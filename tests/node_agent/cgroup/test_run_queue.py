@@ -14,12 +14,12 @@ def waited(tmp_path):
     """Takes the time and how long each task has waited, both in seconds. Returns the total in seconds."""
     queue = RunQueue(str(tmp_path), str(tmp_path / "tasks"))
 
-    def read(now, tasks):
+    def read(now, tasks, ran_s=0):
         (tmp_path / "tasks").write_text("".join(f"{tid}\n" for tid in tasks))
         for tid, seconds in tasks.items():
             (tmp_path / str(tid)).mkdir(exist_ok=True)
             if seconds is not None:
-                (tmp_path / f"{tid}/schedstat").write_text(f"5 {round(seconds * 1e9)} 7\n")
+                (tmp_path / f"{tid}/schedstat").write_text(f"{5 + round(ran_s * 1e9)} {round(seconds * 1e9)} 7\n")
         total = queue.waited_us(now)
         return total and total / 1e6
 
@@ -39,6 +39,16 @@ def test_a_task_that_ends_takes_nothing_back_and_a_new_one_counts_whole(waited):
 def test_many_tasks_cannot_wait_longer_than_time_passes(waited):
     waited(1, {1: 0, 2: 0, 3: 0})
     assert waited(2, {1: 0.9, 2: 0.9, 3: 0.9}) == 1
+
+
+def test_waiting_on_several_processors_is_a_mean_over_them_as_with_psi(waited):
+    waited(1, dict.fromkeys(range(1, 7), 0))
+    assert waited(2, dict.fromkeys(range(1, 7), 0.05), ran_s=0.45) == pytest.approx(0.1)
+
+
+def test_a_list_of_threads_is_read_beyond_its_first_page():
+    """Like a cgroup's list of threads, this file comes a page at a time."""
+    assert len(runqueue.read_text("/proc/self/smaps")) > 3 * 4096
 
 
 @pytest.mark.parametrize(("state", "totals"), [("R", [0, 1, 2, 2.5]), ("S", [0, 0, 0, 1])])

@@ -6,10 +6,11 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.runtime import Container, ContainerState
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Memory, Place, Plan
 from components.node_agent.watcher.pool import Pool
+from components.node_agent.watcher.pressure import per_processor
 from components.node_agent.watcher.watcher import Watcher
 from schemas.instant import InstantChange
 from schemas.limits import Limits
-from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, Cpu, Group
+from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, Cpu, Group, ProcessorTimes
 from tests.fixtures.instant import SharedMemory
 
 STEP_US = 5000
@@ -30,6 +31,8 @@ class FakeCgroup(Group):
     memory_us: int = 0
     seen: tuple = ()
     polls: int = 0
+    has_psi: bool = True
+    sums: tuple = (0.0, 0.0, 0.0, 0.0)
 
     def arrive(self, now_us, step_us):
         self.cpu_limit = self.limits.get(CPU)
@@ -60,8 +63,15 @@ class FakeCgroup(Group):
     def has_real_time_threads(self):
         return False
 
-    def waited_us(self, _now):
-        return round(self.pressure_us)
+    def waited_us(self, now):
+        """Without PSI, it converts the sums over its threads, as `RunQueue` does."""
+        at, queued_us, used_us, total_us = self.sums
+        span_us = 1e6 * (now - at) or 1
+        total_us += span_us * per_processor(
+            (self.run_queue_us - queued_us) / span_us, (self.used_us - used_us) / span_us
+        )
+        self.sums = (now, self.run_queue_us, self.used_us, total_us)
+        return round(self.pressure_us if self.has_psi else total_us)
 
     def cpu_time_us(self):
         self.polls += 1
@@ -124,7 +134,13 @@ class Node:
         self.size, self.steps = {CPU: cpu, MEMORY: memory}, 2000
         self.cpu = Cpu(processors)
         self.terms, self.machine_mib = {}, 1e9
-        self.agent, self.watcher = self.new_agent(in_use=True), Watcher(self._pool())
+        self.times = ProcessorTimes(
+            lambda: self.now,
+            lambda: processors,
+            lambda: {one: (one.cpuset, one.used_us) for one in self.cgroups.values()},
+            lambda: self.cpu.host_load,
+        )
+        self.agent, self.watcher = self.new_agent(in_use=True), Watcher(self._pool(), self.times)
 
     def new_agent(self, *, in_use):
         return SharedPool(self._pool(), NoWatcher(), lambda: self.now, in_use=in_use)

@@ -15,7 +15,7 @@ class Braked(Node):
     def __init__(self, node_mib=8192, **member):
         super().__init__(memory=node_mib)
         self.highs = defaultdict(MemoryHigh)
-        self.watcher = Watcher(self._pool(), lambda key, _member: self.highs[key])
+        self.watcher = Watcher(self._pool(), self.times, lambda key, _member: self.highs[key])
         self.app, self.high = self.add("app", **member), self.highs["app"]
         self.run(1)
 

@@ -284,3 +284,36 @@ def test_bursts_that_do_not_fit_together_come_to_rest_at_a_share_each_and_a_peak
     services[0].load = size - 450
     node.run(3)
     assert services[0].limits[CPU] >= size - 450
+
+
+@pytest.mark.parametrize(("burst_ms", "seed"), [(20, 0), (30, 1), (60, 2)])
+def test_the_bursts_of_a_higher_priority_take_nothing_in_use_but_its_peak_does(burst_ms, seed):
+    chance, node = Random(seed), Node(cpu=360)
+    camera, high = (
+        node.add(name, 40, priority=priority, cpu_role="service")
+        for name, priority in (("camera", 50), ("high", 100))
+    )
+    camera.load = 180
+    node.run(3)
+    for number in range(8):
+        node.reports = node.reports if number > 2 or burst_ms < 40 else []  # the first long ones look like a peak
+        high.queue_us += 1000 * burst_ms
+        node.run(chance.uniform(2, 3))
+    assert not any(one.get("in_use") for one in node.reports) and camera.limits[CPU] >= 180
+    high.load = 280
+    node.run(1)
+    assert high.limits[CPU] >= 280
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_higher_priority_takes_no_more_than_it_needs_so_all_are_in_time_if_they_fit(seed):
+    chance, node = Random(seed), Node(cpu=1600)
+    pipelines = [
+        node.add(f"pipeline-{number}", 100, priority=priority, cpu_role="service", runs={"load": 40, "seed": seed})
+        for number, priority in enumerate((20, 20, 20, 50))
+    ]
+    for one in pipelines:
+        node.run(chance.uniform(0.3, 1.5))
+        one.frames_hz, one.load = chance.randint(25, 100), 333
+    node.run(4)
+    assert sum(one.late_s for one in pipelines) < 0.2

@@ -7,16 +7,21 @@ import pytest
 from components.node_agent.watcher.cpu_meter import CpuMeter, Shortage
 from components.node_agent.watcher.cpu_rule import Party, transfer
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
+from components.node_agent.watcher.pressure import Pressure
 from tests.node_agent.watcher.node import FakeCgroup, Node
 
 USABLE, LOAN = 7200, 5700
 
 
+def wide_node():
+    node = Node(cpu=USABLE, processors=8)
+    node.terms = {"long_waiting_share": 0.25}
+    return node
+
+
 @pytest.fixture
 def node():
-    node = Node(cpu=USABLE, processors=8)
-    node.terms = {"usable_cpu": USABLE, "long_waiting_share": 0.25}
-    return node
+    return wide_node()
 
 
 def serve(node, name, cpu, priority=50, **runs):
@@ -32,11 +37,11 @@ def changes(node, name):
     return [one for one in node.reports if one["workload_id"] == name]
 
 
-def play_wide(node, seed=0):
+def play_wide(node, seed=0, **kernel):
     """Two peaks overlap. Returns both services."""
     chance = Random(seed)
-    nav = serve(node, "nav", 2000, threads=6, frames_hz=30, load=1000, seed=seed)
-    media = serve(node, "media", 1000, threads=16, requests_hz=200, load=500, seed=seed)
+    nav = serve(node, "nav", 2000, threads=6, frames_hz=30, load=1000, seed=seed, **kernel)
+    media = serve(node, "media", 1000, threads=16, requests_hz=200, load=500, seed=seed, **kernel)
     for seconds, service, load in ((2, nav, 3400), (2, media, 1900), (4, nav, 1000), (2, media, 500)):
         node.run(seconds)
         service.load = load * chance.uniform(0.9, 1.05)
@@ -53,6 +58,12 @@ def test_no_service_is_late_beside_background_jobs_and_they_get_the_rest(node, j
     assert sum(one.used_us for one in lent) / 11.5e6 >= 1.5
     assert sum(one.limits[CPU] for one in lent) >= 4000
     assert {one.get("for_workload") for one in changes(node, "job-0")} <= {"nav", "media", None}
+
+
+def test_the_same_holds_without_psi(node):
+    job = lend(node, idle=True)
+    nav, media = play_wide(node, has_psi=False)
+    assert nav.late_s + media.late_s <= 0.5 and job.used_us / 11.5e6 >= 1.5
 
 
 def test_the_weight_alone_does_not_protect_them(node):
@@ -183,27 +194,53 @@ def test_a_go_service_gets_what_it_needs_although_it_is_never_throttled(node):
     assert go.limits[CPU] >= 3200 and go.threads >= 4
 
 
-def test_threads_that_cannot_use_a_further_step_get_it_once(node):
+def test_a_wrong_guess_is_not_repeated_at_once_but_expires(node):
+    busy = serve(node, "busy", 2000, threads=2, load=3000)
+    node.run(2)
+    busy.set_limit(CPU, 2000)
+    node.run(2)
+    assert [one["after"][CPU] for one in node.reports] == [4000]
+    node.run(2)
+    assert busy.limits[CPU] == 4000
+
+
+def test_a_go_service_is_raised_for_its_peak_although_a_burst_was_raised_in_vain(node):
+    go = serve(node, "go", 2000, go=True, load=3000)
+    node.run(0.5)
+    go.load, go.queue_us = 300, 0
+    node.run(6)
+    assert go.limits[CPU] == 4000
+    go.set_limit(CPU, 2000)
+    node.run(1.5)
+    go.load = 3200
+    node.run(0.6)
+    assert go.limits[CPU] == 4000
+
+
+@pytest.mark.parametrize("baseline", [1500, 2000])
+def test_a_go_service_is_served_beside_an_unused_raise_as_on_an_empty_node(baseline):
+    late_s = []
+    for peak in (300, 4000):
+        node = wide_node()
+        neighbour = serve(node, "neighbour", 1000, threads=6, frames_hz=30, load=peak)
+        go = serve(node, "go", baseline, go=True, load=500)
+        node.run(3)
+        neighbour.load = 300
+        node.run(2.3)
+        go.load = 3200
+        node.run(5)
+        late_s.append(go.late_s)
+    assert late_s[1] <= late_s[0] + 0.5 and go.limits[CPU] >= 4000
+
+
+@pytest.mark.parametrize(("load", "limit"), [(0, 4000), (6000, 2000)], ids=["unused", "in use"])
+@pytest.mark.parametrize("role", ["service", "job"])
+def test_a_guess_gets_an_unused_raise_but_nothing_that_is_in_use(node, role, load, limit):
+    bounds = {"least": {CPU: 200}, "most": {MEMORY: 256}, "priority": 0}
+    node.add("neighbour", 5200, runs={"threads": 6, "load": load}, cpu_role=role, **bounds)
     busy = serve(node, "busy", 2000, threads=2, load=3000)
     node.run(3)
-    busy.set_limit(CPU, 2000)
-    node.run(3)
-    assert [one["after"][CPU] for one in node.reports] == [4000]
-
-
-@pytest.mark.parametrize(("free", "limit"), [(True, 5000), (False, 3000)])
-def test_a_step_beyond_what_several_threads_have_shown_comes_only_from_free_cpu(node, free, limit):
-    node.add("idle", 200 if free else 4700, least={CPU: 200}, cpu_role="service")
-    busy = serve(node, "busy", 2500, threads=3, load=4000)
-    node.run(3)
     assert busy.limits[CPU] == limit
-
-
-def test_such_a_step_takes_nothing_from_a_neighbour(node):
-    node.add("idle", 5200, least={CPU: 200}, cpu_role="service")
-    serve(node, "busy", 2000, threads=2, load=3000)
-    node.run(3)
-    assert not node.reports
 
 
 @pytest.mark.parametrize("threads", [1, 2, 4])
@@ -225,12 +262,12 @@ def test_a_middle_priority_is_raised_at_the_cost_of_a_low_one_while_a_high_one_w
 
 def test_on_two_processors_a_lower_priority_gives_to_a_starved_service_and_gets_it_back_beside_a_job():
     node = Node(cpu=1800, processors=2)
-    node.terms = {"usable_cpu": 1800, "long_waiting_share": 0.5}
+    node.terms = {"long_waiting_share": 0.5}
     node.add_job(cpu=1800, threads=2, permitted=False, counts_up_to={CPU: 200})
     low = serve(node, "low", 100, priority=10, load=700)
     urgent = serve(node, "urgent", 800, priority=100, threads=2)
     node.run(2)
-    urgent.load, urgent.processor = 750, 0.3
+    urgent.load, urgent.processor, node.cpu.host_load = 750, 0.3, 0.3
     node.run(1)
     assert low.limits[CPU] < 600
     urgent.load, urgent.queue_us = 0, 0
@@ -262,16 +299,51 @@ def test_a_service_whose_usage_falls_while_it_waits_keeps_its_usual_usage(waits,
         now, used_us, waited_us = number * 0.101, used_us + 101 * used, waited_us + round(101_000 * share * waits)
         meter.may_be_short(CpuCounters(used_us, 0), now, lambda: 5700)
         if meter.ends_window(now, 2000):
-            meter.pressure.add(waited_us, 0, now)
+            meter.pressure.add(waited_us, CpuCounters(used_us, 0), now)
     assert (meter.usage(now).mean >= 3400) == waits
 
 
 @pytest.mark.parametrize(
-    ("has_queue", "limit", "reach", "kept"),
-    [(True, 2000, 3000, 2100), (False, 2000, 3000, 2900), (True, 600, 1000, 3040)],
+    ("lasts", "demand", "reach", "kept"),
+    [(True, 2000, 6000, 2600), (True, 2800, 3000, 2100), (True, 1000, 3000, 2900), (False, 2400, 3000, 3100)],
 )
-def test_a_lower_priority_gives_the_queue_of_several_threads_all_that_they_can_use(has_queue, limit, reach, kept):
-    short = Shortage(limit, limit, 50, has_queue, reach, demand=limit, is_throttled=True)
-    urgent, low = Party(limit, 500, 100, "service"), Party(3100, 1000, 10, "service")
-    moved = transfer(urgent, short, 2 * limit, {"low": low}, lambda less: limit + 3100 - less.get("low", 3100))
-    assert moved.lowered == {"low": kept}
+def test_a_lower_priority_gives_a_lasting_queue_what_it_has_shown_and_can_use(lasts, demand, reach, kept):
+    short = Shortage(2000, 2000, 50, has_queue=True, reach=reach, demand=demand, is_throttled=True, lasts=lasts)
+    urgent, low = Party(2000, 500, 100, "service"), Party(3100, 1000, 10, "service")
+    moved = transfer(urgent, short, 4000, {"low": low}, lambda less: 2000 + 3100 - less.get("low", 3100))
+    assert moved.lowered.get("low", 3100) == kept
+
+
+@pytest.mark.parametrize("has_psi", [True, False])
+def test_a_job_gives_as_much_more_as_programs_outside_containers_use(node, has_psi):
+    job, node.cpu.host_load = lend(node, idle=True), 3.0
+    nav = serve(node, "nav", 2000, threads=6, frames_hz=30, load=1000, has_psi=has_psi)
+    node.run(2)
+    nav.load = 3300
+    node.run(5)
+    assert nav.late_s <= 0.5 and job.limits[CPU] < 1500
+    node.cpu.host_load = 0
+    node.run(3)
+    assert job.limits[CPU] > 2500
+
+
+def test_a_little_throttling_of_many_threads_does_not_hide_their_waiting():
+    """Four busy processors are throttled for 5 % of the time, and the service waits for 25 % more."""
+    pressure = Pressure()
+    pressure.add(0, CpuCounters(0, 0), 0.0)
+    pressure.add(60_000, CpuCounters(used_us=760_000, throttled_us=40_000), 0.2)
+    assert pressure.share(0.2) == pytest.approx(0.25)
+
+
+@pytest.mark.parametrize("host_load", [0.0, 0.7])
+def test_waiting_behind_its_own_threads_takes_nothing_from_a_lower_priority(host_load):
+    node = Node(cpu=1300, processors=2)
+    node.terms, node.cpu.host_load = {"long_waiting_share": 0.5}, host_load
+    high = serve(node, "high", 1000, priority=100, threads=2, load=2000, cpuset=frozenset({0}))
+    camera = serve(node, "camera", 50, frames_hz=10, load=180)
+    node.members["high"] |= {"processors": [0], "most": {MEMORY: 256}}
+    node.members["camera"]["processors"] = [0, 1]
+    node.install()
+    node.run(5)
+    assert high.pressure_us > 0.5 * 5e6
+    assert camera.late_s < 0.5 and not any(one.get("in_use") for one in node.reports)
