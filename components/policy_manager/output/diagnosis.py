@@ -12,9 +12,10 @@ from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
+from components.policy_manager.measurement.memory_floor import REPORTED_S
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES
-from components.policy_manager.rules.demand import ceiling
+from components.policy_manager.rules.demand import Ceiling, ceiling
 from schemas._processors import shared_of
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
@@ -150,11 +151,21 @@ def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | 
     refusal = facts.refusal(name) if facts.limits[name] < most.limit else None
     if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]):
         return _refusals.diagnosis_of(name, _refusals.describe(refusal), tuple(refusal.holders), refusal.parent)
-    used = plan.workload.used
-    physical = name == CPU_LIMIT and most.bottleneck in (Bottleneck.THREADS, Bottleneck.HARDWARE)
-    if physical and used and not facts.signs.near_limit(used.cpu, most.limit):
-        return None  # a search has raised the limit to that bound, but the usage is well below it
-    return _diagnosis(most.bottleneck, most.why, name) if facts.limits[name] >= most.limit else None
+    return _diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
+
+
+def _has_reached(plan: Plan, name: str, most: Ceiling) -> bool:
+    """Whether a ceiling holds a workload back. A raise can take the limit there while the usage is well below."""
+    facts, used = plan.facts, plan.workload.used
+    if facts.limits[name] < most.limit:
+        return False
+    if any(one.bottleneck is Bottleneck.MEMORY_LIMIT and one.limit == name for one in facts.episode.diagnoses):
+        reading, kill = facts.episode.reading, facts.memory_floor.kill
+        killed_at_mib = kill.mib if kill and kill.at >= facts.episode.last_event_at - REPORTED_S else 0
+        highest = max(killed_at_mib, used.memory if used else 0, reading.used.memory if reading else 0)
+        return 100 * highest >= facts.policy.memory_percent * most.limit
+    is_physical = name == CPU_LIMIT and most.bottleneck in (Bottleneck.THREADS, Bottleneck.HARDWARE)
+    return not (is_physical and used) or facts.signs.near_limit(used.cpu, most.limit)
 
 
 def _lowest_parent(report: ContainerReport | None, name: str) -> Detail:

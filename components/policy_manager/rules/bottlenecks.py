@@ -22,6 +22,8 @@ Containers without a CPU limit, and those on an overcommitted node, then compete
 NEIGHBOURS_NAMED: Final = 3
 BUSY_MILLICORES: Final = 50
 """A neighbour that uses less CPU than this is not named as a cause."""
+RIVAL_SHARE: Final = 0.1
+"""Beside a greater load, containers or the processes outside them are named only from this share of it on."""
 MEMORY_METRIC: Final = "memory_percent"
 
 
@@ -112,16 +114,14 @@ def _memory_finding(facts: Facts, event: PerfEvent) -> Finding:
 def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
     """The finding for the weight.
 
-    It names the busiest neighbours, unless most of the load is outside containers. On many processors no weight
-    protects it from a job, so jobs come first there.
+    It names the busiest neighbours and the load outside containers, each with its share. On many processors no
+    weight protects it from a job, so jobs come first there.
     """
     others, node_cpu, services, *_ = neighbourhood = facts.neighbourhood()
     in_others = sum(others.values())
     outside = (event.node_cpu_percent or 0) * (node_cpu or 0) / 100 - in_others - (event.usage or Amount()).cpu
     usable = facts.possible[CPU_LIMIT][0] if CPU_LIMIT in facts.possible else math.inf
-    if min(outside, usable - in_others) > in_others:  # within a cpuset, load on other processors is harmless
-        text += f", beside processes outside containers ({CPU.show(round(outside))} CPU)"
-        return Finding(True, text, Bottleneck.OUTSIDE_LOAD)
+    in_the_way = min(outside, usable - in_others)  # within a cpuset, load on other processors is harmless
     is_wide = (node_cpu or 0) > FEW_PROCESSORS * MILLICORES_PER_CPU
     busy = [name for name, cpu in others.items() if cpu >= BUSY_MILLICORES]
     jobs = set(busy) - services
@@ -129,10 +129,16 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
     only_jobs_crowd = bool(jobs) and (event.node_cpu_percent or 0) - of_jobs_percent < NODE_BUSY_PERCENT
     named = tuple(sorted(busy, key=lambda name: (is_wide and name in services, -others[name]))[:NEIGHBOURS_NAMED])
     detail = Detail.BORROWING_JOB if neighbourhood.borrowers.intersection(named[:1]) else Detail.DESPITE_WEIGHT
-    beside = ", ".join(f"{name} ({CPU.show(others[name])} CPU)" for name in named)
+    least = RIVAL_SHARE * in_the_way if in_the_way > in_others else 0
+    rivals = {name: others[name] for name in named if others[name] >= least}
+    on_host = {"processes outside containers": round(outside)} if in_the_way > RIVAL_SHARE * in_others else {}
+    shares = ", ".join(f"{name} ({CPU.show(cpu)} CPU)" for name, cpu in (rivals | on_host).items())
+    text += f", beside {shares}" if shares else ""
+    if in_the_way > in_others:
+        return Finding(True, text, Bottleneck.OUTSIDE_LOAD, tuple(rivals))
     return Finding(
         True,
-        text + (f", beside {beside}" if named else ""),
+        text,
         Bottleneck.NEIGHBOURS,
         named,
         detail if is_wide else None,

@@ -15,7 +15,7 @@ _WORDS: Final = {
     Bottleneck.MEMORY_LIMIT: ("its own memory limit", ""),
     Bottleneck.PAGE_CACHE: ("too little memory to cache its files", ""),
     Bottleneck.NEIGHBOURS: ("busy neighbours", ": "),
-    Bottleneck.OUTSIDE_LOAD: ("load outside containers", ""),
+    Bottleneck.OUTSIDE_LOAD: ("load outside containers", ", and busy neighbours: "),
     Bottleneck.PARENT_LIMIT: ("the {limit} of its pod or unit", ""),
     Bottleneck.NODE_FULL: ("the node is full", ": it waits for "),
     Bottleneck.MAXIMUM: ("its {limit} is at its maximum", ""),

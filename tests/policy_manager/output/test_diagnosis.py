@@ -4,10 +4,13 @@ from contextlib import closing
 
 import pytest
 
+from components.tools.overview.diagnoses import name_bottleneck
 from schemas.enums import Reason
+from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
 from schemas.node import ContainerReport, NodeSnapshot, Parent
+from schemas.wording import for_people
 from tests.cli.fleet import capacity
 from tests.episodes.drive import Drive, demand
 from tests.policy_manager.driver import IDLE, PolicyDriver, degraded, state
@@ -41,6 +44,18 @@ def test_at_the_highest_weight_the_cause_is_still_whom_it_waits_behind(manager, 
     (found,) = waits(manager)
     assert (found.bottleneck, found.workloads) == (cause, blamed)
     assert "maximum weight" in found.evidence
+
+
+@pytest.mark.parametrize(("xz_cpu", "cause"), [(3000, "OUTSIDE_LOAD"), (5000, "NEIGHBOURS")])
+def test_a_busy_container_and_a_busy_host_are_both_named_with_their_shares(manager, xz_cpu, cause):
+    sample(manager, "xz", xz_cpu)
+    (found,) = waits(manager)
+    assert (found.bottleneck, found.workloads) == (cause, ("xz",))
+    on_host = (8000 - xz_cpu - IDLE.cpu) / 1000
+    assert f"xz ({xz_cpu // 1000} CPU), processes outside containers ({on_host:g} CPU)" in for_people(
+        found.evidence
+    )
+    assert "xz" in name_bottleneck(found)
 
 
 @pytest.mark.parametrize(
@@ -84,3 +99,16 @@ def test_what_the_kernel_does_not_count_is_not_ruled_out(manager, tmp_path, pres
         told = " ".join(drive.text("why", "web"))
     assert words in told
     assert command in told
+
+
+@pytest.mark.parametrize(
+    ("used", "kills", "cause"), [(2450, None, "MEMORY_LIMIT"), (3900, None, "MAXIMUM"), (20, 1, "MAXIMUM")]
+)
+def test_memory_is_at_its_maximum_only_when_the_usage_is(manager, used, kills, cause):
+    highest, usage = Limits(cpu_limit=1000, memory_limit=4096), Amount(cpu=100, memory=used)
+    manager.deliver(state(8, highest, policy=OwnPolicy(latency_ms=100)))
+    use = ContainerUse(workload_id="nav", usage=usage, limits=highest, oom_kills=kills)
+    manager.deliver(ContainerMetrics(node="hpc-1", containers=(use,)))
+    full = [{"metric": "memory_percent", "value": 95, "threshold": 80}]
+    event = degraded("e", usage=usage, limits=highest, indicators=full)
+    assert manager.outcome(event).diagnoses[0].bottleneck == cause
