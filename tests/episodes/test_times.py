@@ -11,9 +11,17 @@ from components.common.clock_steps import ClockSteps
 from components.common.component import Instant
 from components.common.settings import load_settings
 from components.resource_manager.reports.notes import Notes
+from components.tools.cli.commands.why import answer
 from components.tools.cli.moments import read_moment
-from components.tools.cli.past import Decision, merged
-from tests.episodes.drive import Drive
+from components.tools.cli.past import Decision, merged, read_kills
+from components.tools.episodes.explanation import utc
+from components.tools.episodes.store import Filter
+from components.tools.overview.instant import as_status, is_listed, marks_of
+from schemas.instant import InstantChange
+from schemas.limits import Limits
+from schemas.performance import OomKill, WorkloadHealth
+from tests.cli.fleet import picture, well, workload
+from tests.episodes.drive import NODE, Drive, about
 
 NOW = datetime(2026, 5, 9, 12, tzinfo=UTC)
 MOMENTS = {
@@ -105,3 +113,31 @@ def test_the_corrected_time_of_the_history_replaces_that_of_a_journal():
 def test_a_night_asleep_is_no_step_of_the_clock():
     steps = ClockSteps(iter([0, 30_000]).__next__)
     assert [steps.step_ms(Instant(5, 5000)), steps.step_ms(Instant(6, 30_006_000))] == [0, 0]
+
+
+MONTHS_S = 90 * 86_400
+
+
+def test_why_has_the_dates_of_the_history_although_the_broker_retains_the_old_ones(drive):
+    at = drive.now.epoch_ms
+    facts = {"oom_kills": 1, "killed_at": at, "oom_cause": "CONTAINER", "oom_limit": 64}
+    drive.say(killed := WorkloadHealth(**about(), kills=[OomKill(at=at, limit=64)], **facts))
+    drive.degrade("late")
+    drive.clock.epoch_s += MONTHS_S
+    drive.advance(31)
+    path, true_ms = load_settings(drive.configuration.path).history_file, at + 1000 * MONTHS_S
+    seen = picture([*well(NODE), workload("web"), workload("late"), killed, drive.state])
+    (kill,), (episode,) = read_kills(path, Filter(limit=9)), drive.episodes
+    assert drive.json("history")["kills"][0]["at"] == true_ms
+    assert utc(true_ms) in answer((NODE, "web"), seen, None, kill).headline
+    assert utc(true_ms + 2000) in answer((NODE, "late"), seen, episode).headline
+
+
+def test_an_instant_raise_from_before_the_step_is_listed_once():
+    limits = {"before": Limits(memory_limit=64), "after": Limits(memory_limit=128)}
+    instant = as_status(InstantChange(**about(), id="i", **limits), 5000)
+    recording = instant.model_copy(update={"action_id": "reconcile"})
+    marks = marks_of(instant, 5000 + 1000 * MONTHS_S)
+    assert is_listed(recording, 6000, marks), "its journal keeps the old time"
+    assert is_listed(recording, 6000 + 1000 * MONTHS_S, marks), "it was recorded after the step"
+    assert not is_listed(recording, 3_600_000, marks), "the same raise at another time is another one"

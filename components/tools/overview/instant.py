@@ -1,6 +1,7 @@
 """Instant changes in words. The agent's message is the scaling; the reconcile that records it is no second one."""
 
 from collections.abc import Container
+from itertools import product
 from typing import Final
 
 from components.tools.overview.decisions import changed, for_whom
@@ -63,6 +64,7 @@ def as_status(change: InstantChange, now_ms: int) -> ScalingStatus:
         target=change.after,
         actual=change.after,
         cause=cause,
+        ts=now_ms,
     )
 
 
@@ -85,8 +87,12 @@ def only_records(status: ScalingStatus) -> bool:
 
 
 def marks_of(status: ScalingStatus, at_ms: int) -> set[object]:
-    """By these, `is_listed` recognises the reconcile that records an instant change. Other statuses have none."""
-    return {(write, at_ms // RECORDED_WITHIN_MS) for write in _writes_of(status)} if is_instant(status) else set()
+    """By these, `is_listed` recognises the reconcile that records an instant change. Other statuses have none.
+
+    If the clock was set, the history has corrected `at_ms`, while the reconcile keeps a time near `status.ts`.
+    """
+    periods = {at_ms // RECORDED_WITHIN_MS, (status.ts or at_ms) // RECORDED_WITHIN_MS}
+    return set(product(_writes_of(status), periods)) if is_instant(status) else set()
 
 
 def is_listed(status: ScalingStatus, at_ms: int, marks: Container[object]) -> bool:

@@ -228,7 +228,9 @@ class Overview:
     def recall(self, key: Key, episode: Episode | None, kill: Kill | None) -> None:
         """Take a workload's last episode and kill from the history, if they are those that the broker shows."""
         shown, state = self.record.kills.newest.get(key), self.degraded.get(key)
-        if kill and shown and kill.report.killed_at == shown.report.killed_at:
+        if kill and shown and kill.report.each_kill[-1:] == shown.report.each_kill[-1:]:
+            # If the clock was set since the kill, only the history has corrected its time.
+            shown.report = shown.report.model_copy(update={"killed_at": kill.report.killed_at})
             shown.missed_raise, shown.leak = shown.missed_raise or kill.missed_raise, kill.leak or shown.leak
         for known in (episode, self.record.episode_of(key)):
             if known and state and known.episode_id == state.episode_id:

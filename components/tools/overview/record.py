@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from components.common.clock_steps import STEP_MIN_MS
 from components.common.component import Instant
 from components.tools.overview.actions import Action
 from components.tools.overview.decisions import BY_PEOPLE, refusal_of
@@ -170,6 +171,8 @@ class Record:
         self._open.pop(key, None)
         if key in self.kills.newest:
             self.kills.newest[key].number = None  # the history may have counted it
+        if known.since - state.since >= STEP_MIN_MS:  # the history has corrected it
+            self._fixed.add(known.episode_id)
         self._workload(key).episode, self._workload(key).sampled = known, True
         self._on_degraded(state)
 
