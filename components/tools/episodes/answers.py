@@ -17,7 +17,9 @@ from components.tools.episodes.explanation import (
 from components.tools.episodes.peaks import describe_peak, lines_of_peak
 from components.tools.episodes.present import Answer, is_seen, notes_on_limits, present_answer
 from components.tools.episodes.remedies import against_leak, remedy_for
+from components.tools.overview.attention import attention
 from components.tools.overview.bursts import CrowdedBursts, crowded_bursts
+from components.tools.overview.conditions import DEGRADED, KILLS
 from components.tools.overview.episode import BY_HAND, Episode, EpisodeState
 from components.tools.overview.heaps import HeapCrash
 from components.tools.overview.newest import Key
@@ -31,11 +33,31 @@ from schemas.wording import for_people
 def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     """The answer for a cause. Without `overview`, nothing is known about the present."""
     found = _of_cause(key, facts, cause, overview, now_ms)
-    if overview and (loop := overview.measures.report_of(key).restarts):
+    if overview is None:
+        return found
+    if loop := overview.measures.report_of(key).restarts:
         found.add_line("restarts", describe_restarts(loop))
-    if overview and (crowded := crowded_bursts(overview, key)):
+    if crowded := crowded_bursts(overview, key):
         _add_bursts(found, crowded)
+    found.needs = _needs(key, cause, overview, now_ms)
+    repeats = [("note", text) for _, text in found.lines if any(text in need for need in found.needs)]
+    found.lines = [line for line in found.lines if line not in repeats]
     return found
+
+
+def _needs(key: Key, cause: Cause, overview: Overview, now_ms: int) -> list[str]:
+    """The lines of `status` on a workload, its node and the whole system, except the one that `cause` explains."""
+    episode = cause.episode if cause.subject is Subject.EPISODE else None
+    explained = {
+        KILLS: cause.subject is Subject.KILL or (episode and episode.killed),
+        DEGRADED: episode and episode.state is EpisodeState.OPEN,
+    }
+    names = (None, key[1], overview.measures.stable_name_of(key))
+    return [
+        need.text
+        for need in attention(overview, now_ms)
+        if need.node in (None, key[0]) and need.workload in names and not explained.get(need.key.partition(" ")[0])
+    ]
 
 
 def _add_bursts(found: Answer, crowded: CrowdedBursts) -> None:

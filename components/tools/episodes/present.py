@@ -6,20 +6,11 @@ from typing import Any, Final
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.presence import CONTROL_PLANE, away
 from components.tools.episodes.deployed import Remedy, describe_switch, give_label
-from components.tools.episodes.explanation import (
-    Line,
-    advise,
-    document_of,
-)
-from components.tools.episodes.kernel import (
-    evidence_of,
-    hindrance_of,
-    missing_limits,
-    remedies_for_unwatched,
-)
+from components.tools.episodes.explanation import Line, advise, document_of
+from components.tools.episodes.kernel import evidence_of, hindrance_of, missing_limits, remedies_for_unwatched
 from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
 from components.tools.overview.bursts import crowded_bursts
-from components.tools.overview.conditions import RESTARTS, condition_of, describe_silent_sources, remarks_on
+from components.tools.overview.conditions import condition_of, describe_silent_sources
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.episode import BY_HAND, Change, Episode
@@ -54,6 +45,8 @@ class Answer:
     episode: Episode | None = None
     peak: MemoryPeak | None = None
     """Its newest memory peak."""
+    needs: list[str] = field(default_factory=list)
+    """What `status` asks attention for, unless the headline is about it."""
 
     def add_line(self, label: str, text: str) -> None:
         """Put a line before the remedies."""
@@ -61,7 +54,8 @@ class Answer:
         self.lines.insert(place, (label, text))
 
     def document(self) -> dict[str, Any]:
-        """For scripts."""
+        """For scripts, which expect the headline first."""
+        lines = (*(("attention", need) for need in self.needs), *self.lines)
         return {
             "node": self.key[0],
             "workload_id": self.key[1],
@@ -69,7 +63,7 @@ class Answer:
             "remedy": self.remedy and self.remedy._asdict(),
             "episode": self.episode and document_of(self.episode),
             "peak": self.peak and self.peak.model_dump(exclude_none=True),
-            "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in self.lines)],
+            "text": [self.headline, *(f"{label}: {text}" if label else text for label, text in lines)],
         }
 
 
@@ -84,7 +78,7 @@ def open_episode(overview: Overview, key: Key, stored: Episode | None, now_ms: i
         if demand is not None and not (raised := _raised_limits(demand)).empty:
             found.raised[key[1]] = Change(before=demand.baseline, after=raised)
     if found.is_late and not found.resumed and is_seen(overview, key, now_ms):
-        found.late_ms = max(found.late_ms, now_ms - state.since)
+        found.late_ms = max(found.late_ms, now_ms - found.since)
     return found
 
 
@@ -138,16 +132,14 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     """How a workload is watched now. It is called "in time" only if something measures it."""
     who = f"{key[1]} on {key[0]}"
     watched = overview.health[key].watched if key in overview.health else ()
-    remarks = listed(*(one.text for one in remarks_on(overview, key, now_ms) if one.kind != RESTARTS))
-    notes = [("note", remarks)] if remarks else []
     if absent := absent_role(overview):
         remedy = Remedy("see what is missing", "piriscale status")
         return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
     if absence := _absence(overview, key, now_ms):
-        return Answer(key, f"{who} is not measured: {absence}", notes + _note_on_ending(overview, key))
+        return Answer(key, f"{who} is not measured: {absence}", _note_on_ending(overview, key))
     use = overview.measures.uses.get(key)
     sample = use if isinstance(use, ContainerUse) else None
-    notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes, *notes_on_limits(overview, key)]
+    notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes_on_limits(overview, key)]
     if (own := overview.workloads[key].policy) and own.untouchable:
         notes.insert(0, ("note", describe_switch(overview.measures.deployment_of(key) or BY_HAND)))
     if not watched:

@@ -73,13 +73,7 @@ def status(
     Exit code 1 when something needs attention; with --json it is 0.
     """
     workload = one_workload(name, workload)
-    topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
-    with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
-        overview = session.overview()
-        measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
-        while _unmeasured(overview, nodes=not as_json) and (measured := next(measures, None)) is not None:
-            overview.update(measured.decoded, now_ms())
-    add_journals(overview, settings)
+    overview = read_system(settings, node_loads=not as_json)
     if as_json:
         print(json.dumps(overview.document()), flush=True)
         return EXIT_OK
@@ -87,6 +81,18 @@ def status(
         node=node, workload=workload and overview.name_of(workload, node), needs=needs, wide=wide
     )
     return EXIT_OK if show(overview, console(), settings, selection) else EXIT_FAILURE
+
+
+def read_system(settings: Settings, *, node_loads: bool = False) -> Overview:
+    """The retained messages, a sample of each container, and this machine's journals. Raises CliError."""
+    topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
+    with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
+        overview = session.overview()
+        measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
+        while _unmeasured(overview, nodes=node_loads) and (measured := next(measures, None)) is not None:
+            overview.update(measured.decoded, now_ms())
+    add_journals(overview, settings)
+    return overview
 
 
 def _unmeasured(overview: Overview, *, nodes: bool) -> bool:

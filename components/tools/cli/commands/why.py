@@ -18,8 +18,8 @@ from components.common.labels.merging import policy_for
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
-from components.tools.cli.commands.status import MEASURED_WITHIN_S
-from components.tools.cli.connection import Session, now_ms, subscriptions_to
+from components.tools.cli.commands.status import read_system
+from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
@@ -37,15 +37,9 @@ from components.tools.cli.past import (
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.answers import render
 from components.tools.episodes.causes import Facts, find_cause
-from components.tools.episodes.explanation import (
-    utc,
-)
+from components.tools.episodes.explanation import utc
 from components.tools.episodes.peaks import describe_peak
-from components.tools.episodes.present import (
-    Answer,
-    absent_role,
-    open_episode,
-)
+from components.tools.episodes.present import Answer, absent_role, open_episode
 from components.tools.episodes.raise_on import RAISE_ON
 from components.tools.episodes.recorder import NEWS_WITHIN_S
 from components.tools.episodes.store import Filter, read_workloads
@@ -55,12 +49,10 @@ from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.instant import describe_instant
 from components.tools.overview.kills import Kill
 from components.tools.overview.newest import Key
-from components.tools.overview.overview import RETAINED, Overview
+from components.tools.overview.overview import Overview
 from components.tools.overview.words import listed
 from schemas.enums import RaiseOn
 from schemas.limits import ROOMS, Limits
-from schemas.metrics import ContainerMetrics
-from schemas.node import ContainerReport
 
 INDENT: Final = 12
 RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
@@ -83,7 +75,7 @@ def why(
     """
     settings = as_kept(settings, data)
     path: Path | None = settings.history_file
-    overview = _present(settings, workload) if data is None and until is None else None
+    overview = _present(settings) if data is None and until is None else None
     if overview is not None and not belongs_to_broker(
         settings, settings.history.database or settings.policy_manager.database
     ):
@@ -92,12 +84,12 @@ def why(
     wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
     kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
     if kept and kept[0].state is EpisodeState.OPEN and data is None and until is not None:
-        overview = _present(settings, workload)
+        overview = _present(settings)
     for waits in range(WAITS_MAX if kept is not None and until is None else 0):
         if overview is None or not _history_lags(overview, key, kept[0] if kept else None, kill, waited=waits > 0):
             break
         time.sleep(RECORDED_WITHIN_S)
-        overview = _present(settings, workload)
+        overview = _present(settings)
         kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
     peak, instant = _about_instant_raises(path, wanted, is_copy=data is not None)
     found = answer(key, overview, kept[0] if kept else None, kill, settings, peak=peak)
@@ -232,37 +224,35 @@ def _as_of_now(key: Key, overview: Overview | None, last: Episode | None) -> Epi
 def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: Settings | None) -> None:
     """Note what a person has done since the episode, so that it is not advised again."""
     key = (episode.node, episode.workload_id)
-    if overview is not None and key in overview.demands:
-        episode.needs_no_switch = frozenset((overview.demands[key].preallocation_target or Limits()).numbers)
+    state, demand = (overview.workloads.get(key), overview.demands.get(key)) if overview else (None, None)
+    labels = state.policy if state else None
+    policy = policy_for(settings or Settings(), episode.workload_id, labels)
+    if demand is not None:
+        episode.needs_no_switch = frozenset((demand.preallocation_target or Limits()).numbers)
+    if policy.raise_on is RaiseOn.THROTTLING or not policy.instant:
+        episode.needs_no_switch |= {RAISE_ON}
+    if labels and labels.untouchable:
+        episode.needs_no_switch = frozenset((*ROOMS, RAISE_ON))
+        # The agent may lack the model that has this label. Only a switched-off workload is never diagnosed.
+        episode.switched_off |= not episode.findings and not episode.raised
     if overview is not None:
         episode.add_deployments(overview.measures)
-        if (state := overview.workloads.get(key)) and state.policy and state.policy.untouchable:
-            episode.needs_no_switch = frozenset(ROOMS)
-            # The agent may lack the model that has this label. Only a switched-off workload is never diagnosed.
-            episode.switched_off |= not episode.findings and not episode.raised
-    labels = state.policy if overview and (state := overview.workloads.get(key)) else None
-    policy = policy_for(settings or Settings(), episode.workload_id, labels)
-    if policy.raise_on is RaiseOn.THROTTLING or not policy.instant or (labels and labels.untouchable):
-        episode.needs_no_switch |= {RAISE_ON}
-    if settings is None:
-        return
-    pauses = kept_pauses(settings)
-    if overview is None:  # a pause may use a stable name, so any on its node may be its own
-        on_node = Pause(True, episode.node)
-        episode.pause_ended = pauses is not None and not any(one.paused and one.meets(on_node) for one in pauses)
-        return
-    if pauses is not None:
-        overview.pauses_are(pauses)
-    episode.pause_ended = overview.pauses_known and overview.pause_of(key) is None
-    episode.lenders += [
-        name
-        for (node, name), state in overview.workloads.items()
-        if node == episode.node and policy_for(settings, name, state.policy).lend
-    ]
+    if settings and overview:
+        episode.pause_ended = overview.pauses_known and overview.pause_of(key) is None
+        episode.lenders += [
+            name
+            for (node, name), other in overview.workloads.items()
+            if node == episode.node and policy_for(settings, name, other.policy).lend
+        ]
+    elif settings and (pauses := kept_pauses(settings)) is not None:
+        on_node = Pause(True, episode.node)  # a pause may use a stable name, so any on its node may be its own
+        episode.pause_ended = not any(one.paused and one.meets(on_node) for one in pauses)
 
 
 def show(found: Answer, screen: Console) -> None:
-    """Print an answer. What is to be pasted stays one line."""
+    """Print an answer, below what needs attention. What is to be pasted stays one line."""
+    for need in found.needs:
+        screen.print(Text(f"✗ {printable(need)}", "bold red"), soft_wrap=not screen.is_terminal)
     screen.print(found.headline, style="bold")
     for label, text in found.lines:
         parts = [printable(text)]
@@ -273,28 +263,15 @@ def show(found: Answer, screen: Console) -> None:
         screen.print(Text.assemble((f"  {label}".ljust(INDENT), "dim"), (body, style)), soft_wrap=True)
 
 
-def _present(settings: Settings, workload: str) -> Overview | None:
+def _present(settings: Settings) -> Overview | None:
     """The present picture; None: there is no broker, but a history. Raises CliError if there is neither."""
     try:
-        with Session(
-            settings.broker, (*subscriptions_to(*RETAINED), *subscriptions_to(ContainerMetrics, qos=0))
-        ) as session:
-            overview = session.overview()
-            samples = session.until(time.monotonic() + MEASURED_WITHIN_S)
-            while _awaits_sample(overview, workload) and (sample := next(samples, None)) is not None:
-                overview.update(sample.decoded, now_ms())
-            return overview
+        return read_system(settings)
     except CliError as error:
         if not read_file(settings.history_file, lambda: True):
             raise CliError(f"{error}. And {no_history(settings.history_file)}", error.code) from error
         remark(f"the broker is not reached, so this is from {settings.history_file} alone")
         return None
-
-
-def _awaits_sample(overview: Overview, name: str) -> bool:
-    """Whether the kernel's evidence is still to come. An open episode has its own."""
-    keys = {(node, overview.measures.name_of(node, name)) for node in overview.nodes} - overview.degraded.keys()
-    return any(isinstance(overview.measures.uses.get(key), ContainerReport) for key in keys)
 
 
 def _find(name: str, node: str | None, overview: Overview | None, path: Path | None, settings: Settings) -> Key:
