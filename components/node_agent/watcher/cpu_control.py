@@ -130,12 +130,13 @@ class CpuControl:
         return short, is_protected and meter.pressure.share(now) >= cpu_rule.WAITING_SHARE
 
     def _has_donor(self, one: Watched) -> bool:
-        if not one.member.get("protected"):
-            return False
+        return any(other.member["least"][CPU] < other.cpu.limit < math.inf for other in self._lower_ranks(one))
+
+    def _lower_ranks(self, one: Watched) -> Iterator[Watched]:
+        """The containers that give while this one waits."""
         own = _party(one.member).rank
-        lower = (self._watched[key] for rank, key in self._donors if rank < own)
-        beside = (other for other in lower if overlap(_processors(one), _processors(other)))
-        return any(other.member["least"][CPU] < other.cpu.limit < math.inf for other in beside)
+        lower = (self._watched[key] for rank, key in self._donors if one.member.get("protected") and rank < own)
+        return (other for other in lower if overlap(_processors(one), _processors(other)))
 
     def _raise(self, one: Watched, short: Shortage, now: float, looked_at: float) -> Iterator[Report]:
         @cache
@@ -179,12 +180,16 @@ class CpuControl:
             yield self._report(change, now) | why | {"for_workload": one.member["name"]}
 
     def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
-        """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
-        if now - self._relieved_at < PEAK_S:
+        """Lower the others for a service that waits or catches up.
+
+        Its waiting counts only as far as they can have caused it, with what they use above their baselines.
+        """
+        if now - self._relieved_at < PEAK_S:  # the usages do not show the last relief yet
             return
         cpus, parts, (seconds, busy) = _processors(one), self._parts(now, one), self._idle.busy(now)
         of_others = _busy_cpu(busy, parts[0]) - one.cpu.recent_usage(now, seconds)
-        waiting = waiting_for_others(one.cpu.pressure.share(now), of_others)
+        extras = (other.cpu.recent_usage(now) - other.member["least"][CPU] for other in self._lower_ranks(one))
+        waiting = waiting_for_others(one.cpu.pressure.share(now), min(of_others, sum(max(0, it) for it in extras)))
         if waiting < cpu_rule.WAITING_SHARE and not one.cpu.catches_up(now):
             return
         waits_long = waiting >= self._pool.plan.get("long_waiting_share", 1)

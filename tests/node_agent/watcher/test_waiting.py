@@ -335,15 +335,28 @@ def test_a_little_throttling_of_many_threads_does_not_hide_their_waiting():
     assert pressure.share(0.2) == pytest.approx(0.25)
 
 
-@pytest.mark.parametrize("host_load", [0.0, 0.7])
-def test_waiting_behind_its_own_threads_takes_nothing_from_a_lower_priority(host_load):
-    node = Node(cpu=1300, processors=2)
+@pytest.mark.parametrize("host_load", [0.0, 1.2])
+@pytest.mark.parametrize("load", [180, 400])
+def test_waiting_behind_its_own_threads_or_the_host_takes_nothing_from_a_small_lower_priority(host_load, load):
+    node = Node(cpu=1600, processors=2)
     node.terms, node.cpu.host_load = {"long_waiting_share": 0.5}, host_load
     high = serve(node, "high", 1000, priority=100, threads=2, load=2000, cpuset=frozenset({0}))
-    camera = serve(node, "camera", 50, frames_hz=10, load=180)
+    camera = serve(node, "camera", 50, frames_hz=50, load=load, shares=8192)
     node.members["high"] |= {"processors": [0], "most": {MEMORY: 256}}
     node.members["camera"]["processors"] = [0, 1]
     node.install()
     node.run(5)
     assert high.pressure_us > 0.5 * 5e6
-    assert camera.late_s < 0.5 and not any(one.get("in_use") for one in node.reports)
+    assert camera.limits[CPU] > load and not any(one.get("in_use") for one in node.reports)
+
+
+def test_a_lower_priority_keeps_another_processor_while_a_service_fills_its_own():
+    node = Node(cpu=1900, processors=2)
+    node.terms = {"long_waiting_share": 0.5}
+    serve(node, "high", 1000, priority=100, threads=3, load=2000, cpuset=frozenset({0}))
+    low = serve(node, "low", 50, load=800, cpuset=frozenset({1}))  # the kernel has moved it there
+    node.members["high"] |= {"processors": [0], "most": {MEMORY: 256}}
+    node.members["low"]["processors"] = [0, 1]
+    node.install()
+    node.run(3)
+    assert low.limits[CPU] >= 880 and not any(one.get("in_use") for one in node.reports)
