@@ -4424,7 +4424,7 @@ components:
           description: 'the model''s or project''s file on its node; absent: not known'
         generated_name:
           type: boolean
-          description: 'true: Podman chose its name, so it has no successor'
+          description: 'true: Podman or `compose run` named it; no successor'
         cpu_period_us:
           maximum: 9007199254740992
           minimum: 0

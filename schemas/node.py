@@ -164,7 +164,7 @@ class Deployment(Frozen):
     name: Stated | None = Field(None, description="the model, compose project, unit, or Ankaios workload")
     member: Stated | None = Field(None, description="its name in the model, or its compose service")
     file: Text | None = Field(None, description="the model's or project's file on its node; absent: not known")
-    generated_name: bool | None = Field(None, description="true: Podman chose its name, so it has no successor")
+    generated_name: bool | None = Field(None, description="true: Podman or `compose run` named it; no successor")
     cpu_period_us: Count | None = Field(None, description="set if it has --cpu-period or --cpu-quota, not --cpus")
     memory_reservation: Count | None = Field(None, description="its --memory-reservation, MiB")
     swap: Count | None = Field(None, description="what its --memory-swap allows beyond its memory limit, MiB")

@@ -125,6 +125,16 @@ def test_each_project_has_its_own_file_and_replicas_get_the_highest_advice(print
     assert "choose one with --node and --project" in text
 
 
+def test_a_one_off_container_counts_only_for_a_service_that_has_no_other(printed):
+    one_offs = [
+        advice(f"car_{name}_tmp7", Limits(memory_limit=196), "compose", member=name, generated_name=True)
+        for name in ("web", "backup")
+    ]
+    services = yaml.safe_load(printed(Format.COMPOSE, [advice("web", tool="compose"), *one_offs]))["services"]
+    limits = {name: one["deploy"]["resources"]["limits"]["memory"] for name, one in services.items()}
+    assert limits == {"web": "96m", "backup": "196m"}
+
+
 def test_pullpiri_gets_only_its_models_each_with_its_place(printed, tmp_path):
     model = "kind: Model\nmetadata: {name: car}\nspec:\n  containers:\n  - name: map\n"
     (tmp_path / "car.yaml").write_text(model + '    resources: {requests: {cpu: "0.5", memory: 32Mi}}')

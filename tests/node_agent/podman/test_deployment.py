@@ -65,6 +65,25 @@ def test_only_a_name_that_podman_chose_counts_as_generated(own_podman, options, 
     assert deployment_of(container, body, None).generated_name is generated
 
 
+@pytest.mark.parametrize(
+    ("name", "one_off", "command", "generated"),
+    [
+        ("car_web_1", "", "create --name=car_web_1", None),
+        ("car-web-1", "False", "", None),
+        ("car_web_tmp4711", "", "run --name=car_web_tmp4711", True),
+        ("migration", "", "run --rm --name=migration", True),
+        ("car-web-run-0123456789ab", "True", "", True),
+    ],
+)
+def test_a_container_of_compose_run_has_no_successor(name, one_off, command, generated):
+    container = Container(
+        name, "1", ContainerState.RUNNING, labels=COMPOSE | {"com.docker.compose.oneoff": one_off}
+    )
+    assert (
+        deployment_of(container, {"Config": {"CreateCommand": command.split()}}, None).generated_name is generated
+    )
+
+
 def test_an_infra_container_is_a_pause_container(update, pod):
     tools = {one.deployment.tool for one in update.runtime.containers(fresh=True) if one.infra and one.deployment}
     assert tools == {"pause"}

@@ -16,6 +16,8 @@ PATH_MAX: Final = 512
 _COMPOSE: Final = "com.docker.compose."
 _GENERATED_NAME: Final = re.compile(r"[a-z]+_[a-z]+\d*")
 """Podman joins an adjective and a surname. A user may write such a name too, so the command must lack `--name`."""
+_ONE_OFF_NAME: Final = re.compile(r".+[_-]tmp\d+")
+"""`podman-compose run` gives its container the labels of the service, and only Docker Compose adds `oneoff`."""
 _UNIT_LABEL: Final = "PODMAN_SYSTEMD_UNIT"
 
 
@@ -36,15 +38,21 @@ def deployment_of(container: Container, body: Mapping[str, Any], model_file: str
     command = (body.get("Config") or {}).get("CreateCommand") or ()
     tool, name, member, file = _creator(container, command, model_file)
     flags = {word.partition("=")[0] for word in command}
-    unnamed = bool(command) and "--name" not in flags and _GENERATED_NAME.fullmatch(container.name) is not None
     return Deployment(
         tool=tool,
         name=name[:STATED_MAX] or None,
         member=member[:STATED_MAX] or None,
         file=file if 0 < len(file) <= PATH_MAX else None,
-        generated_name=(unnamed and tool == "podman") or None,
+        generated_name=_has_no_successor(container, tool, flags) or None,
         **_related_options(body.get("HostConfig") or {}, flags),
     )
+
+
+def _has_no_successor(container: Container, tool: str, flags: set[str]) -> bool:
+    if tool == "compose":
+        is_labelled = container.labels.get(f"{_COMPOSE}oneoff") == "True"
+        return is_labelled or "--rm" in flags or bool(_ONE_OFF_NAME.fullmatch(container.name))
+    return tool == "podman" and bool(flags and "--name" not in flags and _GENERATED_NAME.fullmatch(container.name))
 
 
 def _creator(container: Container, command: Sequence[str], model_file: str | None) -> tuple[str, str, str, str]:

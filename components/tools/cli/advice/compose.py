@@ -76,7 +76,8 @@ def _override_file(members: Sequence[Recommendation], nodes: Nodes) -> Iterator[
     present = [one for one in members if written is None or nodes.runs(one) or _service(one) in written]
     yield "services:" if present else "services: {}"
     for name, group in groupby(present, _service):
-        replicas = list(group)
+        every = list(group)  # what `compose run` has started is usually another program than the service
+        replicas = [one for one in every if not (one.deployment or UNKNOWN).generated_name] or every
         yield from (f"  {comment(f'{one.workload_id}: {one.message}')}" for one in replicas)
         keys = _keys(_highest(replicas), replicas[0].deployment or UNKNOWN, _part(written, name))
         yield indent(yaml.dump({name: keys}, Dumper=_Dumper, sort_keys=False), "  ").rstrip()
