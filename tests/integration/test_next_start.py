@@ -109,6 +109,16 @@ def node(boot):
     return node
 
 
+@pytest.mark.parametrize("labels", [SERVICE, {}], ids=["watched", "unwatched"])
+def test_an_image_that_comes_back_after_a_failed_update_has_its_raise_again(node, labels):
+    limits = []
+    for image, its_labels in (("update", labels), (node.runtime.find("db").image_id, SERVICE)):
+        node.runtime.remove("db")
+        limits.append(node.create("db", labels=its_labels, image_id=image))
+        node.wait(2)
+    assert (limits, node.memory("db")) == ([32, 128], 128)
+
+
 def test_the_first_container_of_a_node_is_watched_before_its_program_begins(boot):
     node = boot()
     node.wait(5)

@@ -112,6 +112,26 @@ def test_another_image_begins_anew_whatever_is_still_reported_of_the_earlier_one
     assert "too little data of this new image" in told.message
 
 
+@pytest.mark.parametrize(
+    ("between", "is_kept"), [(["two"], True), (["two", "three"], True), (["two", "three", "four"], False)]
+)
+def test_an_image_that_comes_back_has_what_was_learnt_of_it(tmp_path, between, is_kept):
+    app = Observed(tmp_path / "sizing")
+    deploy(app, "app")
+    before = app.run(60, memory=400)
+    for image in between:
+        deploy(app, "app", image=image)
+        app.run(2, memory=900, runtime_id=f"app-{image}")
+    app.sizing.close()
+    app = Observed(tmp_path / "sizing")
+    deploy(app, "app", started_at=2)
+    told = app.run(10)
+    assert told.recommended.memory_limit == (520 if is_kept else 68)
+    assert (told.observed_s > before.observed_s, "new image" not in told.message) == (is_kept, is_kept)
+    assert app.sizing.run_peak("hpc-1", "app") < 400
+    app.sizing.close()
+
+
 def test_a_deployment_inherits_under_its_stable_name_and_replicas_keep_their_own(tmp_path):
     app = Observed(tmp_path / "sizing")
     deploy(app, "nav.1", stable="nav")
@@ -161,7 +181,7 @@ def test_a_file_of_version_1_keeps_every_value(tmp_path):
         assert (told.observed_s, told.recommended) == (7200, Limits(cpu_limit=110, memory_limit=132))
         stored = json.loads(file.execute("SELECT body FROM records").fetchone()[0])
         assert stored == stored | body | {"image_id": "one"}
-        assert file.execute("PRAGMA user_version").fetchone() == (8,)
+        assert file.execute("PRAGMA user_version").fetchone() == (9,)
 
 
 @pytest.mark.parametrize(

@@ -25,13 +25,14 @@ from schemas.performance import START_MAX_S
 
 STARTS_S: Final = 2.0
 """For this long a run may get the limit that is carried over. The report of the last run's kill can be late."""
+_Origin = tuple[str, Limits | None]
+"""The image and the created limits of a container."""
 
 
 @dataclass
 class _Run:
     container_id: str
-    origin: tuple[str, Limits | None]
-    """The image and the created limits."""
+    origin: _Origin
     pid: int = 0
     began_at: float = -math.inf
     first_limit: int = 0
@@ -63,6 +64,8 @@ class Runs:
 
     def __init__(self, stored: StoredPermit | None) -> None:
         self._runs: dict[str, _Run] = {}
+        self._replaced: dict[tuple[str, _Origin], _Run] = {}
+        """The last runs of other images or limits. An update may be rolled back."""
         for name, known in stored.workloads.items() if stored else ():
             if stored and (last := stored.runs.get(name)):
                 origin = (known.identity.image_id, known.identity.created_with)
@@ -117,9 +120,10 @@ class Runs:
                 if now - run.began_at < STARTS_S and (wanted := _start_limit(run, bounds[container.id])):
                     found[container.id] = wanted
             elif limit:
-                self._runs.pop(container.name, None)
+                self._take_last_run(container)
         for name in list(self._runs)[:-PERMITTED_MAX]:
             del self._runs[name]
+        self._replaced = dict(list(self._replaced.items())[-PERMITTED_MAX:])
         return found
 
     def later_limits(self, permitted: tuple[InstantBounds, ...], now: float) -> dict[str, int]:
@@ -132,18 +136,21 @@ class Runs:
             if now - run.began_at < START_MAX_S and run.inherited > run.limit
         }
 
+    def _take_last_run(self, container: Container) -> _Run | None:
+        """Remove and return the run that a container continues. Another run under its name is set aside."""
+        run = self._runs.pop(container.name, None)
+        if run and run.container_id != container.id and run.origin != (container.image_id, container.created_with):
+            self._replaced[container.name, run.origin] = run
+            return None
+        return run
+
     def _follow(self, container: Container, limit: int, now: float, age_s: float) -> _Run:
         origin = (container.image_id, container.created_with)
-        run = self._runs.pop(container.name, None)
-        if run is None or not (run.container_id == container.id or run.origin == origin):
-            run = _Run(container.id, origin)
+        run = self._take_last_run(container) or self._replaced.pop((container.name, origin), None)
+        run = run or _Run(container.id, origin)
         if (run.container_id, run.pid) != (container.id, container.pid):
-            run.container_id, run.pid, run.began_at, run.first_limit = (
-                container.id,
-                container.pid,
-                now - age_s,
-                limit,
-            )
+            run.container_id, run.pid = container.id, container.pid
+            run.began_at, run.first_limit = now - age_s, limit
             run.inherited, run.needed = run.needed, 0 if age_s < STARTS_S else min(run.needed, limit)
             run.inherited_raise, run.last_raise = run.last_raise, 0
             run.exited(container.exit_code, run.inherited_raise)

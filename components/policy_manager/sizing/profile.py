@@ -5,7 +5,7 @@ a vehicle is parked.
 """
 
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Final
 
 from pydantic import Field
@@ -30,6 +30,7 @@ after 10 s of further observation.
 """
 ONE_OFF_S: Final = 3600.0
 MODES_MAX: Final = 16
+EARLIER_IMAGES_MAX: Final = 2
 STARTS_MAX: Final = 16
 
 
@@ -134,7 +135,7 @@ class Profile:
     """Its name across deployments."""
     image_id: str = ""
     image_changed: bool = False
-    """Whether the record of an earlier image was dropped for this one."""
+    """Whether this profile began when its image replaced another."""
     start_cpu: list[int] = field(default_factory=list)
     """The millicores that each of the last starts needed, of those that were seen."""
     unseen_start_cpu: int = 0
@@ -158,6 +159,16 @@ class Profile:
     background: bool = False
     max_memory_factor: float | None = None
     """Its maximum is this multiple of its memory baseline; None: its maximum does not depend on the baseline."""
+    earlier: list["Profile"] = field(default_factory=list)
+    """The profiles of its last images, the oldest first. An update may be rolled back."""
+
+    def for_image(self, image_id: str) -> "Profile":
+        """The profile after a change of its image. It is empty, unless that image has run before."""
+        known = next((one for one in self.earlier if one.image_id == image_id), None)
+        earlier = [one for one in (*self.earlier, replace(self, earlier=[])) if one is not known]
+        found = known or replace(self.emptied(), image_changed=True, heap=None)
+        present = {name: getattr(self, name) for name in ("baseline", "mode", "seen_s")}
+        return replace(found, **present, earlier=earlier[-EARLIER_IMAGES_MAX:])
 
     def emptied(self) -> "Profile":
         """A profile of the same container that has learnt nothing yet."""

@@ -213,7 +213,7 @@ class Sizing:
                 self.baseline(plan.node, plan.workload_id, record.baseline.merged(plan.baseline))
 
     def identify(self, snapshot: NodeSnapshot) -> list[Output]:
-        """Let a re-deployed workload inherit the profile of its stable name, and start anew with each image.
+        """Let a re-deployed workload inherit the profile of its stable name, and keep one for each image.
 
         Returns the deletions of its predecessors' recommendations.
         """
@@ -245,7 +245,7 @@ class Sizing:
         record = self._records[key]
         if report.image_id and record.image_id not in ("", report.image_id):
             self._superseded[key] = record.runtime_id
-            self._replace(key, record := replace(record.emptied(), image_changed=True, heap=None))
+            self._replace(key, record := record.for_image(report.image_id))
         if (record.runtime_id, record.started_at) != (report.runtime_id, report.started_at):
             record.run_peak = 0 if record.runtime_id else record.run_peak
             record.runtime_id, record.started_at = report.runtime_id, report.started_at

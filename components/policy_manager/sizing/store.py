@@ -24,6 +24,7 @@ MIGRATIONS: Final = (
     "SELECT 1",  # and `max_memory_factor`
     "SELECT 1",  # and `leaks`, `leak_killed`
     "SELECT 1",  # and `leak_held_back`
+    "SELECT 1",  # and `earlier`
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
 PROFILE: Final = TypeAdapter(Profile)
