@@ -110,6 +110,15 @@ def urgent(chance: Random) -> list[Role]:
     return [first, *(Role("pipeline", [(chance.uniform(0.5, 1.5), 20)], 0.9, fps=fps, **rest) for fps in (30, 50))]
 
 
+def latecomer(chance: Random) -> list[Role]:
+    """Four pipelines need a third of a CPU each, which fits. The last to peak has a higher priority."""
+    starts = sorted(chance.uniform(2, 8) for _ in range(4))
+    return [
+        Role("pipeline", [(start, chance.uniform(14, 19))], 0.333, priority, chance.randint(25, 100))
+        for start, priority in zip(starts, (20, 20, 20, 50), strict=True)
+    ]
+
+
 def ensemble(chance: Random) -> list[Role]:
     """Two to five pipelines whose peaks overlap, and then fill 60 to 90 % of what the job's baseline leaves."""
     count, together = chance.randint(2, 5), chance.uniform(0.6, 0.9) * (CAPACITY_CPUS - CREATED_CPUS)
@@ -202,6 +211,9 @@ SCENARIOS = {
     "urgent": replace(
         _pipelines(urgent, created_cpus=0.1, has_job=False),
         contenders=(Contender.PIRISCALE, Contender.THROTTLING, Contender.SIZED, Contender.WEIGHTS),
+    ),
+    "latecomer": replace(
+        _pipelines(latecomer, created_cpus=0.1), contenders=(Contender.THROTTLING, Contender.SIZED)
     ),
     "duet": _drawn(duet(100, 50)),
     "duet-reversed": _drawn(duet(50, 100)),
