@@ -7,6 +7,7 @@ from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import cache_is_short
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from schemas._contention import is_full
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import CPU, MEMORY, ROOMS, Amount
@@ -14,11 +15,6 @@ from schemas.metrics import Strain
 from schemas.performance import PerfEvent
 from schemas.units import MILLICORES_PER_CPU
 
-NODE_BUSY_PERCENT: Final = 90.0
-"""A node is busy from this CPU usage on.
-
-Containers without a CPU limit, and those on an overcommitted node, then compete by weight.
-"""
 NEIGHBOURS_NAMED: Final = 3
 BUSY_MILLICORES: Final = 50
 """A neighbour that uses less CPU than this is not named as a cause."""
@@ -68,7 +64,7 @@ def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:
     waits = cpu.waits and somebody_waits(event) and (not cpu.throttled or facts.neighbourhood().outweighs)
     waits &= not (facts.node_moves_cpu and event.waits_for_peers)
     by_weight = CPU_LIMIT not in facts.limits or (short and somebody_waits(event) and _limit_is_no_promise(facts))
-    crowded = by_weight and (event.node_cpu_percent or 0) >= NODE_BUSY_PERCENT
+    crowded = by_weight and is_full((event.node_cpu_percent or 0) / 100)
     if about_cpu and WEIGHT in facts.limits and not facts.yields and (waits or crowded):
         text = f"its processors are {event.node_cpu_percent or 0:.0f} % busy"
         if waits:
@@ -126,7 +122,7 @@ def _behind_others(facts: Facts, event: PerfEvent, text: str) -> Finding:
     busy = [name for name, cpu in others.items() if cpu >= BUSY_MILLICORES]
     jobs = set(busy) - services
     of_jobs_percent = 100 * sum(others[name] for name in jobs) / (node_cpu or 1)
-    only_jobs_crowd = bool(jobs) and (event.node_cpu_percent or 0) - of_jobs_percent < NODE_BUSY_PERCENT
+    only_jobs_crowd = bool(jobs) and not is_full(((event.node_cpu_percent or 0) - of_jobs_percent) / 100)
     named = tuple(sorted(busy, key=lambda name: (is_wide and name in services, -others[name]))[:NEIGHBOURS_NAMED])
     detail = Detail.BORROWING_JOB if neighbourhood.borrowers.intersection(named[:1]) else Detail.DESPITE_WEIGHT
     least = RIVAL_SHARE * in_the_way if in_the_way > in_others else 0
