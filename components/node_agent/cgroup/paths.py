@@ -103,10 +103,20 @@ class Cgroups:
 
     @property
     def version(self) -> int:
-        """1 or 2: which of them controls CPU and memory; 0: neither. A hybrid is 1."""
+        """1 or 2: where limits are read; 0: nowhere. That is v1 only if it has both `cpu` and `memory`."""
         if "cpu" in self._v1 and "memory" in self._v1:
             return 1
         return 2 if self._v2 is not None else 0
+
+    @property
+    def is_hybrid(self) -> bool:
+        """Whether v1 holds controllers, and v2 is mounted beside it."""
+        return bool(self._v1) and self._v2 is not None
+
+    @property
+    def booted_version(self) -> int:
+        """The version that people are told. It is 1 also on a hybrid that lacks the controller `memory`."""
+        return 1 if "cpu" in self._v1 else self.version
 
     def is_in_v1(self, controller: str) -> bool:
         """Whether a hierarchy of cgroup v1 holds the controller, so that v2 cannot have it."""

@@ -26,15 +26,20 @@ SPLIT: Final = Missing(
     "the controllers cpu and memory are not in the same version of cgroups",
     "boot with systemd.unified_cgroup_hierarchy=1",
 )
+NO_MEMORY_IN_V1: Final = Missing(
+    "this kernel runs without the cgroup controller memory, which piriscale needs for all limits on cgroup v1",
+    f"add cgroup_enable=memory to the kernel's command line and reboot; or, to do without it, {SPLIT.remedy}",
+)
 
 
 def missing_features(cgroups: Cgroups, root: Path) -> dict[str, Missing]:
     """By the name of each limit that cannot be enforced. A feature that cannot be checked counts as present."""
     found = {}
     if (present := _controllers(cgroups)) is not None:
+        of_v1 = SPLIT if "memory" in present or cgroups.is_in_v1("memory") else NO_MEMORY_IN_V1
         for limit, kind in CGROUP_KINDS.items():
             if (name := kind.files[1].partition(".")[0]) not in present:
-                found[limit] = SPLIT if cgroups.is_in_v1(kind.controller) else _no_controller(name)
+                found[limit] = of_v1 if cgroups.is_in_v1(kind.controller) else _no_controller(name)
     if "cpu_limit" not in found and _lacks_bandwidth(cgroups, root):
         found["cpu_limit"] = NO_BANDWIDTH
     return found

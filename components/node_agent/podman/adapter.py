@@ -298,7 +298,7 @@ class PodmanRuntime(ContainerRuntime):
             version=text,
             total=node.total,
             processors=node.processors,
-            cgroup_version=self._kernel.cgroups.version,
+            cgroup_version=self._kernel.cgroups.booted_version,
             rootless=is_rootless(host),
             unsupported=_unsupported(text, host.get("cgroupControllers") or []) | self._kernel.unsupported,
         )

@@ -86,17 +86,17 @@ def test_a_port_where_something_else_answers() -> None:
 # Cgroups
 
 MOUNTS = {
-    V1: "cgroup /sys/fs/cgroup/cpu cgroup rw,cpu,cpuacct 0 0\ncgroup /sys/fs/cgroup/memory cgroup rw,memory 0 0\n",
-    V2: "cgroup2 /sys/fs/cgroup cgroup2 rw,nsdelegate 0 0\n",
-    Cgroups(0, hybrid=False): "tmpfs /run tmpfs rw 0 0\n",
+    V1: "1 0 0:1 / /cpu rw - cgroup cgroup rw,cpu,cpuacct\n2 0 0:2 / /memory rw - cgroup cgroup rw,memory\n",
+    V2: "3 0 0:3 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw,nsdelegate\n",
+    Cgroups(0, hybrid=False): "4 0 0:4 / /run rw - tmpfs tmpfs rw\n",
 }
-MOUNTS[HYBRID] = MOUNTS[V1] + "cgroup2 /sys/fs/cgroup/unified cgroup2 rw 0 0\n"
+MOUNTS[HYBRID] = MOUNTS[V1] + "5 0 0:5 / /unified rw - cgroup2 cgroup2 rw\n"
 
 
 def root_with(folder: Path, mounts: str, *, own_namespaces: bool = False) -> Path:
     ns = folder / "proc/self/ns"
     ns.mkdir(parents=True)
-    (folder / "proc/self/mounts").write_text(mounts)
+    (folder / "proc/self/mountinfo").write_text(mounts)
     (ns / "pid").symlink_to("pid:[4026532999]" if own_namespaces else "pid:[4026531836]")
     (ns / "cgroup").symlink_to("cgroup:[4026531835]")
     return folder

@@ -16,7 +16,6 @@ def machine(root, controllers="cpuset cpu io memory pids", without=None):
     tree.cgroup("", cgroup__controllers=controllers)
     tree.write(BANDWIDTH, "5000")
     tree.write("proc/pressure/cpu", "some total=0")
-    tree.write("proc/self/mounts", "cgroup2 /sys/fs/cgroup cgroup2 rw 0 0")
     for file in list(root.rglob(without)) if without else ():
         file.unlink()
     return tree

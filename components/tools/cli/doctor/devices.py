@@ -11,6 +11,7 @@ from components.node_agent.podman.api.preserving import FIRST_THAT_STORES
 from components.node_agent.podman.api.rest import PodmanRest, is_rootless, version_in
 from components.node_agent.runtime import Container, UnknownContainerError
 from components.tools.cli.doctor.checks import Finding, note, wrong
+from components.tools.overview.diagnoses import some_of
 
 _CULPRIT: Final = "an update by piriscale before 0.6.0 or by `podman update`"
 
@@ -32,12 +33,12 @@ def check_devices(containers: Iterable[Container], rest: PodmanRest, root: Path 
                 continue
             yield from _judge(container, setup, spec, host)
     for remedy, names in unread.items():
-        text = f"not checked: the device rules of {_some(names)} cannot be read here"
+        text = f"not checked: the device rules of {some_of(names)} cannot be read here"
         yield note(f"{text}; an agent here refuses the updates that could lose them", remedy)
 
 
 def _judge(container: Container, setup: DeviceSetup, spec: RunSpec, host: Mapping[str, Any]) -> Iterator[Finding]:
-    name, devices = container.name, _some(spec.denied())
+    name, devices = container.name, some_of(spec.denied())
     if not devices or (setup.privileged and not spec.rules):
         return
     unit = container.labels.get("PODMAN_SYSTEMD_UNIT")
@@ -49,7 +50,3 @@ def _judge(container: Container, setup: DeviceSetup, spec: RunSpec, host: Mappin
         yield wrong(f"{name} cannot be scaled, or cannot open {devices}, since {_CULPRIT}", restart)
     elif setup.update_applies_rules(host):
         yield wrong(f"{name} cannot open {devices} since {_CULPRIT}", restart)
-
-
-def _some(names: list[str], most: int = 3) -> str:
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

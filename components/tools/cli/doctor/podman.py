@@ -1,6 +1,7 @@
 """Whether a Podman can change limits here: its service and version, the runtime below it, and the cgroups."""
 
 import os
+import re
 import resource
 import shutil
 import tomllib
@@ -11,8 +12,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from components.common.settings import NodeAgentSettings, Settings
-from components.node_agent.cgroup.kinds import CGROUP_KINDS
-from components.node_agent.cgroup.paths import NOT_MOUNTED, NOT_MOUNTED_REMEDY
+from components.node_agent.cgroup import paths
+from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS
+from components.node_agent.cgroup.processors import Topology
+from components.node_agent.cgroup.support import missing_features
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
 from components.node_agent.podman.api.catalog import from_list
 from components.node_agent.podman.api.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
@@ -24,16 +27,19 @@ from components.node_agent.podman.api.rest import (
     start_command,
     version_in,
 )
-from components.node_agent.runtime import ContainerRuntimeError, RuntimeTimeoutError
+from components.node_agent.runtime import ContainerRuntimeError, QueryFailedError, RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.doctor.devices import check_devices
-from components.tools.cli.doctor.kernel import missing_here
+from components.tools.cli.doctor.kernel import text_of
 from components.tools.cli.doctor.systemd import check_systemd
+from schemas.limits import parse_cpuset
 
 ANSWER_WITHIN_S: Final = 6.0
 """For each question."""
 _FIRST_NAMESPACES: Final = {"pid": ("processes", 0xEFFFFFFC), "cgroup": ("cgroups", 0xEFFFFFFB)}
 """Inode numbers that the kernel gives the namespaces it boots with (include/linux/proc_ns.h)."""
+_AFFINITY_SET: Final = re.compile(r"^\s*CPUAffinity *= *\w", re.MULTILINE)
+_ALLOWED: Final = re.compile(r"Cpus_allowed_list:\s*(\S+)")
 CAP_SYS_RESOURCE: Final = 1 << 24
 DEFAULT_OPEN_FILES: Final = 1_048_576
 """Podman 4 asks for this limit for each container of root, even if the machine cannot grant it."""
@@ -44,7 +50,7 @@ class Cgroups:
     """What is mounted."""
 
     version: int
-    """1 or 2: which controls CPU and memory; 0: neither."""
+    """1 or 2: which controls CPU; 0: piriscale can use neither."""
     hybrid: bool
     """v1 and v2 are mixed."""
     unsupported: frozenset[str] = frozenset()
@@ -52,15 +58,13 @@ class Cgroups:
 
 
 def read_cgroups(root: Path = Path("/")) -> Cgroups:
-    """Read /proc/self/mounts below `root`."""
-    lines = (root / "proc/self/mounts").read_text(encoding="utf-8").splitlines()
-    mounts = [fields for line in lines if len(fields := line.split()) > 3]
-    v1 = {option for fields in mounts if fields[2] == "cgroup" for option in fields[3].split(",")}
-    v2 = any(fields[2] == "cgroup2" for fields in mounts)
-    if {"cpu", "memory"} <= v1:
-        return Cgroups(1, hybrid=v2)
-    unsupported = frozenset(CGROUP_KINDS[limit].controller for limit in missing_here(root))
-    return Cgroups(2 if v2 else 0, hybrid=v2 and bool(v1), unsupported=unsupported)
+    """As an agent would find them below `root`."""
+    try:
+        mounted = paths.Cgroups(root, CONTROLLERS)
+    except QueryFailedError:
+        return Cgroups(0, hybrid=False)
+    unsupported = frozenset(CGROUP_KINDS[limit].controller for limit in missing_features(mounted, root))
+    return Cgroups(mounted.booted_version, mounted.is_hybrid, unsupported)
 
 
 def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settings | None = None) -> list[Finding]:
@@ -86,8 +90,12 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settin
         return [wrong(str(error), f"restart it: {start_command(url)}")]
     running = {one.id: one.pid for one in containers if one.pid}
     found = [*_judge_version(version), *judge_host(host, cgroups, running=bool(running)), *judge_sight(running)]
-    works = ok(f"Podman {version} on cgroup v{cgroups.version} can change limits")
-    return [*(found or [works]), *judge_ulimits(version), *of_systemd, *of_devices]
+    can = "answers" if cgroups.unsupported & {"cpu", "memory"} else "can change limits"
+    found = found or [ok(f"Podman {version} on cgroup v{cgroups.version} {can}")]
+    if cgroups.version == 2 and host.get("cgroupManager") == "cgroupfs":
+        text = "under cgroupfs, a background job is not marked as idle, so it can delay a service on many cores"
+        found.append(note(text, 'set cgroup_manager = "systemd" under [engine] of containers.conf, and use crun'))
+    return [*found, *judge_ulimits(version), *judge_affinity(running), *of_systemd, *of_devices]
 
 
 def _judge_socket(path: Path, url: str) -> Finding | None:
@@ -125,7 +133,7 @@ def judge_host(host: dict[str, Any], cgroups: Cgroups, *, running: bool = False)
         text = "crun cannot create containers where cgroup v1 and v2 are mixed"
         yield note(f"{text}; those that run are not affected", remedy) if running else wrong(text, remedy)
     if cgroups.version == 0:
-        yield wrong(NOT_MOUNTED, NOT_MOUNTED_REMEDY)
+        yield wrong(paths.NOT_MOUNTED, paths.NOT_MOUNTED_REMEDY)
     elif cgroups.version == 1 and rootless:
         remedy = "run Podman and the agent as root, or boot with systemd.unified_cgroup_hierarchy=1"
         yield wrong("without root, limits need cgroup v2, and this machine has v1", remedy)
@@ -153,8 +161,7 @@ def judge_ulimits(version: str, root: Path = Path("/")) -> Iterator[Finding]:
     """Whether a plain `podman run` fails on this machine, as it does on many nested ones."""
     if os.geteuid() != 0 or version_in(version) >= (5,) or _sets_ulimits(root):
         return
-    status = (root / "proc/self/status").read_text(encoding="utf-8", errors="replace")
-    may_raise = int(status.partition("CapBnd:")[2].split()[0], 16) & CAP_SYS_RESOURCE
+    may_raise = int(text_of(root / "proc/self/status").partition("CapBnd:")[2].split()[0], 16) & CAP_SYS_RESOURCE
     if not may_raise and resource.getrlimit(resource.RLIMIT_NOFILE)[1] < DEFAULT_OPEN_FILES:
         folder = "/etc/containers/containers.conf.d"
         yield note(
@@ -168,8 +175,8 @@ def _sets_ulimits(root: Path) -> bool:
     files = [root / f"{folder}/containers/containers.conf" for folder in ("usr/share", "etc")]
     files += (root / "etc/containers/containers.conf.d").glob("*.conf")
     for file in [Path(named)] if (named := os.environ.get("CONTAINERS_CONF")) else files:
-        with suppress(OSError, ValueError):
-            if "default_ulimits" in tomllib.loads(file.read_text(encoding="utf-8")).get("containers", {}):
+        with suppress(ValueError):
+            if "default_ulimits" in tomllib.loads(text_of(file)).get("containers", {}):
                 return True
     return False
 
@@ -181,14 +188,19 @@ def judge_sight(running: Mapping[str, int], root: Path = Path("/")) -> Iterator[
         for kind, (text, number) in _FIRST_NAMESPACES.items()
         if (link := root / "proc/self/ns" / kind).is_symlink() and str(link.readlink()) != f"{kind}:[{number}]"
     ]
-    if names and not any(_sees(root, *one) for one in running.items()):
+    if names and not any(key in text_of(root / f"proc/{pid}/cgroup") for key, pid in running.items()):
         sight = "does not see Podman's" if running else "sees containers only if Podman runs in it, too"
         text = f"this runs in a container with its own {' and '.join(names)}; an agent here {sight}"
         yield note(text, "run the agent in the host's: podman run --pid=host --cgroupns=host")
 
 
-def _sees(root: Path, container_id: str, pid: int) -> bool:
-    try:
-        return container_id in (root / f"proc/{pid}/cgroup").read_text(encoding="utf-8")
-    except OSError:
-        return False
+def judge_affinity(running: Mapping[str, int], root: Path = Path("/")) -> Iterator[Finding]:
+    """Whether containers have inherited systemd's `CPUAffinity=`. It is no cpuset, so the agent cannot see it."""
+    files = (file for top in ("etc", "run", "usr/lib") for file in root.glob(f"{top}/systemd/system.conf.d/*"))
+    if any(_AFFINITY_SET.search(text_of(file)) for file in (root / "etc/systemd/system.conf", *files)):
+        own, *others = (_ALLOWED.findall(text_of(root / f"proc/{pid}/status")) for pid in (1, *running.values()))
+        if own and own in others and Topology.read(f"{root}/", None).shared - parse_cpuset(own[0]):
+            text = f"containers inherit systemd's CPUAffinity=, so they run only on the processors {own[0]}"
+            yield note(
+                f"{text}, while piriscale counts on all", "pin them with --cpuset-cpus, or use a newer runc"
+            )
