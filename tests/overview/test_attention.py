@@ -327,3 +327,19 @@ def test_parts_of_the_control_plane_that_run_by_different_rules_are_named() -> N
     other = ready(Role.RESOURCE_MANAGER, "b")
     (need,) = [need for need in attention(seen(*same, other)) if need.key == "configurations"]
     assert "configurations: monitoring_server, policy_manager | resource_manager;" in need.text
+
+
+@pytest.mark.parametrize(
+    ("metric", "value", "words"),
+    [
+        ("cpu_percent", 114, "CPU 100 > 80 %"),
+        ("cpu_percent", 98, "CPU 98 > 80 %"),
+        ("latency_ms", 114, "114 > 80"),
+    ],
+)
+def test_nobody_uses_more_than_all_of_a_cpu_limit(metric: str, value: int, words: str) -> None:
+    over = Indicator(metric=metric, value=value, threshold=80)
+    (need,) = attention(
+        seen(PerfState(node="hpc-1", workload_id="cam", episode_id="e", since=1, indicators=[over]))
+    )
+    assert words in need.text

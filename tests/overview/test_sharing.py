@@ -161,7 +161,7 @@ def everything_told(messages, name):
 
 
 @pytest.mark.parametrize(
-    ("message", "says"), [("it now uses 1080m CPU", "it now uses 1.08 CPU"), ("", "now CPU 108 %")]
+    ("message", "says"), [("it now uses 1080m CPU", "it now uses 1.08 CPU"), ("", "now CPU 100 %")]
 )
 def test_more_use_is_never_called_help(message, says):
     note, text, *rest = everything_told(raised("cpu_percent", 81, 108, message=message), "camera")

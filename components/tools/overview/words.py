@@ -63,13 +63,18 @@ def describe_strain(strain: Strain) -> str | None:
 def compared(metric: str, value: float, sign: str, other: float) -> str:
     """Two values of a metric with its unit: "451 > 100 ms", "CPU 98 > 80 %"."""
     before, after = _MEASURE.get(metric, (f"{metric} ", ""))
-    return f"{before}{number(value)} {sign} {number(other)}{after}"
+    return f"{before}{_possible(metric, value)} {sign} {_possible(metric, other)}{after}"
 
 
 def measure(metric: str, value: float) -> str:
     """A value of a metric with its unit: "451 ms", "queue 12"."""
     before, after = _MEASURE.get(metric, (f"{metric} ", ""))
-    return f"{before}{number(value)}{after}"
+    return f"{before}{_possible(metric, value)}{after}"
+
+
+def _possible(metric: str, value: float) -> str:
+    """A sample that is no whole number of periods can hold more CPU time than the limit allows."""
+    return number(min(value, 100) if metric == "cpu_percent" else value)
 
 
 def describe_threshold(watched: Watched) -> str:

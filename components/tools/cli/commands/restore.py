@@ -45,11 +45,7 @@ def restore(
     control_of(node, workload, paused=True)  # a wrong name is reported before anything is connected
     screen = console(soft_wrap=True)
     screen.quiet = as_json
-
-    def show(text: str, style: str = "") -> None:
-        with ignore_broken_pipe():
-            screen.print(text, style=style)
-
+    show = ignore_broken_pipe()(screen.print)
     if not dry_run:
         remove_abandoned()  # a watcher that runs removes its brakes with the pause
     replies = subscriptions_to(StatusReply) if dry_run else ()
@@ -68,7 +64,7 @@ def restore(
         results = []
         for result in restorer.predict() if dry_run else restorer.carry_out("piriscale restore", WITHIN_S):
             results.append(result)
-            show(_line(result, dry_run=dry_run), "" if result.restored else "bold red")
+            show(_line(result, dry_run=dry_run), style="" if result.restored else "bold red")
     notes = [*_notes(overview, gone), *([unconfirmed] if unconfirmed else [])]
     complete = all(result.restored for result in results)
     if as_json:

@@ -145,11 +145,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     """Publish an action and show its phases, until it ends or the time is up. Returns the exit code."""
     screen, began = console(), time.monotonic()
     last, controller = None, "was never seen"
-
-    def show(text: str, style: str = "") -> None:
-        with ignore_broken_pipe():
-            screen.print(text, style=style)
-
+    show = ignore_broken_pipe()(screen.print)
     screen.quiet = as_json
     show(f"{action.workload_id} on {action.node}: {describe(action.target)}")
     try:
@@ -161,7 +157,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
             if not isinstance(status, ScalingStatus) or status.action_id != action.action_id:
                 continue
             if status.final:
-                show(joined(status.outcome, status.reason, status.message), styled(str(status.outcome)))
+                show(joined(status.outcome, status.reason, status.message), style=styled(str(status.outcome)))
                 if as_json:
                     with ignore_broken_pipe():
                         print(status.model_dump_json(exclude_none=True), flush=True)
