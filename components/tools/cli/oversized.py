@@ -72,7 +72,10 @@ def without_room(
     settings: Settings,
     total: Amount,
 ) -> Iterator[str]:
-    """The `watched` limits that could not be raised at all, even if no other container were raised."""
+    """The `watched` limits that could not be raised at all, even if no other container were raised.
+
+    A limit of the whole node counts as none, as it does for ResourceManager.
+    """
     rules, readings = settings.resource_manager, _readings(containers, settings)
     most = allocatable(total, rules.reserved.of(total), vars(rules.overcommit))
     created = {one.name: one.created_with or NO_LIMITS for one in containers if one.name in readings}
@@ -80,6 +83,7 @@ def without_room(
     for name, kind in ROOMS.items():
         used = {key: one.memory_peak if kind is MEMORY else 0 for key, one in readings.items()}
         limits = {key: one.limits.at_most(created[key]).number(name) for key, one in readings.items()}
+        limits = {key: one if one and one < kind.room(total) else None for key, one in limits.items()}
         holdings = {
             key: Holding(limits[key] or used[key], limits_above(one.groups, name)) for key, one in readings.items()
         }

@@ -5,7 +5,10 @@ import re
 
 import pytest
 
-from components.common.settings import load_settings
+from components.common.settings import Settings, load_settings
+from components.node_agent.runtime import Container, ContainerState
+from components.tools.cli.oversized import without_room
+from schemas.limits import Amount, Limits
 from tests.cli.system import Configuration, configuration, until
 
 SHADOWED = """
@@ -207,3 +210,14 @@ def test_a_near_name_is_suggested_and_the_exit_code_stays(tmp_path, section, pat
     result = written(tmp_path, f'{SIMULATED}[[{section}]]\nworkload = "{pattern}"\n').cli("check")
 
     assert (result.exit_code, "did you mean 'sim-1'?" in result.stdout) == (0, is_near)
+
+
+@pytest.mark.parametrize(("cpu", "blocks"), [(1790, True), (2000, False)])
+def test_a_limit_of_the_whole_node_leaves_room_for_raises(cpu, blocks):
+    containers = [
+        Container(name, name, ContainerState.RUNNING, pid=1, created_with=Limits(cpu_limit=limit))
+        for name, limit in (("big", cpu), ("nav", 100))
+    ]
+    settings = Settings.model_validate({"node_agent": {"runtime": "simulated"}})
+    notes = without_room(containers, {"nav": ["cpu_limit"]}, settings, Amount(cpu=2000, memory=1024))
+    assert ("the node is full: big holds" in "".join(notes)) == blocks

@@ -4,10 +4,13 @@ import pytest
 
 from components.common.settings import Settings
 from components.tools.cli.commands.status import Selection
+from schemas.allocation import WorkloadDemand
 from schemas.labels import OwnPolicy
+from schemas.limits import Amount, Limits
 from schemas.operations import NOTES_MAX
+from schemas.performance import WorkloadHealth
 from tests.cli.commands.test_status import printed
-from tests.cli.fleet import picture, well
+from tests.cli.fleet import picture, well, workload
 from tests.pullpiri.garage import model
 from tests.releases.release import OURS
 from tests.releases.vehicle import running_vehicle
@@ -61,3 +64,14 @@ def test_the_notes_of_the_control_plane_reach_a_status_without_its_files(tmp_pat
         vehicle.until("notes", lambda: any("notes" in one for one in vehicle.published("component/")))
         for file in (plain, vehicle.file):
             assert OURS.run("status", "-c", file).stdout.count("Pullpiri drops the whole model") == 1
+
+
+@pytest.mark.parametrize("wide", [False, True])
+def test_a_note_is_printed_once(wide):
+    job = {"node": "hpc-1", "workload_id": "xz"}
+    limits = dict.fromkeys(("baseline", "demand", "given"), Limits())
+    demand = WorkloadDemand(**job, **limits, priority=0, extra=Amount(), borrowed=0, not_borrowing="of its pod")
+    seen = picture([*well("hpc-1"), workload("xz"), demand])
+    assert "\n".join(printed(seen, selection=Selection(wide=wide))).count("of its pod") == 1, "only in its row"
+    seen.update(WorkloadHealth(**job, starving=True))
+    assert "\n".join(printed(seen, selection=Selection(wide=wide))).count("of its pod") == 1, "only as a note"

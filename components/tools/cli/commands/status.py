@@ -22,6 +22,7 @@ from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of
 from components.tools.overview.newest import Key
+from components.tools.overview.notes import notes_on
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.processors import describe_sets
 from components.tools.overview.rows import NodeRow, node_rows, workload_row
@@ -219,7 +220,7 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
         note = dotted(
             baselines and f"baseline {baselines}",
             _unmet_need(overview, key),
-            ": ".join(filter(None, (row.share.cpu_note, row.share.not_borrowing))),
+            ": ".join(filter(None, (row.share.cpu_note, _unsaid(overview, key, row.share.not_borrowing)))),
             row.share.preallocated,
             note,
         )
@@ -227,6 +228,12 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
             (row.node * several, row.workload, Text(row.plain_state, STYLE_OF_LEVEL[row.level]), *rooms, note)
         )
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *ROOM_HEADS, "NOTE"), rows)
+
+
+def _unsaid(overview: Overview, key: Key, text: str) -> str:
+    """The parts of a cell that the notes above the tables do not have."""
+    said = dotted(*(note.text for note in notes_on(overview, key)))
+    return dotted(*(part for part in text.split(" · ") if part not in said))
 
 
 def _unmet_need(overview: Overview, key: Key) -> str:
@@ -286,7 +293,8 @@ def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None
     for key in keys:
         row = workload_row(overview, key, now)
         state = Text(row.plain_state, STYLE_OF_LEVEL[row.level])
-        rows.append((*key, state, ago(row.since, now), *(part.text for part in row.rooms.values()), row.note))
+        rooms = (part.text for part in row.rooms.values())
+        rows.append((*key, state, ago(row.since, now), *rooms, _unsaid(overview, key, row.note)))
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "LAST CHANGE", *ROOM_HEADS, "NOTE"), rows)
 
 
