@@ -11,7 +11,7 @@ from typing import Final
 
 from schemas._room import Parents, taken_together
 from schemas.kinds import Kind
-from schemas.limits import CPU, ROOMS, Amount, amount_of
+from schemas.limits import CPU, ROOMS, Amount, Limits, amount_of
 from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
@@ -67,6 +67,11 @@ def margin(node: NodeCapacity) -> Amount:
     if node.ceiling is None:
         return Amount()
     return node.grantable.less(node.unlimited_usage or Amount()).less(node.ceiling)
+
+
+def holds_capacity(desired: Limits | None) -> bool:
+    """Whether a container with these desired limits keeps its capacity when it stops. A weight takes none."""
+    return desired is not None and any(map(desired.number, ROOMS))
 
 
 def reclaimable(preallocated: Amount | None, unused_cpu: int | None, unused_memory: int | None = None) -> Amount:

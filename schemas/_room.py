@@ -9,7 +9,8 @@ It imports only the standard library, as the watcher must. The module is private
 - A member without a limit of its own, such as an infra container, counts there with its usage and a margin.
 - If the members' baselines exceed the parent's limit, their owner has overcommitted it. A member that has not been
   raised then counts with its usage too.
-- A set of processors bounds the CPU of its members as a parent does; `_processors.py` finds those sets.
+- In a set of processors (`_processors.py`), a pinned member that has not been raised counts with its usage. Its
+  limit stays, so it loses nothing. Any other member, such as a protected one, counts with its limit.
 - The margin only guesses a member's growth. So it is minimal when a workload that has run out of memory asks.
 """
 
@@ -30,6 +31,8 @@ SET_PREFIX: Final = "cpuset:"
 
 Parents = Sequence[tuple[str, int | None]]
 """The id and the limit of each pod, unit or slice above a container, the outermost first."""
+Passes = Collection[str] | None
+"""The neighbours whose usage does not block its raise in a set; None: it is protected or not pinned."""
 
 
 class Bound(StrEnum):
@@ -52,6 +55,7 @@ class Holding(NamedTuple):
     """The limit that its owner gave it; None: `limit`."""
     sets: Parents = ()
     """The sets of processors to which it is confined. Unlike parents, they may overlap."""
+    passes: Passes = None
 
 
 class Room(NamedTuple):
@@ -92,7 +96,7 @@ class Capacity:
     """The part of the margin above a member's usage that counts."""
     ran_out: Collection[str] = ()
     """The containers that were killed at their own limit, or have failed for lack of memory, in an earlier run."""
-    _insides: dict[tuple[str, int, float], _Inside] = field(default_factory=dict, init=False, compare=False)
+    _insides: dict[object, _Inside] = field(default_factory=dict, init=False, compare=False)
     _totals_when_full: dict[object, int] = field(default_factory=dict, init=False, compare=False)
     """The members of a parent get the same answers. Without these, asking for each would take quadratic time."""
 
@@ -108,14 +112,11 @@ class Capacity:
 
     def in_parents(self, taker: str) -> Iterator[Room]:
         """What the other members leave in each parent that has a limit, the innermost first, and in each set."""
-        for parent, size in (*reversed(self.holdings[taker].parents), *self.holdings[taker].sets):
+        own = self.holdings[taker]
+        for parent, size in (*reversed(own.parents), *own.sets):
             if size is not None:
-                inside = self._inside(parent, size, taker)
+                inside = self.inside(parent, size, taker)
                 yield Room(size - inside.total + inside.taken[taker], Bound.PARENT, size, parent)
-
-    def taken_of(self, parent: str, size: int) -> Mapping[str, int]:
-        """What each member takes of a parent or a set."""
-        return self._inside(parent, size, "").taken
 
     def on_node(self, taker: str) -> Room | None:
         """What the node leaves; None: a parent is reached first, or the node counts its whole limit already."""
@@ -130,7 +131,7 @@ class Capacity:
         own, total = self.holdings[taker], self.total
         parent, size = next((one for one in own.parents if one[1]), ("", None))
         if size:
-            inside = self._inside(parent, size, taker)
+            inside = self.inside(parent, size, taker)
             alike = (tuple(own.parents), own.limit, inside.taken[taker])
             if alike not in inside.node_totals:
                 inside.node_totals[alike] = self.having(inside.taken | {taker: own.limit}).total
@@ -144,14 +145,14 @@ class Capacity:
         """
         if room.bound is Bound.MAXIMUM:
             return {}
-        inside = self._inside(room.parent, room.size, taker) if room.parent else None
+        inside = self.inside(room.parent, room.size, taker) if room.parent else None
         allocated = inside.largest_first if inside and inside.taken else self._on_node_by_raise
         return dict(islice(((key, taken) for key, taken in allocated if key != taker and taken), HOLDERS_NAMED))
 
     def having(self, limits: Mapping[str, int]) -> "Capacity":
         """The capacity in which some containers have other limits, and the same baselines."""
         changed = {
-            key: Holding(limit, one.parents, one.baseline or one.limit, one.sets)
+            key: Holding(limit, one.parents, one.baseline or one.limit, one.sets, one.passes)
             for key, limit in limits.items()
             for one in (self.holdings[key],)
         }
@@ -175,15 +176,23 @@ class Capacity:
             self._totals_when_full[alike] = self.having({taker: max(most, own.limit)}).total
         return self._totals_when_full[alike] <= size
 
-    def _inside(self, parent: str, size: int, taker: str) -> _Inside:
-        """What each member takes of its parent's limit, when `taker` asks for more."""
-        if (key := (parent, size, 0 if taker in self.ran_out else USAGE_MARGIN)) not in self._insides:
-            self._insides[key] = _Inside(self._taken_inside(*key))
+    def inside(self, parent: str, size: int, taker: str) -> _Inside:
+        """What each member takes of a parent or a set, when `taker` asks for more."""
+        margin, passes = 0 if taker in self.ran_out else USAGE_MARGIN, self.holdings[taker].passes
+        if (key := (parent, size, margin, passes if passes is None else tuple(passes))) not in self._insides:
+            self._insides[key] = _Inside(self._taken_inside(parent, size, margin, passes))
         return self._insides[key]
 
-    def _taken_inside(self, parent: str, size: int, margin: float) -> dict[str, int]:
+    def _taken_inside(self, parent: str, size: int, margin: float, passes: Passes) -> dict[str, int]:
         members = {key: one for key, one in self.holdings.items() if parent in dict((*one.parents, *one.sets))}
         baselines = {key: one.baseline or one.limit for key, one in members.items()}
+        if parent.startswith(SET_PREFIX):
+            return {
+                key: one.limit
+                if passes is None or one.passes is None or one.limit > baselines[key]
+                else (key not in passes) * self._by_usage(key, margin)
+                for key, one in members.items()
+            }
         limited = {key: own for key, own in baselines.items() if own < (_lowest(members[key].parents) or size)}
         is_overcommitted = sum(limited.values()) > size
         return {
@@ -230,6 +239,11 @@ def taken_together(shares: Iterable[tuple[int, Parents]]) -> int:
 def overlap(first: Collection[int], second: Collection[int]) -> bool:
     """Whether containers on these processors may compete for one. Empty: they are not known."""
     return not (first and second and set(first).isdisjoint(second))
+
+
+def unhindered(usage: float, waiting_share: float) -> float:
+    """What a container could have used if it had not waited for a processor for this share of its time."""
+    return usage / max(0.1, 1 - waiting_share)
 
 
 def set_id(processors: str) -> str:

@@ -6222,6 +6222,18 @@ components:
           description: 'absent: only CPU weights protect the services'
           allOf:
           - $ref: '#/components/schemas/Protection'
+        pinned:
+          maxProperties: 500
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              items:
+                pattern: ^[A-Za-z0-9._-]{1,128}$
+                type: string
+              maxItems: 16
+              type: array
+          type: object
+          description: the pinned containers whose unused baselines block no raise in their sets of CPUs, each with the
+            neighbours whose usage does not block its own raise either
         kept_for_host:
           maximum: 9007199254740992
           minimum: 0
@@ -6312,6 +6324,18 @@ components:
           description: 'absent: only CPU weights protect the services'
           allOf:
           - $ref: '#/components/schemas/Protection'
+        pinned:
+          maxProperties: 500
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              items:
+                pattern: ^[A-Za-z0-9._-]{1,128}$
+                type: string
+              maxItems: 16
+              type: array
+          type: object
+          description: the pinned containers whose unused baselines block no raise in their sets of CPUs, each with the
+            neighbours whose usage does not block its own raise either
       type: object
     PermitStatus:
       description: The part of its permit that an agent applies now. It answers a permit, and follows each change.

@@ -12,6 +12,7 @@ PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
 REFUSALS_MAX: Final = 50
 """The most entries in each of a status's two lists of refusals."""
+PASSED_MAX: Final = 16
 
 
 class MemoryBounds(Frozen):
@@ -91,6 +92,14 @@ _Protection = Annotated[Protection | None, Field(description="absent: only CPU w
 _Workloads = Annotated[
     tuple[InstantBounds, ...], Field(max_length=PERMITTED_MAX, description="each workload with its bounds")
 ]
+_Pinned = Annotated[
+    dict[Name, Annotated[tuple[Name, ...], Field(max_length=PASSED_MAX)]] | None,
+    Field(
+        max_length=PERMITTED_MAX,
+        description="the pinned containers whose unused baselines block no raise in their sets of CPUs, "
+        "each with the neighbours whose usage does not block its own raise either",
+    ),
+]
 _Owed = Annotated[
     dict[Name, Limits] | None,
     Field(
@@ -109,6 +118,7 @@ class PermitRequest(LongMessage):
     owed: _Owed = None
     starts: _Starts = None
     protection: _Protection = None
+    pinned: _Pinned = None
 
 
 class Permit(LongMessage):
@@ -132,6 +142,7 @@ class Permit(LongMessage):
     owed: _Owed = None
     starts: _Starts = None
     protection: _Protection = None
+    pinned: _Pinned = None
     kept_for_host: Count | None = Field(None, description="the MiB of `grantable` that no automatic raise takes")
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"

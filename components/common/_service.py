@@ -1,9 +1,30 @@
-"""The one answer to "is it a service?". Pure. The module is private, so its names are no promise."""
+"""Who is a service, and whose CPU usage yields to it. Pure. The module is private, so its names are no promise."""
+
+from typing import NamedTuple
 
 from components.common.labels.merging import policy_for, thresholds_for
 from components.common.settings import PolicySettings, Settings
 from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
+from schemas.scaling import PRIORITY_DEFAULT
+
+
+class Rank(NamedTuple):
+    """What decides whether a container's CPU usage blocks the raise of another."""
+
+    priority: int = 0
+    is_service: bool = False
+    is_protected: bool = False
+    is_greedy: bool = False
+    """Whether it takes all the CPU that is left."""
+    is_late: bool = False
+    """Whether it has a metric of its own, and needs or holds a raise. It stays so when that raise helps."""
+
+    def yields_to(self, other: "Rank") -> bool:
+        """Whether its usage does not block the other's raise, if it has no CPU limit or they share a set."""
+        is_unlabelled = not self.is_service and self.priority <= max(PRIORITY_DEFAULT, other.priority)
+        has_evidence = other.is_service and not other.is_protected and (other.is_late or self.is_greedy)
+        return not self.is_protected and (self.priority < other.priority or (is_unlabelled and has_evidence))
 
 
 def is_service(workload_class: WorkloadClass | None, *, has_metric: bool) -> bool:
@@ -16,9 +37,13 @@ def is_service(workload_class: WorkloadClass | None, *, has_metric: bool) -> boo
 
 def is_declared_service(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:
     """Whether the configuration and the labels `own` make a workload a service."""
-    thresholds = thresholds_for(settings, workload, own)
-    has_metric = bool(thresholds and thresholds.app_thresholds)
-    return is_service(policy_for(settings, workload, own).workload_class, has_metric=has_metric)
+    workload_class = policy_for(settings, workload, own).workload_class
+    return is_service(workload_class, has_metric=has_own_metric(settings, workload, own))
+
+
+def has_own_metric(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:
+    """Whether a workload has a threshold on a metric of its application."""
+    return bool((thresholds := thresholds_for(settings, workload, own)) and thresholds.app_thresholds)
 
 
 def inferring_group(group: str | None, policy: PolicySettings) -> str | None:

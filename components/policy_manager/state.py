@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-from components.common._service import is_declared_service
+from components.common._service import is_service
 from components.common._starts import policy_checksum, watches_memory
 from components.common.component import Instant, Output
 from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
@@ -186,11 +186,11 @@ class State:
         workload.high_memory_is_short = MEMORY_METRIC in named_uses(self.settings, workload.name, labels)
         thresholds = thresholds_for(self.settings, workload.name, labels)
         workload.watches_memory = watches_memory(thresholds)
-        has_metric = thresholds is not None and bool(thresholds.app_thresholds)
-        needs_no_event = not has_metric or policy.raise_on is RaiseOn.THROTTLING
+        workload.has_metric = thresholds is not None and bool(thresholds.app_thresholds)
+        needs_no_event = not workload.has_metric or policy.raise_on is RaiseOn.THROTTLING
         workload.raised_on_throttling = policy.workload_class is WorkloadClass.SERVICE and needs_no_event
         workload.watched = thresholds is not None
-        workload.declared_service = is_declared_service(self.settings, workload.name, labels)
+        workload.declared_service = is_service(policy.workload_class, has_metric=workload.has_metric)
         workload.latency_ms = thresholds.latency_ms if thresholds else None
 
     def _latency_ms(self, node: str, name: str) -> float | None:

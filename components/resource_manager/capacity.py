@@ -6,10 +6,11 @@ The arithmetic itself is in `schemas/_capacity.py` and `schemas/_room.py`.
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from components.common._service import Rank
 from components.common.component import Refusal
 from components.resource_manager.records import ActionRow, WorkloadRecord, replace
 from schemas import _capacity
-from schemas._capacity import NOTHING, Numbers
+from schemas._capacity import NOTHING, Numbers, holds_capacity
 from schemas._room import Capacity, Holding
 from schemas.enums import Reason
 from schemas.kinds import Kind
@@ -76,8 +77,7 @@ def _taken(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[
 def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> list[Numbers]:
     """The amounts that a workload has, may get, or may return to. `unset` names the limits that it lacks."""
     sources: list[Numbers] = [NOTHING]
-    # A container that does not run keeps its capacity only if it has desired limits.
-    if record.managed or record.running or (active and record.awaits_start):
+    if record.running or holds_capacity(record.desired) or (active and record.awaits_start):
         # While an action replaces "unlimited", the node's total that was written for it is still in force.
         by_use = record.unlimited.union(unset, *(row.rollback_unlimited for row in active))
         sources.append(_counted_amounts(record.in_force, record, by_use))
@@ -87,15 +87,6 @@ def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset
         sources.append(_counted_amounts(row.target, record, frozenset()))
         sources.append(_counted_amounts(row.rollback, record, row.rollback_unlimited))
     return sources
-
-
-class Rank(NamedTuple):
-    """What decides whether one workload's CPU limit comes before the usage of another that has no limit."""
-
-    priority: int = 0
-    is_service: bool = False
-    is_protected: bool = False
-    is_greedy: bool = False
 
 
 def greedy(
@@ -114,22 +105,13 @@ def greedy(
 
 
 def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], Rank]) -> Mapping[str, Share]:
-    """The shares, less the CPU usage of containers without a CPU limit that a limited one outranks.
-
-    Such a container uses whatever is left. If that counted, it would take capacity from a higher priority. At the
-    same priority a greedy one yields to a service as any job does, unless it is a service too or is protected.
-    """
+    """The shares, less the CPU usage of the containers without a CPU limit that yield to a limited one."""
     if not any(one.cpu_by_use for one in shares.values()):
         return shares
-    limited = (rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use)
-    highest = max(((one.priority, one.is_service and not one.is_protected) for one in limited), default=(0, False))
-
-    def is_outranked(own: Rank) -> bool:
-        return (own.priority, own.is_service or own.is_protected or not own.is_greedy) < highest
-
+    limited = {rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use}
     return {
         name: one._replace(taken=_with_cpu(one.taken, one.real_time_cpu), cpu_by_use=False)
-        if one.cpu_by_use and is_outranked(rank_of(name))
+        if one.cpu_by_use and any(map(rank_of(name).yields_to, limited))
         else one
         for name, one in shares.items()
     }

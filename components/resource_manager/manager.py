@@ -229,14 +229,13 @@ class ResourceManager(Durable):
         if cleared.message is VehicleMode:
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
-            work.live.plans.pop((cleared.values["node"], cleared.values["workload_id"]), None)
+            work.note_plan((cleared.values["node"], cleared.values["workload_id"]), None)
             borrowing.drop_plan(work, cleared.values["node"], cleared.values["workload_id"])
         retained.on_cleared(work, cleared)
 
 
 def _on_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    if (key := (plan.node, plan.workload_id)) in work.ledger.workloads:
-        work.live.plans[key] = plan
+    work.note_plan((plan.node, plan.workload_id), plan)
     borrowing.note_plan(work, plan)
 
 

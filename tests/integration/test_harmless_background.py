@@ -134,7 +134,7 @@ def test_held_by_names_a_container_without_a_limit(queues):
     car = queues()
     add_unlimited(car, needs=1400)
     car.wait(32)
-    car.serve("web", 200, load=0.5)
+    car.serve("web", 200, {"class": "service"}, load=0.5, threshold_ms=None)
     car.until(lambda: any("Held by xz 1" in one.message for one in car.all(WorkloadDemand, "web")), 10)
 
 

@@ -54,7 +54,7 @@ def test_a_service_takes_the_headroom_of_another_on_its_cpu(play):
         assert not one.late_s(car.seconds - 1), car.history()
         one.load = 0.02
         car.wait(3)
-    assert car.cpu("web") + car.cpu("api") <= 1000
+    assert car.cpu("web") <= 1000 and car.cpu("api") == 200
     assert "web" in {one.cause.for_workload for one in car.actions("api")}
 
 

@@ -145,7 +145,7 @@ def test_nothing_is_taken_from_a_lower_priority_on_other_processors(board):
     car = board()
     low = serve(car, "low", 500, "0-1", priority=10)
     urgent = serve(car, "urgent", 500, "4-5", priority=100)
-    serve(car, "resting", 1000, "4-5")
+    serve(car, "resting", 1000, "4-5", labels=PROTECTED)
     car.wait(3)
     low.load = 1.2
     car.wait(2)
@@ -183,14 +183,90 @@ def test_a_protected_weight_also_counts_where_the_runtime_maps_it_below_the_defa
     assert (weight(car, "web") > 2598) == is_raised
 
 
-def test_a_lender_lends_within_its_set(board):
+@pytest.mark.parametrize("instant", [True, False])
+@pytest.mark.parametrize(
+    ("labels", "is_served"),
+    [({}, True), (SERVICE, True), (SERVICE | {"piriscale.lend": "true"}, True), (PROTECTED, False)],
+    ids=["unlabelled", "service", "lender", "protected"],
+)
+def test_only_a_protected_neighbour_blocks_a_raise_with_its_unused_limit(board, instant, labels, is_served):
+    car = board({"policy": [{"workload": "*", "instant": instant}]})
+    serve(car, "updater", 900, "7", labels=labels, threads=1)
+    nav = serve(car, "nav", 100, "7", threads=1)
+    car.wait(2)
+    nav.load = 0.4
+    car.wait(3)
+    assert (car.cpu("nav") >= 400, car.cpu("updater")) == (is_served, 900), car.history()
+    assert is_served or car.cpu("nav") == 100
+
+
+@pytest.mark.parametrize("labels", [{}, SERVICE], ids=["unlabelled", "service"])
+def test_a_neighbour_has_its_baseline_back_when_it_needs_it(board, labels):
     car = board()
-    serve(car, "lender", 700, "7", labels=SERVICE | {"piriscale.lend": "true"})
-    web = serve(car, "web", 200, "7", threads=1)
-    car.wait(62)
-    web.load = 0.6
-    car.until(lambda: car.cpu("web") > 600, 10)
-    assert car.cpu("web") + car.cpu("lender") <= 1000
+    camera = serve(car, "camera", 700, "7", labels=labels, threads=1)
+    serve(car, "spinner", 100, "7", threads=1, load=2)
+    car.until(lambda: car.cpu("spinner") > 900, 5)
+    camera.load = 0.55
+    car.until(lambda: car.cpu("spinner") <= 450, 3)
+    assert highest_sum(car, ["spinner"], 4) <= 450 and camera.queued_at < car.seconds - 1, car.history()
+
+
+def test_the_baseline_of_a_neighbour_with_headroom_blocks_no_raise_either(board):
+    car = board()
+    updater, nav = serve(car, "updater", 800, "7", threads=1), serve(car, "nav", 100, "7", threads=1)
+    car.wait(2)
+    updater.load = 0.85
+    car.wait(3)
+    assert car.cpu("updater") > 800
+    updater.load, nav.load = 0.02, 0.4
+    car.wait(3)
+    assert min(car.cpu("nav") for _ in car.run(4)) >= 400, car.history()
+
+
+@pytest.mark.parametrize(
+    ("usage", "labels", "own", "threshold_ms", "is_served"),
+    [
+        pytest.param(650, {}, {"piriscale.priority": "100"}, None, True, id="a higher priority"),
+        pytest.param(650, {}, {"piriscale.priority": "20"}, 100, True, id="late by its own metric"),
+        pytest.param(650, {}, {}, None, False, id="only held back"),
+        pytest.param(1200, {}, {"piriscale.priority": "20"}, None, True, id="the job takes all that is left"),
+        pytest.param(650, {"piriscale.priority": "90"}, {}, 100, False, id="the job has a higher priority"),
+        pytest.param(650, PROTECTED, {"piriscale.priority": "100"}, 100, False, id="the job is protected"),
+    ],
+)
+def test_whose_raise_the_usage_of_a_job_on_the_same_processor_blocks(
+    board, usage, labels, own, threshold_ms, is_served
+):
+    car = board()
+    serve(car, "job", 1000, "7", labels=labels, threads=1, load=usage / 1000)
+    given = {"cpu_limit": 100, "cpuset_cpus": "7"}
+    nav = car.serve_as("nav", given, {"labels": SERVICE | own}, load=0.02, threads=1, threshold_ms=threshold_ms)
+    car.wait(3)
+    nav.load = 0.45
+    car.wait(4)
+    assert {car.cpu("nav") >= 450 for _ in car.run(3)} == {is_served}, car.history()
+    assert car.runtime.limits_of("job").cpu_limit == 1000
+
+
+def test_a_manual_action_may_overcommit_a_set_after_an_instant_raise(board):
+    car = board()
+    serve(car, "other", 200, "7")
+    serve(car, "busy", 200, "7", threads=1, load=0.7)
+    car.until(lambda: car.cpu("busy") >= 700, 5)
+    assert scale(car, "other", cpu_limit=500) is None and car.cpu("other") == 500
+
+
+@pytest.mark.parametrize("policy", [{}, {"max_shares": 8192}], ids=["by default", "max_shares is written"])
+def test_a_written_max_shares_passes_a_protected_weight(board, policy):
+    car = board({"policy": [{"workload": "web", **policy}]})
+    serve(car, "control", 600, "7", labels=PROTECTED, shares=2048, threads=1, load=0.5)
+    web = serve(car, "web", 400, "7", threads=2)
+    car.runtime.add("hog", Limits(cpuset_cpus="7"), Amount(cpu=1000))
+    car.wait(3)
+    web.load = 1
+    car.wait(8)
+    assert (weight(car, "web") > 2048) == bool(policy)
+    assert any("set `max_shares`" in one.evidence for one in car.plan("web").diagnoses) != bool(policy)
 
 
 def test_isolated_processors_count_only_for_those_that_are_pinned_to_them(board):

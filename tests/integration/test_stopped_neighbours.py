@@ -1,13 +1,17 @@
 """A neighbour that was raised and has stopped makes nobody late, and gets back what fits when it returns."""
 
+from contextlib import closing
+
 import pytest
 
 from components.common._refusals import describe
 from schemas.enums import SyncState
 from schemas.instant import Permit, PermitStatus
 from schemas.limits import Limits
+from schemas.resources import NodeCapacity
 from schemas.scaling import ScalingAction, ScalingStatus
-from tests.integration.queues import Service
+from tests.integration.queues import QueueVehicle, Service
+from tests.integration.status import needs
 from tests.integration.test_instant import Services
 from tests.integration.vehicle import NODE
 
@@ -178,3 +182,30 @@ def test_a_manual_action_gets_the_extra_of_a_hold():
     car = after_a_neighbour()
     car.scale("front", cpu_limit=1000, wait=True)
     car.until(lambda: car.cpu("front") == 1000, 2)
+
+
+@pytest.mark.parametrize(("threshold_ms", "is_served"), [(100, True), (None, False)], ids=["late", "held back"])
+def test_a_steady_usage_without_a_limit_yields_only_to_a_service_that_is_late(threshold_ms, is_served):
+    car = Services()
+    car.runtime.add("sleeps", Limits(cpu_limit=700))
+    car.add("loose", None, needs=700)
+    del car.needs["loose"]
+    front = car.serve("front", labels=SERVICE, load=0.04, threshold_ms=threshold_ms)
+    car.wait(5)
+    front.load = 0.6
+    car.wait(4)
+    assert {car.cpu("front") >= 600 for _ in car.run(4)} == {is_served}, car.history()
+
+
+def test_a_service_that_has_only_got_its_weight_holds_nothing_when_it_is_stopped():
+    with closing(QueueVehicle()) as car:
+        car.serve("urgent", 300, SERVICE | {"priority": "100"}, load=0.02, threshold_ms=None)
+        for name in "ab":
+            car.serve(name, 100, SERVICE | {"priority": "10"}, load=0.6, threshold_ms=None)
+        car.until(lambda: car.runtime.limits_of("urgent").cpu_shares, 8)
+        car.wait(1)
+        car.runtime.stop("urgent")
+        car.changed()
+        car.wait(1)
+        assert car.all(NodeCapacity)[-1].held is None
+        assert not [text for text in needs(car) if "urgent" in text]

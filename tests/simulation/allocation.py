@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from components.common._service import is_declared_service
+from components.common._service import has_own_metric, is_declared_service
 from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.resource_manager.records import ActionRow, Key, WorkloadRecord
@@ -22,8 +22,9 @@ def allocation(record: WorkloadRecord, rows: list[ActionRow], used: Amount | Non
     if record.dormant:
         return 0, 0
     in_force = record.unlimited.union(*(row.rollback_unlimited for row in rows))
-    # Of what does not run only what is managed keeps its room.
-    counted = [(record.actual or Limits(), in_force, True)] if record.running or record.managed else []
+    # Of what does not run, only what has a desired CPU or memory limit keeps its room.
+    holds = record.desired_limits.cpu_limit or record.desired_limits.memory_limit
+    counted = [(record.actual or Limits(), in_force, True)] if record.running or holds else []
     if record.desired is not None and not record.withheld:
         counted.append((record.desired, record.unlimited, False))
     for row in rows:
@@ -46,8 +47,8 @@ def allocation(record: WorkloadRecord, rows: list[ActionRow], used: Amount | Non
 def allocations(step, settings, node, uses=None):
     """The allocation of each workload of a node. CPU without a limit does not count below a higher priority.
 
-    That of a greedy job does not count beside a service of its own priority either. Who is greedy depends on the
-    past, so that alone is taken from ResourceManager.
+    That of a job does not count beside a service either, if the job is greedy or the service is late.
+    Who is greedy depends on the past, so that and PolicyManager's plans are taken from ResourceManager.
     """
     ledger, greedy = step.ledger, step.process.component.live.greedy.get(node, ())
     records = {key: one for key, one in ledger.workloads.data.items() if one.node == node}
@@ -64,10 +65,19 @@ def allocations(step, settings, node, uses=None):
     def is_service(key):
         return is_declared_service(settings, key[1], records[key].policy)
 
+    def is_protected(key):
+        return bool(records[key].policy and records[key].policy.untouchable)
+
+    def is_late(key):
+        plan = step.process.component.live.plans.get(key)
+        asks = plan and not plan.observe and (plan.demand.cpu_limit or 0) > (plan.baseline.cpu_limit or 0)
+        return asks and has_own_metric(settings, key[1], records[key].policy)
+
     def yields(key, to):
-        if priorities[key] != priorities[to]:
-            return priorities[key] < priorities[to]
-        return key[1] in greedy and not is_service(key) and is_service(to)
+        if is_protected(key) or priorities[key] < priorities[to]:
+            return not is_protected(key)
+        is_unlabelled = not is_service(key) and priorities[key] <= max(50, priorities[to])
+        return is_unlabelled and is_service(to) and not is_protected(to) and (key[1] in greedy or is_late(to))
 
     yielding = (key for key in records if has_no_limit(key) and any(yields(key, to) for to in limited))
     return found | {key: (0, found[key][1]) for key in yielding}

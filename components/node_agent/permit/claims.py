@@ -301,7 +301,7 @@ class SharedPool:
         budget = self._pool.budget(state, name, now)
         most = plan["grantable"][name] - (plan["kept_for_host"] if automatic and name == MEMORY else 0)
         on_node = budget.having({key: wanted}).total - max(budget.total, most)
-        return max(on_node, budget.lacks_in_sets(key, wanted))
+        return max(on_node, budget.lacks_in_sets(key, wanted) if automatic else 0)  # an owner may overcommit a set
 
     def release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
         """End an update's claim. `recorded` has the desired limits that Podman has accepted.

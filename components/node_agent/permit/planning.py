@@ -70,6 +70,7 @@ class _Run(NamedTuple):
     processors: frozenset[int]
     sets: tuple[ProcessorSet, ...]
     """Those of the whole node."""
+    passes: tuple[str, ...] | None
     borrows_above: int | None
     protected_at: int | None
     """Its priority, if the lower ranks give while it waits for processors."""
@@ -179,6 +180,7 @@ class Planner:
             parents=reading.groups,
             processors=processors_of(reading.cpu_place, reading.limits),
             sets=permit.sets or (),
+            passes=(permit.pinned or {}).get(container.name),
             borrows_above=permit.borrowers.get(container.name),
             protected_at=permit.protection.priorities.get(container.name) if permit.protection else None,
             owed=_owed(permit, container.name),
@@ -262,6 +264,8 @@ def _member(
         around = (one for one in run.sets if is_confined(run.processors, parse_cpuset(one.processors)))
         member["sets"] = {set_id(one.processors): one.allocatable for one in around}
         member["processors"] = sorted(run.processors)
+    if run.passes is not None:
+        member["passes"] = list(run.passes)
     if run.protected_at is not None:
         member["protected"] = True
     applied = bounds and _without(bounds, obstructed)

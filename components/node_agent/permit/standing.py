@@ -25,6 +25,7 @@ _OF_NO_BOOT = {"id": "", "ts": 0, "boot_id": 0, "generation": 0, "valid_ms": 0, 
 _NOT_STORED = {
     "workloads": (),
     "owed": None,
+    "pinned": None,
     "held": None,
     "for_unlimited": None,
     "protection": None,

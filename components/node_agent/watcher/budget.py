@@ -60,9 +60,10 @@ class Budget:
         parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
         baseline = member["counts_up_to"].get(self.name)  # a loan is neither allocated nor a part of the baseline
         sets = list(member.get("sets", {}).items()) if self.name == CPU else []
-        return Holding(
-            limit if baseline is None else min(limit, baseline), parents, baseline or self.baselines.get(key), sets
-        )
+        passes = member.get("passes")
+        passed = passes and [other for other, one in self.members.items() if one["name"] in passes]
+        limit = limit if baseline is None else min(limit, baseline)
+        return Holding(limit, parents, baseline or self.baselines.get(key), sets, passed)
 
     @property
     def total(self) -> int:

@@ -1,10 +1,11 @@
-"""The usage of the members where it counts: inside a pod or slice, and on a machine that is short of memory."""
+"""The usage of the members where it counts: in a pod, slice or set, and on a machine that is short of memory."""
 
 import math
 from collections.abc import Collection
 from typing import Final
 
-from components.node_agent.watcher.plan import MEMORY, Cgroup, Memory
+from components.node_agent.watcher.plan import MEMORY, Cgroup, Member, Memory
+from schemas._room import unhindered
 
 CPU_WINDOW_S: Final = 0.2
 """CPU usage is a mean over at least this time, which is two of the usual periods."""
@@ -14,8 +15,8 @@ class MemberUsage:
     """Reads only on request, because most members have limits."""
 
     def __init__(self) -> None:
-        self._cpu: dict[str, tuple[float, int, int]] = {}
-        """By container id, the time and the CPU counter of the last reading, and the usage before it."""
+        self._cpu: dict[str, tuple[float, int, int, int]] = {}
+        """By container id, the last reading's time, CPU time and waiting time, and the usage before it."""
         self._memory: dict[str, tuple[float, float]] = {}
         """By container id, the total and the resident memory at the watcher's last reading."""
 
@@ -30,18 +31,19 @@ class MemberUsage:
         total, resident = self._memory.get(key, (None, 0.0))
         return resident if is_watched and total == cgroup.memory_total() else cgroup.memory().resident
 
-    def read(self, key: str, cgroup: Cgroup, name: str, started_at: float, now: float) -> int | None:
-        """In MiB or millicores; None: the container does not run."""
+    def read(self, key: str, cgroup: Cgroup, name: str, member: Member, now: float) -> int | None:
+        """In MiB or millicores; None: the container does not run. In a set, waiting for a processor counts too."""
         try:
             if name == MEMORY:
                 return math.ceil(sum(cgroup.memory()))
-            at, counted_us, used = self._cpu.get(key, (-math.inf, 0, 0))
-            if at < started_at:
-                at, counted_us = min(started_at, now - 2 * CPU_WINDOW_S), 0
+            at, ran_us, waited_us, used = self._cpu.get(key, (-math.inf, 0, 0, 0))
+            if at < member["started_at"]:
+                at, ran_us, waited_us = min(member["started_at"], now - 2 * CPU_WINDOW_S), 0, 0
             if now - at >= CPU_WINDOW_S:
-                counter_us = cgroup.cpu_time_us()
-                used = max(0, round((counter_us - counted_us) / (now - at) / 1000))
-                self._cpu[key] = (now, counter_us, used)
+                ran, waited = cgroup.cpu().used_us, ("passes" in member and cgroup.waited_us(now)) or 0
+                span_us = 1e6 * (now - at)
+                used = max(0, round(unhindered(1000 * (ran - ran_us) / span_us, (waited - waited_us) / span_us)))
+                self._cpu[key] = (now, ran, waited, used)
         except (OSError, ValueError):
             return None
         return used

@@ -35,6 +35,8 @@ class Member(TypedDict):
     """Those on which it runs, if the node has several sets of them."""
     sets: NotRequired[dict[str, int]]
     """The sets of processors to which it is confined, the smallest first, with what their limits may add up to."""
+    passes: NotRequired[list[str]]
+    """Set if it is pinned and not protected: the names of the neighbours whose usage does not block its raise."""
     counts_up_to: Amounts
     """A background job takes capacity only up to its baseline."""
     most: Amounts

@@ -393,7 +393,7 @@ class Pool:
 
         @cache
         def usage(key: str) -> int | None:
-            used = self.usage.read(key, self.cgroups[key], name, members[key]["started_at"], now)
+            used = self.usage.read(key, self.cgroups[key], name, members[key], now)
             return 0 if used is None and members[key]["ended"] else used
 
         return Budget.of(self.plan, name, allocated, baselines, usage)

@@ -1,19 +1,34 @@
 """Workloads that are confined to the same processors share them like a small node. Pure.
 
-`schemas/_room.py` says what those take that rest at their baselines. The others divide the remainder.
+`schemas/_room.py` says what each of them takes. Those that ask for more than their baselines divide the remainder.
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Final
 
 from components.policy_manager.allocation.allocate import Claim, allocate
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.pods import demanded
-from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import CPU_LIMIT
+from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
+from schemas._processors import is_confined
 from schemas._room import set_id
 from schemas.limits import CPU
+from schemas.units import MILLICORES_PER_CPU
+
+WANTS_ALL_SHARE: Final = 0.9
+TAKES_ALL_SHARE: Final = 0.75
+"""It must really have used this share of its processors. Any container that is starved seems to want them all."""
+
+
+def takes_all(workload: Workload) -> bool:
+    """Whether a workload has filled its processors, and would still do so if it did not have to wait."""
+    size, used = len(runs_on(workload)) * MILLICORES_PER_CPU, workload.used.cpu if workload.used else 0
+    has_filled = workload.takes_all or used >= TAKES_ALL_SHARE * size > 0
+    return has_filled and workload.unhindered_cpu >= WANTS_ALL_SHARE * size
 
 
 def within_cpusets(node: Node, claims: Mapping[Plan, Claim]) -> dict[Plan, Claim]:
@@ -26,17 +41,25 @@ def within_cpusets(node: Node, claims: Mapping[Plan, Claim]) -> dict[Plan, Claim
         return {}
     # With a margin, the jitter of a neighbour's usage would take back what the watcher has just given.
     capacity, cut = replace(demanded(node, CPU_LIMIT, list(claims)), margin_share=0), dict[Plan, Claim]()
-    now = asking[0].facts.now
-    for part in sets.values():
-        taken = capacity.taken_of(set_id(part.processors), part.allocatable)
-        members = {plan: cut.get(plan, claims[plan]) for plan in asking if plan.facts.name in taken}
-        size = part.allocatable - sum(taken.values()) + sum(taken[plan.facts.name] for plan in members)
-        waiting = [lacks for name, lacks in sorted(node.waiting(CPU_LIMIT, now)) if name in taken]
-        bounds = _bounds(size, members, waiting, is_moving=node.follows_instant_change(CPU_LIMIT, now))
-        for plan, most in bounds.items():
-            if most < members[plan].highest:
+    baselines = {one.facts.name: min(one.facts.limits[CPU_LIMIT], claims[one].idle) for one in asking}
+    capacity, now = capacity.having(baselines), asking[0].facts.now
+    is_moving, node_waiting = node.follows_instant_change(CPU_LIMIT, now), sorted(node.waiting(CPU_LIMIT, now))
+    for cpus, part in sets.items():
+        members = {one: cut.get(one, claims[one]) for one in asking if is_confined(runs_on(one.workload), cpus)}
+        urgent = {one.name: one.urgent(can_wait=True) for one in members.values()}
+        bounds: dict[int, dict[Plan, int]] = {}
+        for plan, claim in members.items():  # a neighbour's usage may block only some of them
+            inside = capacity.inside(set_id(part.processors), part.allocatable, plan.facts.name)
+            taken = inside.taken
+            size = part.allocatable - inside.total + sum(taken[name] for name in urgent)
+            # The unused baseline of one that only keeps headroom serves a present need, but no other's headroom.
+            unused = sum(baselines[name] - taken[name] for name in urgent if urgent[name] <= baselines[name])
+            if (size := max(size, min(sum(urgent.values()), size + unused))) not in bounds:
+                waiting = [lacks for name, lacks in node_waiting if name in taken]
+                bounds[size] = _bounds(size, members, waiting, is_moving=is_moving)
+            if (most := bounds[size].get(plan)) is not None and most < claim.highest:
                 others = sorted(taken.keys() - {plan.facts.name}, key=lambda name: (-taken[name], name))
-                cut[plan], plan.pinned_with = members[plan].at_most(most), tuple(others)
+                cut[plan], plan.pinned_with = claim.at_most(most), tuple(others)
     return cut
 
 

@@ -63,7 +63,10 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
     protection = _protection(node, [one for one in workloads if one.least_cpu], unbounded)
-    request = PermitRequest(node=node.name, workloads=workloads, owed=owed, starts=starts, protection=protection)
+    pinned = node.passes() or None
+    request = PermitRequest(
+        node=node.name, workloads=workloads, owed=owed, starts=starts, protection=protection, pinned=pinned
+    )
     if request != node.permit_request:
         node.permit_request = request
         node.repeat_permit_at, node.repeat_permit_s = LONG_AGO, 0.0

@@ -11,6 +11,7 @@ from components.common.measurement.signs import Signs, unseen_in
 from components.common.messaging.pauses import after
 from components.common.pullpiri._thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
+from components.policy_manager.allocation.pinning import takes_all
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
@@ -100,6 +101,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
             _note_starvation(state, workload, sample, work.at)
             _note_fast_growth(state, workload, sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
+            workload.takes_all = takes_all(workload)
             if (unseen := unseen_in(sample)) is not None:
                 workload.unseen = unseen
             # A throttled service is measured even before its first event, because its queue is already growing.

@@ -12,10 +12,10 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
 from schemas._capacity import allocation, kept_for_host, limits_above, margin, usable
-from schemas._processors import UNKNOWN, is_bound, is_confined, processors_of, sets_of
+from schemas._processors import UNKNOWN, is_bound, is_confined, processors_of, sets_of, shared_of
 from schemas._room import Capacity, Holding, overlap, set_id, taken_together
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
-from schemas.instant import InstantBounds, PermitRequest, PermitStatus
+from schemas.instant import PASSED_MAX, PERMITTED_MAX, InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
     CPU,
     CPU_SHARES,
@@ -164,13 +164,14 @@ class Node:
         self, name: str, allocated: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
     ) -> Capacity:
         """One resource of the node, if its workloads hold these limits."""
-        sets = self.sets().items() if name == CPU_LIMIT else ()
+        sets, passes = (self.sets().items(), self.passes()) if name == CPU_LIMIT else ((), {})
         holdings = {
             one.name: Holding(
                 limit,
                 limits_above(one.report.parents if one.report else None, name),
                 (baselines or {}).get(one),
                 [(set_id(it.processors), it.allocatable) for cpus, it in sets if is_confined(runs_on(one), cpus)],
+                passes.get(one.name),
             )
             for one, limit in allocated.items()
         }
@@ -186,6 +187,8 @@ class Node:
 
     def _usage(self, name: str, workload_name: str) -> int | None:
         workload = self.workloads[workload_name]
+        if name == CPU_LIMIT and workload.sample:
+            return workload.unhindered_cpu
         used = workload.used or (workload.report.usage if workload.report else None)
         return None if used is None else ROOMS[name].room(used)
 
@@ -213,13 +216,14 @@ class Node:
             most = len(cpus) * MILLICORES_PER_CPU
             bound = (most, f"its cpuset has only {CPU.show(most)}")
             found[CPU_LIMIT] = min(bound, found.get(CPU_LIMIT, bound))
-        for other in self.protected:
+        for other in () if "max_shares" in workload.policy.model_fields_set else self.protected:
             actual = other.reported.state.actual if other.reported else None
             weight = (actual and actual.cpu_shares) or 0
             # 2048 shares are meant as a raise, even where the runtime maps them below the default weight.
             is_raised = CPU_SHARES.exceeds(weight, KERNEL_CPU_SHARES) and weight != self.default_weight
             if is_raised and overlap(cpus, runs_on(other)):
-                bound = (weight, f"{other.name}, which is protected, has only {weight} shares")
+                why = f"{other.name}, which is protected, has only {weight} shares"
+                bound = (weight, f"{why}; set `max_shares` in a [[policy]] to pass that")
                 found[WEIGHT] = min(bound, found.get(WEIGHT, bound))
         return found
 
@@ -284,6 +288,22 @@ class Node:
         """The processors of each running workload that is confined to one of those sets."""
         sets = self.sets()
         return {one: runs_on(one) for one in self.workloads.values() if runs_on(one) in sets} if sets else {}
+
+    def passes(self) -> dict[str, tuple[str, ...]]:
+        """Each pinned workload that is not protected, with those whose usage does not block its raise.
+
+        A service never gives its baseline. Those that are only kept off the isolated processors are not pinned.
+        """
+        shared = self.capacity and shared_of(self.capacity)
+        found = [(one.name, one.rank, cpus) for one, cpus in self.pinned().items() if cpus != shared]
+        found = sorted(row for row in found if not row[1].is_protected)[:PERMITTED_MAX]
+        jobs = [row for row in found if not row[1].is_service]
+        return {
+            name: tuple(job for job, its, there in jobs if own.is_service and cpus & there and its.yields_to(own))[
+                :PASSED_MAX
+            ]
+            for name, own, cpus in found
+        }
 
     def fair_share(self, service: Workload) -> int:
         """Divide the node's CPU equally between `service` and the other services that search or are short of CPU.

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from schemas._capacity import allocation
+from schemas._capacity import allocation, holds_capacity
 from schemas.enums import Reason
 from schemas.limits import KINDS, ROOMS, SCALED, SHORTAGES, Limits
 from schemas.resources import Baseline, ResourceState
@@ -81,8 +81,8 @@ class Reported:
 
     @cached_property
     def allocated(self) -> dict[str, int]:
-        """The capacity that the workload takes. A stopped workload still takes its limits if it is managed."""
-        kept = self.limits if self.state.desired is not None else {}
+        """The capacity that the workload takes. A stopped workload still takes its limits during its hold."""
+        kept = self.limits if holds_capacity(self.state.desired) else {}
         actual = self.state.actual.numbers if self.state.actual is not None else kept
         desired = {} if self.withheld else self.desired
         return {

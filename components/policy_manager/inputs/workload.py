@@ -6,6 +6,7 @@ Only its record and its open actions are stored. The rest is in memory, because 
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from components.common._service import Rank
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
@@ -13,6 +14,7 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas._capacity import allocation
+from schemas._room import unhindered
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState
 from schemas.instant import InstantBounds
@@ -68,6 +70,7 @@ class Workload:
     displacement: Displacement | None = None
     raised_on_throttling: bool = False
     """Whether it is a service that has no threshold on a metric of its own, or has `raise_on = "throttling"`."""
+    has_metric: bool = False
     declared_service: bool = False
     """Whether the workload's own labels or policy make it a service."""
     latency_ms: float | None = None
@@ -86,6 +89,8 @@ class Workload:
     """When the container's present run began, which may be before PolicyManager started."""
     sample: ContainerUse | None = None
     sampled_at: float = LONG_AGO
+    takes_all: bool = False
+    """Whether it takes all that is left of the processors to which it is pinned."""
     fills_memory_at: float = LONG_AGO
     """When its memory last grew so fast that it would have reached its limit within a second."""
     lost_s: float = 0.0
@@ -126,6 +131,19 @@ class Workload:
     def used(self) -> Amount | None:
         """The usage in the newest sample."""
         return self.sample.usage if self.sample else None
+
+    @property
+    def unhindered_cpu(self) -> int:
+        """The millicores that it would have used in the newest sample, had it not waited for a processor."""
+        use = self.sample
+        return round(unhindered(use.usage.cpu, (use.cpu_pressure_percent or 0) / 100)) if use else 0
+
+    @property
+    def rank(self) -> Rank:
+        """What decides whose CPU usage blocks whose raise in its set of processors."""
+        account, is_protected = self.record.accounts.get(CPU_LIMIT), bool(self.labels and self.labels.untouchable)
+        is_late = self.has_metric and (self.late or bool(account and account.raised))
+        return Rank(self.priority, self.is_service, is_protected, self.takes_all, is_late)
 
     @property
     def is_service(self) -> bool:

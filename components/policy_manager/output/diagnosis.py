@@ -96,23 +96,17 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) 
     that the workload competes with.
     """
     facts = plan.facts
-    found = []
-    if shared is not None:  # it waits behind those on its own CPUs, however busy the other neighbours are
-        found, short = [shared], tuple(diagnosis for diagnosis in short if diagnosis.limit != WEIGHT)
-    found += [
-        obstacle
-        for diagnosis in short
-        if diagnosis.limit != WEIGHT
-        and (obstacle := _obstacle(plan, diagnosis.limit or "", is_pinned=shared is not None))
+    weights, limits = [one for one in short if one.limit == WEIGHT], [one for one in short if one.limit != WEIGHT]
+    obstacles = (_obstacle(plan, one.limit or "", is_pinned=shared is not None) for one in limits)
+    found = [*filter(None, obstacles), *limits]
+    most = _obstacle(plan, WEIGHT) if weights else None
+    more = f"; it has all the weight it may get: {most.evidence}" if most else ""
+    # It waits behind those on its own CPUs, however busy the other neighbours are.
+    rivals = [
+        one.model_copy(update={"evidence": (one.evidence + more)[:TEXT_LENGTH_MAX]})
+        for one in ([shared] if shared else weights)
     ]
-    for diagnosis in sorted(short, key=lambda diagnosis: diagnosis.limit == WEIGHT):
-        most = _obstacle(plan, WEIGHT) if diagnosis.limit == WEIGHT else None
-        evidence = (
-            f"{diagnosis.evidence}; it has all the weight it may get: {most.evidence}"
-            if most
-            else diagnosis.evidence
-        )
-        found.append(diagnosis.model_copy(update={"evidence": evidence[:TEXT_LENGTH_MAX]}))
+    found = rivals + found if shared else found + rivals
     if found and facts.paused is not None:
         return (_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
     if found and facts.policy.observe:

@@ -76,6 +76,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         owed=dict(islice(((name, one) for name, one in owed.items() if name in running), PERMITTED_MAX)) or None,
         starts=_start_terms(work, requested.request, refused),
         protection=requested.request.protection,
+        pinned=requested.request.pinned,
         kept_for_host=kept_for_host(capacity).memory or None,
         host_margin=capacity.host_margin,
         held=largest(held),

@@ -22,6 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Agent, Heartbeat, Live, Query
+from schemas._capacity import holds_capacity
 from schemas.codec import Cleared
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState
 from schemas.limits import ROOMS, Limits
@@ -244,9 +245,9 @@ def forget_node(work: UnitOfWork, name: str, why: str) -> None:
     work.out.append(Cleared(NodeCapacity, {"node": name}))
 
 
-# A container that does not run has no limits in force. Only managed containers keep their capacity, until the
-# hold ends. If they come back before that, they get their limits again. One that was killed for lack of memory is
-# remembered as long, so that its next run can be given more.
+# A container that does not run has no limits in force. Only one with a desired CPU or memory limit keeps its
+# capacity, until the hold ends. If it comes back before that, it gets its limits again. One that was killed for
+# lack of memory is remembered as long, so that its next run can be given more.
 
 
 def note_missing_containers(work: UnitOfWork, report: NodeSnapshot) -> None:
@@ -282,11 +283,11 @@ def note_absent(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     if record.reconcile is not None or work.ledger.open_row(record.key) is not None:
         return record  # the open action or reconcile will end with the reason
     reason, word = (Reason.UNKNOWN_WORKLOAD, "gone") if gone else (Reason.NOT_RUNNING, "stopped")
-    message = word + _describe_exit(record) + (_KEPT_UNTIL if record.managed else "")
+    message = word + _describe_exit(record) + _KEPT_UNTIL * holds_capacity(record.desired)
     without_time = "".join((record.message or "").partition(_KEPT_UNTIL)[:2])
     if noted and record.sync_state is SyncState.UNKNOWN and without_time == message:
         return record
-    message += held_until(work, record) if record.managed else ""
+    message += held_until(work, record) if holds_capacity(record.desired) else ""
     return work.save(replace(record, reason=reason, message=message), SyncEvent.STOPPED)
 
 

@@ -9,11 +9,11 @@ from typing import Final
 
 from prometheus_client import Counter
 
-from components.common._service import is_declared_service
+from components.common._service import Rank, has_own_metric, is_service
 from components.common.component import Instant, Output
 from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
-from components.resource_manager.capacity import Rank, Share, allocated, greedy, limits_together
+from components.resource_manager.capacity import Share, allocated, greedy, limits_together
 from components.resource_manager.ceiling import Allowance, with_host
 from components.resource_manager.holding import Hold, hold_of, largest
 from components.resource_manager.pinning import shared_part, with_sets
@@ -29,6 +29,7 @@ from components.resource_manager.records import (
 from components.resource_manager.store.ledger import Ledger, Notice
 from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
 from schemas._capacity import allocatable, kept_for_host
+from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Amount, rooms
@@ -42,6 +43,10 @@ PERMIT_ASKED_S: Final = 2.0
 """A running PolicyManager asks a new ResourceManager for its permits within this time."""
 RESERVATIONS_LISTED: Final = 32
 """The most reservations listed for a node. Each workload has at most one action under way."""
+
+
+def _wants_cpu(plan: WorkloadDemand | None) -> bool:
+    return bool(plan and not plan.observe and (plan.demand.cpu_limit or 0) > (plan.baseline.cpu_limit or 0))
 
 
 class UnitOfWork:
@@ -85,9 +90,12 @@ class UnitOfWork:
         found = self.live.policies.get(record.key)
         if found is None or (found.mode, found.labels) != (self.settings.mode, record.policy):
             policy = policy_for(self.settings, record.name, record.policy)
-            is_service = is_declared_service(self.settings, record.name, record.policy)
-            rank = Rank(policy.priority, is_service, record.policy is not None and record.policy.untouchable)
-            self.live.policies[record.key] = found = FoundPolicy(self.settings.mode, record.policy, policy, rank)
+            has_metric = has_own_metric(self.settings, record.name, record.policy)
+            is_protected = record.policy is not None and record.policy.untouchable
+            rank = Rank(policy.priority, is_service(policy.workload_class, has_metric=has_metric), is_protected)
+            found = self.live.policies[record.key] = FoundPolicy(
+                self.settings.mode, record.policy, policy, rank, has_metric
+            )
         return found
 
     # Changing.
@@ -130,8 +138,17 @@ class UnitOfWork:
         return self.ledger.shares(node, trial, partial(self._rank, node))
 
     def _rank(self, node: str, name: str) -> Rank:
-        rank = self._found_policy(self.ledger.workloads[node, name]).rank
-        return rank._replace(is_greedy=True) if name in self.live.greedy.get(node, ()) else rank
+        found = self._found_policy(self.ledger.workloads[node, name])
+        is_late = found.has_metric and _wants_cpu(self.live.plans.get((node, name)))
+        return found.rank._replace(is_greedy=name in self.live.greedy.get(node, ()), is_late=is_late)
+
+    def note_plan(self, key: Key, plan: WorkloadDemand | None) -> None:
+        """Keep or drop PolicyManager's plan. The usage of containers without a limit may yield to its demand."""
+        before = self.live.plans.pop(key, None)
+        if plan is not None and key in self.ledger.workloads:
+            self.live.plans[key] = plan
+        if _wants_cpu(before) != _wants_cpu(plan):
+            self.publish_capacity(key[0])
 
     def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
         """The node's current capacity. `trial` overrides the shares of some workloads."""
