@@ -133,10 +133,7 @@ class Planner:
             host_margin=permit.host_margin,
             members=members,
         )
-        if permit.sets:
-            plan["usable_in_sets"] = {set_id(one.processors): one.usable for one in permit.sets}
         if permit.protection:
-            plan["usable_cpu"] = permit.protection.usable_cpu
             plan["long_waiting_share"] = permit.protection.pressure_percent / 100
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
         found = blocked(plan, used)
@@ -263,6 +260,7 @@ def _member(
     if run.sets:
         around = (one for one in run.sets if is_confined(run.processors, parse_cpuset(one.processors)))
         member["sets"] = {set_id(one.processors): one.allocatable for one in around}
+    if run.processors:
         member["processors"] = sorted(run.processors)
     if run.passes is not None:
         member["passes"] = list(run.passes)

@@ -50,7 +50,7 @@ def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None =
 
 
 def _processors(one: Watched) -> tuple[int, ...]:
-    """Empty if all containers run on all processors."""
+    """Empty if they are not known."""
     return tuple(one.member.get("processors", ()))
 
 

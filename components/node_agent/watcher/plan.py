@@ -32,7 +32,7 @@ class Member(TypedDict):
     parents: dict[str, Amounts]
     """The limits of the pods, units and slices above it, the outermost first."""
     processors: NotRequired[list[int]]
-    """Those on which it runs, if the node has several sets of them."""
+    """Those on which it runs, if that is known."""
     sets: NotRequired[dict[str, int]]
     """The sets of processors to which it is confined, the smallest first, with what their limits may add up to."""
     passes: NotRequired[list[str]]
@@ -77,12 +77,8 @@ class Plan(TypedDict):
     """The memory within `grantable` that no automatic raise takes."""
     host_margin: int | None
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
-    usable_cpu: NotRequired[int]
-    """What the containers can really use together. It is set if a member is `protected`, and so is the next."""
     long_waiting_share: NotRequired[float]
-    """When such a member waits for this share of its time, all lower ranks give, and not only background jobs."""
-    usable_in_sets: NotRequired[dict[str, int]]
-    """What the members of each set of processors can really use together."""
+    """From this share of waiting on, all lower ranks give to a `protected` member, not only background jobs."""
     members: dict[str, Member]
     """By container id."""
 
