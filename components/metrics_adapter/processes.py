@@ -9,12 +9,15 @@ returns to where it was. So these are the signs of several processes:
 1. The start time of an earlier process is back.
 2. The sum of the durations is exactly what it was.
 3. The counters decrease, but only to where an earlier scrape left them, or to more than a new process could count.
+4. They leap back to a level that they had left.
 
-The last two also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
+The last three also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
+Three signs are proof. A beginning at zero does not refute that, because workers are replaced too.
 """
 
 import math
 from collections import deque
+from statistics import median_high
 from typing import Final, NamedTuple
 
 from components.metrics_adapter.scrape import Series
@@ -22,12 +25,14 @@ from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped
 
 PROCESSES_MAX: Final = 32
 REMEMBERED_SCRAPES: Final = 120
-TRUSTED_SCRAPES: Final = (0, 3, 9, 27, 81, REMEMBERED_SCRAPES)
+TRUSTED_SCRAPES: Final = (0, 3, 27, REMEMBERED_SCRAPES)
 """By the number of signs, for how many scrapes after the last one the endpoint counts as several processes."""
 SIGNS_MAX: Final = len(TRUSTED_SCRAPES) - 1
 RATES_KEPT: Final = 10
 FASTER: Final = 1.5
 """A new process may count this much faster than the last one did."""
+LEAP: Final = 4.0
+"""An increase is a leap if it is this much faster than usual, and than the one before."""
 
 
 class Seen(NamedTuple):
@@ -57,6 +62,11 @@ class Processes:
         """Whether more than one sign says so."""
         return self.may_be_several and self._signs > 1
 
+    @property
+    def _usual_rate(self) -> float:
+        """The median, because a step from one worker to another is no rate. It is infinite while unknown."""
+        return median_high([one for one in self._rates if one] or [math.inf])
+
     def earlier(self, new: Seen) -> Seen | None:
         """Remember a scrape, and return the one to compare it with."""
         now, last = new.scraped, self._seen[-1] if self._seen else None
@@ -79,11 +89,13 @@ class Processes:
         elif now.kind != "counter" and resumed and (resumed.values, resumed.counts) == (now.values, now.counts):
             signs = 1
         elif not has_decreased and span_s > 0:
-            self._rates.append((sum(_counted(now).values()) - sum(_counted(before).values())) / span_s)
+            rate = (sum(_counted(now).values()) - sum(_counted(before).values())) / span_s
+            signs = bool(resumed and rate > LEAP * self._usual_rate and rate > LEAP * self._rates[-1])
+            self._rates.append(rate)
         elif has_decreased and not (signs := self._is_no_beginning(now, before, resumed, span_s)):
             if not self._signs:  # the next runs would pass the ends of the earlier ones, and seem to continue them
                 self._seen = [last]
-            self._signs //= 2
+            self._signs //= 1 if self._signs == SIGNS_MAX else 2
         self._scrapes_since_sign = 0 if signs else self._scrapes_since_sign + 1
         self._signs = min(self._signs + signs, SIGNS_MAX) if self._scrapes_since_sign < REMEMBERED_SCRAPES else 0
 
@@ -95,7 +107,7 @@ class Processes:
             for key, count in counts.items()
             if count < _counted(before).get(key, 0) or now.values.get(key, 0) < before.values.get(key, 0)
         )
-        is_too_high = left > FASTER * (max(self._rates, default=0) or math.inf) * span_s
+        is_too_high = left > FASTER * self._usual_rate * span_s
         # Clips of one length repeat their counts exactly, as idle workers do. But only those stand still between.
         return is_too_high or bool(resumed and left and (_counted(resumed) != counts or 0 in self._rates))
 

@@ -151,6 +151,15 @@ def test_workers_are_recognised_by_their_counts_alone(served, requests):
     assert not any(polls[20:]) and NOTE in adapter.status.note
 
 
+@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize(("workers", "life_s", "known_after_s"), [(2, 20, 20), (3, 30, 45)])
+def test_workers_that_are_replaced_again_and_again_give_no_rate(workers, life_s, known_after_s, seed):
+    chance, adapter = Random(seed), AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    ages = ((at + 0.5 + 10 * chance.randrange(workers)) % life_s for at in range(90))
+    polls = [adapter.poll(f"frames_total {int(30 / workers * age)}\n") for age in ages]
+    assert not any(polls[known_after_s:]) and NOTE in adapter.status.note
+
+
 def test_a_start_time_that_wavers_is_no_sign_of_several_processes():
     adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
     polls = [adapter.poll(f"frames_total {30 * at}\nprocess_start_time_seconds {at % 2}\n") for at in range(6)]

@@ -60,12 +60,23 @@ def chunks(wrong_in, body):
     return case(wrong_in, f"{SCRAPED} metric=a_ms", "", server={"pages": pages}, faulty=False, latency_ms=4)
 
 
+def in_turn(wrong_in, labels, texts, **right):
+    """Each scrape finds the next of these texts."""
+    answers = [page(200, 0, f"Content-Length: {len(text)}", (0, text)) for text in texts]
+    server = {"pages": {"/metrics": answers}}
+    return case(wrong_in, labels, "", server=server, seconds=len(answers), faulty=False, **right)
+
+
 def scraped(wrong_in, *counts, **right):
     """The scrapes of a summary find so many requests of 900 ms."""
     texts = (f"# TYPE a_ms summary\na_ms_sum {900 * count}\na_ms_count {count}\n" for count in counts)
-    pages = {"/metrics": [page(200, 0, f"Content-Length: {len(text)}", (0, text)) for text in texts]}
-    server = {"pages": pages}
-    return case(wrong_in, f"{SCRAPED} metric=a_ms", "", server=server, seconds=len(counts), faulty=False, **right)
+    return in_turn(wrong_in, f"{SCRAPED} metric=a_ms", texts, **right)
+
+
+def counted(wrong_in, ages_s, fps_each, **right):
+    """Each scrape finds a frame counter that has counted for so many seconds."""
+    texts = (f"# TYPE frames_total counter\nframes_total {int(fps_each * (age_s + 0.5))}\n" for age_s in ages_s)
+    return in_turn(wrong_in, f"{FRAMES} metric=frames_total", texts, **right)
 
 
 def beside_probe(wrong_in, name, value, latency_ms):
@@ -221,6 +232,12 @@ CASES = {
     ),
     "workers with their own counters": scraped("0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0", 0, 1, 0, 1, 0, 1),
     "a restart": scraped("", 7, 7, 0, 1, latency_ms=900),
+    "two workers that are replaced after 20 s": counted(
+        "0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.10.0",
+        [(second + 10 * int(worker)) % 20 for second, worker in enumerate("01101001011010010110100")],
+        15,
+    ),
+    "a counter that is reset with each clip": counted("0.9.0", [second % 8 for second in range(38)], 30, fps=30),
     "chunk sizes with a bare LF": chunks("0.5.0", "7\na_ms 4\n\r\n0\n\n"),
     "chunk sizes with spaces": chunks("0.5.0", "   7  \r\na_ms 4\n\r\n   0\r\n\r\n"),
 }

@@ -55,6 +55,15 @@ def several_workers_behind_one_port(start, draw):
     return pipeline.outcome(since_s=35)
 
 
+def two_workers_that_are_replaced(start, draw):
+    """Each begins at zero after 20 s, at another time than its peer."""
+    apart_s, ages_s = draw.uniform(10, 6, 14), [0.0, 0.0]
+    pipeline = Pipeline(start, draw, lambda: (FAST_FPS / 2 * draw.rng.choice(ages_s), 1))
+    for seconds in pipeline.stage.steps(75, STEP_S):
+        ages_s[:] = seconds % 20, (seconds + apart_s) % 20
+    return pipeline.outcome(since_s=35)
+
+
 def a_process_that_restarts(start, draw):
     process = OneProcess(start, draw)
     for seconds in (8, *(draw.uniform(3, 2, 4) for _ in range(draw.choice(2, 1, 3)))):
@@ -77,6 +86,7 @@ PAIRS = [
     Pair(
         "workers",
         Scene(several_workers_behind_one_port, NOT_JUDGED, wrong_in=("0.7.0", "0.8.0")),
+        Scene(two_workers_that_are_replaced, NOT_JUDGED, wrong_in=("0.7.0", "0.8.0", "0.10.0")),
         Scene(a_process_that_restarts, LATE, wrong_in=("0.9.0",)),
         Scene(a_counter_that_is_reset_with_each_clip, LATE, wrong_in=("0.9.0",)),
     ),
