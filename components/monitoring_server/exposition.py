@@ -3,13 +3,13 @@
 Absent nodes, stopped containers and the last values of metrics that have fallen silent are not shown.
 """
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from components.common.metrics import Values, counter, from_zero, gauges, totals
+from components.common.metrics import counter, from_zero, gauges, totals
 from components.monitoring_server.episodes import Key
 from components.monitoring_server.fleet import Fleet
 from components.monitoring_server.health import Health
@@ -69,35 +69,29 @@ def _nodes(fleet: Fleet) -> Iterator[Metric]:
 
 
 def _workloads(shown: dict[Key, Workload], health: Health) -> Iterator[Metric]:
-    silent = {key: found for key, one in shown.items() if (found := health.silent(one))}
+    silent = {key: health.silent(one) for key, one in shown.items()}
     current = {
-        key: {name: value for name, (value, _) in one.app.items() if name not in silent.get(key, ())}
+        key: {name: value for name, (value, _) in one.app.items() if name not in silent[key]}
         for key, one in shown.items()
     }
     for measure, name, divisor, text in _OF_APP:
         values = ((key, app[measure] / divisor) for key, app in current.items() if measure in app)
         yield gauges(f"piriscale_app_{name}", text, _LABELS, values)
-    text = "1 during an episode of degradation, 0 while the workload is well; absent: no thresholds, or no samples"
+    text = "1 during an episode of degradation, 0 outside one; absent: the workload has no thresholds"
     judged = {key: one for key, one in shown.items() if one.windows and one.measured}
     degraded = ((key, int(one.episode is not None)) for key, one in judged.items())
-    yield gauges("piriscale_workload_degraded", text, _LABELS, _known(degraded, silent))
-    text = (
-        "1 while a service is late, by its own metric or the kernel's counters; absent: no service, or no samples"
-    )
-    late = ((key, int(_is_late(one))) for key, one in judged.items() if one.app_windows or one.rules.kernel_judges)
-    yield gauges("piriscale_workload_late", text, _LABELS, _known(late, silent))
+    yield gauges("piriscale_workload_degraded", text, _LABELS, degraded)
+    text = "1 while a service is late, by its own metric or the kernel's counters; absent: it is no service"
+    services = {key: one for key, one in judged.items() if one.app_windows or one.rules.kernel_judges}
+    late = ((key, int(_is_late(one, silent[key]))) for key, one in services.items())
+    yield gauges("piriscale_workload_late", text, _LABELS, late)
     yield from _thresholds(judged, current)
 
 
-def _known(verdicts: Iterable[tuple[Key, int]], silent: Container[Key]) -> Values:
-    """A workload whose metric gets no samples is not known to be well, so it has no 0."""
-    return ((key, is_bad) for key, is_bad in verdicts if is_bad or key not in silent)
-
-
-def _is_late(workload: Workload) -> bool:
-    """Whether the workload is late. An episode that is only about high usage does not count."""
+def _is_late(workload: Workload, silent: tuple[str, ...]) -> bool:
+    """Whether the workload is late. High usage does not count, although it can keep an episode open."""
     about = (window.threshold for window in workload.episode.windows) if workload.episode else ()
-    return any(one.is_app_metric or one.from_kernel for one in about)
+    return any((one.is_app_metric and one.metric not in silent) or one.from_kernel for one in about)
 
 
 def _thresholds(judged: dict[Key, Workload], current: dict[Key, dict[str, float]]) -> Iterator[Metric]:

@@ -212,7 +212,7 @@ def test_an_application_that_is_no_container_of_the_node_is_in_no_snapshot_and_s
     assert LATENCY in shown(monitor)
 
 
-def test_a_service_whose_samples_have_stopped_looks_neither_fast_nor_well() -> None:
+def test_a_service_whose_samples_have_stopped_loses_its_values_and_keeps_its_state() -> None:
     monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=300, above={"queue": 100}))
     sample = AppMetrics(node="hpc-1", workload_id="nav", latency_ms=20, values={"queue": 7})
     signs = {LATENCY[0], "piriscale_app_value", "piriscale_workload_late", DEGRADED}
@@ -228,6 +228,20 @@ def test_a_service_whose_samples_have_stopped_looks_neither_fast_nor_well() -> N
 
     assert signs <= after(5, sample)
     assert signs <= after(20), "`status` does not report a short pause either"
-    assert not signs & (left := after(15))
+    assert signs & (left := after(15)) == {"piriscale_workload_late", DEGRADED}
+    assert (
+        shown(monitor)["piriscale_workload_late", "hpc-1", "nav"] == shown(monitor)[DEGRADED, "hpc-1", "nav"] == 0
+    )
     assert "piriscale_app_threshold_latency_seconds" in left
     assert signs <= after(2, sample)
+
+
+def test_a_late_metric_that_nobody_measures_any_more_does_not_stay_late_in_a_busy_container() -> None:
+    monitor, late = MonitorDriver(), ("piriscale_workload_late", "hpc-1", "nav")
+    monitor.latency(5000, 5000, 5000)
+    assert shown(monitor)[late] == 1
+    for _ in range(35):
+        monitor.use(990, after_s=0.5)
+        monitor.wait(0.5)
+    seen = shown(monitor)
+    assert (LATENCY in seen, seen[late], seen[DEGRADED, "hpc-1", "nav"]) == (False, 0, 1)
