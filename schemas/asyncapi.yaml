@@ -6051,6 +6051,9 @@ components:
           description: 'how the episode ended; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Ending'
+        sporadic:
+          type: boolean
+          description: 'true: only single samples were late, each after throttling'
       type: object
       required:
       - event_id
@@ -6129,6 +6132,9 @@ components:
         observed:
           type: boolean
           description: 'true, with PAUSED: the workload is only observed'
+        sporadic:
+          type: boolean
+          description: 'true: only single samples are late, each after throttling'
       type: object
       required:
       - episode_id

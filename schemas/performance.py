@@ -180,6 +180,7 @@ class PerfRecovered(PerfEvent):
     lasted_ms: Count | None = Field(None, description="time from the first sign to this recovery")
     relief_ms: Count | None = Field(None, description="time from the first sign to the next good sample")
     ending: Ending | None = Field(None, description="how the episode ended; absent: not known")
+    sporadic: bool | None = Field(None, description="true: only single samples were late, each after throttling")
 
 
 class PerfState(Message):
@@ -196,6 +197,7 @@ class PerfState(Message):
     outcome_message: Text | None = Field(None, description="absent: there is no outcome yet, or it is not known")
     shortage: _Shortage = None
     observed: _Observed = None
+    sporadic: bool | None = Field(None, description="true: only single samples are late, each after throttling")
 
     @staticmethod
     def message_of(indicators: tuple[Indicator, ...], outcome: "PerfOutcome | None") -> str:

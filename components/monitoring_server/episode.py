@@ -60,6 +60,8 @@ class Episode:
     """The value of each metric in that event."""
     reported_late: bool = False
     """Whether an event has reported that a metric of the application misses its threshold."""
+    sporadic: bool = False
+    """Whether every event so far has rested on single late samples; see `recurrence.py`."""
     calm_since: float | None = None
     """The time since which all metrics have met their thresholds, while the reason for that is not known yet."""
     outcome: PerfOutcome | None = None

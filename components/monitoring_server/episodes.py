@@ -73,6 +73,7 @@ class OpenEpisodes:
             episode_id=episode.episode_id,
             since=episode.since_ms,
             indicators=indicators,
+            sporadic=episode.sporadic or None,
             message=PerfState.message_of(indicators, outcome),
             reason=outcome.reason if outcome else None,
             outcome_message=outcome.message if outcome else None,

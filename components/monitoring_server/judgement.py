@@ -79,9 +79,12 @@ def can_judge(workload: Workload, episode: Episode, now: float) -> bool:
 def _has_news(workload: Workload, episode: Episode, now: float) -> bool:
     """Whether something has happened that no event has reported, and that cannot wait for further samples.
 
-    That is an OOM kill, the application's first lateness, or that a late application waits for a processor.
+    That is an OOM kill, the application's first lateness, that more than single samples are late, or that a late
+    application waits for a processor.
     """
     if workload.pending_kills is not None and workload.memory_window is not None:
+        return True
+    if episode.sporadic and not workload.is_sporadic(now):
         return True
     late = workload.late_windows(now)
     if not (late and episode.reported_late):

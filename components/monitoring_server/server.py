@@ -283,6 +283,7 @@ class MonitoringServer(Component):
         )
         episode.raised_at = workload.acted_at = now.monotonic
         episode.grade = judgement.grade(workload, episode, now.monotonic)
+        episode.sporadic &= workload.is_sporadic(now.monotonic)
         episode.reported_late |= bool(workload.late_windows(now.monotonic))
         late = any(one.tells_lateness and one.over for one in event.indicators)
         if late and event.usage and event.limits and not workload.starting(now.monotonic):
@@ -297,7 +298,9 @@ class MonitoringServer(Component):
             return []
         ends = {"lasted_ms": now.monotonic, "relief_ms": late_until(workload, episode, now.monotonic)}
         times = {name: round((at - episode.first_bad_at) * 1000) for name, at in ends.items() if seen}
-        event = self._publish_event(PerfRecovered, workload, episode, now, ending=ending, **times)
+        event = self._publish_event(
+            PerfRecovered, workload, episode, now, ending=ending, sporadic=episode.sporadic or None, **times
+        )
         workload.end_episode()
         return [event, *self._open.ended((workload.node, workload.name))]
 

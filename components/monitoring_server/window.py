@@ -65,7 +65,8 @@ class Window:
     def reset(self) -> None:
         """Forget all samples: they are out of date."""
         self._samples.clear()
-        self._over_bits = self._lacks_margin_bits = self.new_count = self._unreported = self._renewed = 0
+        self._over_bits = self._missed_bits = self._lacks_margin_bits = 0
+        self.new_count = self._unreported = self._renewed = 0
         self.over, self.calm = False, True
         self.at = NEVER
 
@@ -110,6 +111,7 @@ class Window:
         self.at = now
         self._samples.append((now, value))
         self._over_bits = ((self._over_bits << 1) | bad) & self._mask
+        self._missed_bits = ((self._missed_bits << 1) | bad) & self._mask
         self._lacks_margin_bits = ((self._lacks_margin_bits << 1) | lacks_margin) & self._mask
         if self.new_count == self.needed and not self._lacks_margin_bits & ((1 << self.needed) - 1):
             self.drop_earlier_limits()
@@ -134,6 +136,17 @@ class Window:
         at, newest = self._samples[-1]
         for _ in range(self._mask.bit_length()):
             self.add(newest if value is None else value, at)
+
+    def presume(self, value: float) -> None:
+        """Like `fill`, for a miss that nothing has confirmed. The copies do not count for `sporadic`."""
+        missed_bits = self._missed_bits
+        self.fill(value)
+        self._missed_bits = missed_bits
+
+    @property
+    def sporadic(self) -> bool:
+        """Whether fewer than `needed` of the last samples have really missed the threshold."""
+        return self._missed_bits.bit_count() < self.needed
 
     def worsened(self, before: float | None, value: float) -> bool:
         """Whether a value is clearly worse than an earlier one, if there was one."""

@@ -163,8 +163,8 @@ class Workload:
         self._add_cpu(use, span, now)
         if self.memory_window is not None and limits.memory_limit:
             self._add_memory(self.memory_window, before, use, span, now)
-        if self._recurrence is not None and any(window.fresh(now) for window in self.app_windows):
-            burst = self._recurrence.add_use(use, now, is_short=self.rules.signs.cpu_in(use).throttled)
+        if self._recurrence is not None and self.app_windows and not self._repeats_throttling(use):
+            burst = self._recurrence.add_use(use, now, is_throttled=self.rules.signs.cpu_in(use).throttled)
             if self._show_burst(burst, now):
                 return True
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
@@ -172,6 +172,10 @@ class Workload:
             return False
         self._add_evidence(use, now, span)
         return True
+
+    def _repeats_throttling(self, use: ContainerUse) -> bool:
+        """If no CFS period has ended since its last sample, the agent repeats the rates and omits the counts."""
+        return use.cpu_throttled_ms is None and self.throttled_ms > 0
 
     def _add_evidence(self, use: ContainerUse, now: float, span_s: float) -> None:
         self.recent = self.recent or Recent()
@@ -182,8 +186,7 @@ class Workload:
     def _add_cpu(self, use: ContainerUse, span_s: float, now: float) -> None:
         if self._cpu is not None and use.limits.cpu_limit:
             self._cpu.add(100 * ordinary_usage(use.usage.cpu, use) / use.limits.cpu_limit, now)
-        # If no CFS period has ended since its last sample, the agent repeats the rates and leaves the counts out.
-        repeats = use.cpu_throttled_ms is None and self.throttled_ms > 0
+        repeats = self._repeats_throttling(use)
         if self._throttled is not None and use.cpu_throttled_percent is not None and not repeats:
             self._throttled.add(use.cpu_throttled_percent, now)
         if self._confirmation is not None:
@@ -256,7 +259,7 @@ class Workload:
                     reported_value = self.episode.reported_values.get(name) if self.episode else None
                     suspect = window.bad and window.worsened(reported_value, measures[name])
                     self._confirmation.add_app(window, now, suspect=suspect, in_episode=self.episode is not None)
-                if self._recurrence is not None and window.bad:
+                if self._recurrence is not None and window.turned_bad:
                     self._show_burst(self._recurrence.add_bad(window, measures[name], now), now)
 
     def _show_burst(self, burst: ContainerUse | None, now: float) -> bool:
@@ -376,6 +379,10 @@ class Workload:
         """The application's own metrics that are over their threshold."""
         return [window for window in self.app_windows if window.over and window.fresh(now)]
 
+    def is_sporadic(self, now: float) -> bool:
+        """Whether nothing but single samples violates a threshold."""
+        return all(window.sporadic for window in self.breached_windows(now))
+
     def just_became_ready(self, now: float) -> bool:
         """Whether the application does well for the first time since its start. Then its boost can end."""
         if not self.awaits_first_good_sample:
@@ -387,6 +394,7 @@ class Workload:
     def begin_episode(self, episode: Episode, now: float) -> None:
         """Open an episode about the metrics that are over their threshold."""
         self.episode = episode
+        episode.sporadic = self.is_sporadic(now)
         episode.windows.update(self.breached_windows(now))
         for window, meter in self.meters.items():
             meter.begin_episode(now, window.interval_s or 0)

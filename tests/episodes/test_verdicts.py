@@ -102,6 +102,13 @@ def test_a_hung_workload_is_tried_again_after_five_minutes(play):
     assert play.until(lambda: play.cpu("web") > 200, RETRY_S + 35) > RETRY_S - 5
 
 
+def test_a_raise_that_was_not_used_is_tried_again_too(play):
+    steady(play, 400, load=0.34, cost_s=0.001, sample_s=1)
+    play.added_ms = lambda: 1000
+    play.until(lambda: verdicts(play) and play.cpu("web") == 400, 70)
+    assert play.until(lambda: play.cpu("web") > 400, RETRY_S + 35) > RETRY_S - 5
+
+
 def test_the_verdict_waits_while_a_long_queue_is_worked_off(play):
     play.spin(steady(play))
     began = play.seconds
@@ -147,6 +154,16 @@ def test_one_slow_second_of_a_spinner_proves_nothing(play):
         play.latency["web"] = 20 + added_ms
         play.wait(seconds)
     assert verdicts(play) == ["CANNOT_TELL"]
+    assert "give it a cpu-max" in verdict_of(play.episodes[0])
+
+
+def test_a_service_that_was_in_time_at_its_limit_gets_all_that_it_can_use_if_one_step_is_too_little(play):
+    play.spin(steady(play, 100, sample_s=1))
+    play.latency["web"] = 20
+    play.wait(6)
+    play.latency["web"] = 900
+    play.until(lambda: play.cpu("web") > 100, 3)
+    play.until(lambda: play.cpu("web") >= 1000, 8)
 
 
 def test_a_recovery_within_the_noise_proves_nothing(play):
@@ -180,7 +197,10 @@ def test_no_verdict_compares_two_runs(play, restarts, then_ms, verdict):
     told = verdict_of(play.episodes[0])
     assert ("but it was restarted in between" in told, told.endswith("after a restart")) == (restarts, restarts)
     if then_ms:
-        play.until(lambda: play.cpu("web") == 200, 10)
+        play.wait(10)
+        assert play.cpu("web") > 200, "the raise stays until the new run has shown that it does not help"
+        play.until(lambda: play.cpu("web") == 200, 30)
+        assert verdicts(play) == [verdict, "DID_NOT_HELP"]
 
 
 def test_help_is_doubted_when_a_relapse_shows_the_noise(play):

@@ -190,13 +190,15 @@ class Facts:
 
     @property
     def waits_for_metric(self) -> bool:
-        """Whether each step of a search needs a new event, instead of following from a saturation alone.
+        """Whether the next step of a search needs a new event, instead of following from a saturation alone.
 
-        That is so if the policy sets `patience`, or if the workload was saturated and yet in time before the
-        episode.
+        That is so with `patience`. A workload that was saturated and yet in time may poll, and would then take any
+        CPU from its neighbours. That guess ends as soon as it is late after its first raise.
         """
-        trend = self.episode.reading.trend if self.episode.reading else None
-        return self.patience is not None or (trend is not None and trend.before_at_limit is not None)
+        episode = self.episode
+        trend = episode.reading.trend if episode.reading else None
+        is_late_again = episode.judged or any(step.at < episode.last_event_at for step in episode.steps)
+        return self.patience is not None or bool(trend and trend.before_at_limit is not None and not is_late_again)
 
     @property
     def headroom(self) -> Headroom | None:

@@ -335,7 +335,8 @@ def _application_faults(plan: Plan, leak: Leak | None) -> Iterable[str]:
         more = "If it should level off, or has only loaded data, create it with more memory or a higher maximum"
         yield f"{leak}. If it leaks, mend the application. {more}"
     if plan.facts.episode.gave_up.spins:
-        yield "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
+        hung = "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
+        yield f"{hung}. If it is only overloaded, give it less work or a higher cpu-max"
 
 
 def _limits_not_applied(plan: Plan) -> Iterable[str]:

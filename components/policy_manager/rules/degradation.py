@@ -10,9 +10,10 @@ An application's metric is a gate. It decides whether to raise. How to raise is 
    always open.
 4. The event still gets an action. That is the record which the verdict judges, and the fallback if no watcher
    follows. While the watcher does follow, an episode needs one action for the limit and one for the weight.
-5. Raises that do not change the metric's course are taken back, and the gate closes. `verdict.py` has that rule.
+5. Raises that have clearly not helped are taken back, and the gate closes. `verdict.py` has that rule.
 
-With `patience`, or for a service that was in time while it was saturated, each step waits for another event.
+With `patience`, each step waits for another event. For a service that was in time while it was saturated, only the
+second step does.
 """
 
 from collections.abc import Mapping

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
+from components.common.measurement._threads import all_threads_run
 from components.policy_manager.inputs.effect import Reading, Result
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record
@@ -10,6 +11,14 @@ from components.policy_manager.measurement import tuning
 
 CLEAR_DROP: Final = 0.3
 """CPU usage has clearly dropped when it is lower by this share."""
+
+
+def takes_all(facts: Facts, reading: Reading) -> bool:
+    """Whether a workload uses all the CPU that it gets, as a hung program in a busy loop does."""
+    is_throttled = reading.throttled and facts.signs.near_limit(reading.used.cpu, facts.limits.get(CPU_LIMIT))
+    # A thread that never sleeps either runs or waits for a processor.
+    wanted = reading.used.cpu + (10 * last.pressure_percent if (last := facts.cpu_use(tuning.MEAN_S)) else 0)
+    return is_throttled or all_threads_run(wanted, facts.usage.cpu.busy_threads)
 
 
 def give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
@@ -36,41 +45,38 @@ def give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
         account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
         record = record.with_accounts(**{name: account})
     used = result.after.used.cpu
-    spins = CPU_LIMIT in facts.episode.short or on_trial is not None
+    spins = takes_all(facts, result.after)
     gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=spins)
     return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
 
-def after_event(facts: Facts, reading: Reading, previous: Reading | None) -> Record:
+def after_event(facts: Facts, reading: Reading) -> Record:
     """The record in which raises are allowed again, if the metric has become worse without them.
 
-    If that began when they were taken back, they may have helped after all, and get a second trial. A metric that
-    gets worse later does so by itself, and has to become twice as bad.
+    They may have helped after all, and get a second trial. After that, the metric has to become twice as bad.
     """
     record, episode, then = facts.record, facts.episode, facts.episode.gave_up.reading
     if then is None or then.metric != reading.metric:
         return record
-    is_next_reading = previous is not None and previous.at <= episode.gave_up.at
-    lost_level = is_next_reading and then.course == 0 and then.better_than(reading)
-    lost_course = then.has_better_course(reading) and reading.turned_soon_after(episode.gave_up.at, then)
+    is_worse = then.has_better_course(reading) or (then.course == 0 and then.better_than(reading))
     # More page cache always helps a little, so memory alone gets no second trial.
-    if (lost_level or lost_course) and not episode.second_trial and episode.given_up != {MEMORY_LIMIT}:
+    if is_worse and not episode.second_trial and episode.given_up != {MEMORY_LIMIT}:
         return _resumed(record).with_episode(second_trial=True)
     return _resumed(record) if reading.half_as_good_as(then) else record
 
 
 def reconsider(facts: Facts) -> Record:
-    """The record in which raises are allowed again, if the evidence has changed since giving up.
+    """The record in which raises are allowed again, after `RETRY_S` or if the evidence has changed.
 
-    That is so if the workload is saturated now although it was seen to use clearly less, because its usage then
-    follows a load. A workload that seemed hung is also tried again after `RETRY_S`.
+    It has if the workload is saturated now although it was seen to use less than it could, because its usage then
+    follows a load.
     """
     record, last = facts.record, facts.cpu_use(tuning.MEAN_S)
     if record.episode is None or not record.episode.given_up:
         return record
     gave_up = record.episode.gave_up
     needs_more = facts.usage.cpu.saturated and not facts.signs.near_limit(gave_up.cpu, facts.usage.cpu.limit)
-    if needs_more or (gave_up.spins and facts.now - gave_up.at >= tuning.RETRY_S):
+    if needs_more or facts.now - gave_up.at >= tuning.RETRY_S:
         return _resumed(record)
     if last and not facts.cpu_short and last.used < gave_up.cpu * (1 - CLEAR_DROP):
         return record.with_episode(gave_up=replace(gave_up, cpu=int(last.used), spins=False))

@@ -2,12 +2,14 @@
 
 While a queue grows, the metric gets worse after each single raise, even if the raises will help in the end. So all
 raises of an episode get one verdict together. They have helped if they changed the metric's level or its course.
+They are taken back only if they clearly have not. In doubt they stay.
 
 An OOM kill changes every metric by itself: the usage falls, and a restart is slow at first. So after a kill, a
 raise has helped only when the usage has passed the limit of the kill. Until then nothing can be told.
 Any other restart may have changed the program or emptied its queue, so the metric of two runs is not compared.
 """
 
+import math
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
@@ -16,7 +18,6 @@ from components.common.measurement._threads import all_threads_run
 from components.policy_manager.inputs.effect import (
     LEAST_CHANGE,
     NOISE_SPAN,
-    TURNS_WITHIN_S,
     Reading,
     Result,
     Step,
@@ -34,6 +35,8 @@ from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
 
+TURNS_WITHIN_S: Final = 3.0
+"""A change of a limit shows in a metric within this time. A later turn may have another cause."""
 SMALL_BURST_PERIODS: Final = 3
 """A burst that fits into the quota of this many CFS periods is delayed by at most that many periods."""
 UNTRIED_S: Final = 2 * tuning.DRAIN_S
@@ -49,6 +52,7 @@ That verdict may have rested on too few samples to show how noisy the metric is.
 START_KNOWN_S: Final = 1.0
 """The start of a run is known this exactly."""
 RESTARTED: Final = "it was restarted in between"
+_IF_IT_POLLS: Final = " (if it polls, it takes all that it gets: give it a cpu-max)"
 
 
 def at_recovery(facts: Facts, event: PerfEvent) -> Record:
@@ -62,11 +66,15 @@ def at_recovery(facts: Facts, event: PerfEvent) -> Record:
     after = replace(
         steps[0].before, value=found.value, used=used_by(event), trend=trend_of(event, found.metric), at=facts.now
     )
-    result = _result(facts, steps, after, better=not found.over or after.better_than(worst_before(steps)))
-    ending = event.ending if isinstance(event, PerfRecovered) else None
-    if ending and ending is not Ending.RECOVERED and result.doubt != RESTARTED:
-        result = replace(result, doubt=ending.words)
-    return _with_result(facts, result)
+    doubt = _doubt_about_ending(event) if isinstance(event, PerfRecovered) else ""
+    better = not found.over or after.better_than(worst_before(steps))
+    return _with_result(facts, _result(facts, steps, after, better=better, doubt=doubt))
+
+
+def _doubt_about_ending(event: PerfRecovered) -> str:
+    if event.ending and event.ending is not Ending.RECOVERED:
+        return event.ending.words
+    return "only single samples were late, and those may be outliers" if event.sporadic else ""
 
 
 def while_late(facts: Facts, previous: Reading | None) -> Record:
@@ -81,7 +89,7 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
     if (reading := episode.reading) is None or not steps:
-        return giving_up.after_event(facts, reading, previous) if reading else record
+        return giving_up.after_event(facts, reading) if reading else record
     if reading.in_time or (
         not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous)
     ):
@@ -103,44 +111,45 @@ def _are_in_force(facts: Facts, steps: Sequence[Step]) -> bool:
 
 def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Reading) -> Record:
     """The record with the result of raises after which the workload is still late. It may give up on them."""
-    better = not reading.is_app_metric or reading.better_than(before) or _changed_course(facts, steps, reading)
+    is_shown = not reading.is_app_metric or reading.better_than(before) or _changed_course(steps, reading)
+    open_doubt = "" if is_shown else _why_it_may_have_helped(facts, steps, reading)
+    better = is_shown or bool(open_doubt)
     if _files_never_fit(facts, steps):  # more page cache always helps a little, so require a factor of two
         better = before.half_as_good_as(reading)
     # Without a new raise there is no result to report. Raises that have passed a second trial are not doubted.
     if not facts.episode.steps and (better or (facts.episode.judged and facts.episode.second_trial)):
         return facts.record
-    record = _with_result(facts, result := _result(facts, steps, reading, better=better))
+    result = _result(facts, steps, reading, better=better, doubt=open_doubt if better else "")
+    record = _with_result(facts, result)
     if better and not _out_of_patience(facts, reading):
         return record.with_episode(judged=result if reading.is_app_metric else None)
     return giving_up.give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
 
 
-def _changed_course(facts: Facts, steps: Sequence[Step], after: Reading) -> bool:
-    """Whether the metric has begun to improve since the raises, or has got worse more slowly since they came.
+def _changed_course(steps: Sequence[Step], after: Reading) -> bool:
+    """Whether the metric has begun to improve since the raises, or has stayed where they caught it.
 
-    A long mean stops getting worse once its service has enough. So does the latency of a hang, at its time-out.
-    A stop therefore counts only if the service uses the raises without using them up, or in their second trial.
+    A long mean stops getting worse once its service has enough, and improves only when the bad samples leave it.
+    A hang goes on to its time-out. If that is close by, it looks the same, so a stop counts only for `RETRY_S`.
     """
-    first, course = steps[0].before, after.course
-    if course is None or first.course is None:
-        return course is not None and course > 0
-    if not after.has_better_course(first):
-        return False
-    came_with_raises = after.same(first) or after.turned_soon_after(steps[0].at, first)
-    has_stopped = course >= LEAST_CHANGE * first.course
-    may_be_time_out = has_stopped and not (facts.episode.second_trial or _has_enough(facts, steps[0], after))
-    return course > 0 or (came_with_raises and not may_be_time_out)
+    first = steps[0].before
+    is_improving = (after.course or 0) > 0 and (first.course is None or after.has_better_course(first))
+    was_caught = after.has_better_course(first) and after.same(first) and after.at - first.at < tuning.RETRY_S
+    return is_improving or was_caught
 
 
-def _has_enough(facts: Facts, first: Step, after: Reading) -> bool:
-    """Whether the service has used more than its earlier CPU limit, and does not take all that it gets."""
-    if first.came_from.keys() == {WEIGHT}:
-        return False  # no usage shows whether a weight was needed
-    is_throttled = after.throttled and facts.signs.near_limit(after.used.cpu, facts.limits.get(CPU_LIMIT))
-    # A thread that never sleeps either runs or waits for a processor.
-    wanted = after.used.cpu + (10 * last.pressure_percent if (last := facts.cpu_use(tuning.MEAN_S)) else 0)
-    spins = is_throttled or all_threads_run(wanted, facts.usage.cpu.busy_threads)
-    return not spins and _peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, 0)
+def _why_it_may_have_helped(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
+    """Why a metric that is no better does not prove that the raises were useless; empty: it does."""
+    first, episode = steps[0], facts.episode
+    if _is_of_earlier_run(facts, episode.judged.after if episode.judged and not episode.steps else first.before):
+        return RESTARTED
+    has_stopped = (after.course or 0) >= LEAST_CHANGE * (first.before.course or 0)  # as at a time-out
+    if after.has_better_course(first.before) and (episode.second_trial or not has_stopped):
+        return "it only gets worse more slowly"
+    is_used = _peak_cpu(facts, first, after) > first.came_from.get(CPU_LIMIT, math.inf)
+    has_enough = is_used and not giving_up.takes_all(facts, after)
+    is_no_worse = after.same(first.before) or after.has_better_course(first.before)
+    return "it has enough CPU now, and its metric may follow later" if has_enough and is_no_worse else ""
 
 
 def _peak_cpu(facts: Facts, first: Step, after: Reading) -> int:
@@ -219,18 +228,18 @@ def _as_good_before(after: Reading, trend: Trend | None) -> str:
     if trend is None or trend.before_at_limit is None:
         return ""
     is_better = after.better_than(replace(after, value=trend.before_at_limit))
-    return "" if is_better else "it was as good at its earlier limit, so that may be noise"
+    return "" if is_better else f"it was as good at its earlier limit, so that may be noise{_IF_IT_POLLS}"
 
 
-def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool) -> Result:
+def _result(facts: Facts, steps: tuple[Step, ...], after: Reading, *, better: bool, doubt: str) -> Result:
     doubts = (find(facts, steps, after) for find in (_doubt, _barely_used, _still_waited) if better)
-    episode, doubt = facts.episode, next(filter(None, doubts), "")
+    episode, doubt = facts.episode, doubt or next(filter(None, doubts), "")
     judged, steps = episode.judged, _with_instant_raises(facts, steps)
     # No event reports a kill that came between the request for a raise and its arrival, but a sample does.
     sampled_kill_mib = facts.usage.killed_at_mib if facts.usage.killed_at >= steps[0].before.at else 0
     killed_at_mib = facts.record.killed_at_mib or sampled_kill_mib
     killed_at_mib = killed_at_mib or (judged.killed_at_mib if judged and judged.steps == steps else 0)
-    is_compared = (after.is_app_metric or after.from_kernel) and not killed_at_mib
+    is_compared = better and (after.is_app_metric or after.from_kernel) and not killed_at_mib
     return Result(
         episode_id=episode.episode_id,
         steps=steps,
@@ -264,11 +273,11 @@ def _doubt(facts: Facts, steps: Sequence[Step], after: Reading) -> str:
         return "it is held back no less than before"  # its load may have grown, so the raises stay
     if (trend := after.trend) is None:
         return ""
-    if not after.in_time and _changed_course(facts, steps, after):
+    if not after.in_time and _changed_course(steps, after):
         # The first samples of a noisy level can look like a slope, which then seems to have ended.
         return _within_noise(steps, after) if trend.noise and not after.course else ""
     if doubt := _within_noise(steps, after):
-        return doubt
+        return doubt + _IF_IT_POLLS * (trend.before_at_limit is not None)
     if any(MEMORY_LIMIT in step.target for step in steps):  # a cache fills slowly, so a late gain is no doubt
         return ""
     if doubt := _as_good_before(after, trend):
@@ -367,9 +376,9 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     overtaken = any(bool(later.killed_at_mib) == bool(result.killed_at_mib) for later in record.results[1:])
     if returned is None and not overtaken:
         return None
-    if result.better and needed is False:
+    if result.better and needed is False and result.doubt != RESTARTED:
         verdict = RaiseVerdict.NEEDLESS
-    elif result.doubt and result.doubt != RESTARTED:
+    elif result.doubt:
         verdict = RaiseVerdict.CANNOT_TELL
     else:
         verdict = RaiseVerdict.HELPED if result.better else RaiseVerdict.DID_NOT_HELP
@@ -381,7 +390,6 @@ def conclude(facts: Facts) -> tuple[Record, RaiseVerdict] | None:
     if result.killed_at_mib:
         verdict = RaiseVerdict.HELPED if returned and result.better else RaiseVerdict.CANNOT_TELL
         return replace(record, results=record.results[1:]), verdict
-    verdict = RaiseVerdict.CANNOT_TELL if result.doubt == RESTARTED else verdict
     last_help = result if verdict is RaiseVerdict.HELPED and result.after.in_time else record.last_help
     return replace(record, results=record.results[1:], last_help=last_help), verdict
 

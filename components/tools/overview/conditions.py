@@ -136,7 +136,9 @@ def care_of(overview: Overview, key: Key) -> str:
 def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     """What the components ask a person to do about a workload. Its container may be gone."""
     demand, state = overview.demands.get(key), overview.workloads.get(key)
-    sources = overview.sources[key[0]].sources if key[0] in overview.sources else ()
+    adapter = overview.components.get((Role.METRICS_ADAPTER, key[0]))
+    is_read = key[0] in overview.sources and not (adapter and away(adapter))  # else its errors are out of date
+    sources = overview.sources[key[0]].sources if is_read else ()
     broken = [source for source in sources if source.error and source.workload_id == key[1]]
     if key in overview.health:
         silence = describe_silent_sources(overview, key, now_ms)
@@ -287,6 +289,8 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     line = dotted(over, change, why, found.trouble)
     if found.trouble:
         return replace(found, trouble=line)
+    if episode.sporadic:  # it may only have outliers, so it gets a note
+        return replace(found, word=DEGRADED, level=Level.WARN)
     return Condition(DEGRADED, Level.WARN, line, dotted(DEGRADED, common))
 
 

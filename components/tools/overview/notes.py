@@ -53,6 +53,9 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_restarts(loop), "it keeps ending without an error")
     if crowded := crowded_bursts(overview, key):
         yield Note(str(crowded), "the limits that their bursts need do not fit together")
+    elif key in overview.degraded and overview.degraded[key].sporadic:
+        text = "single samples keep missing its threshold: its bursts need more CPU (see `piriscale why`)"
+        yield Note(f"{text}, or they are outliers (see its log)", "single samples are late")
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
     yield from on_usage(overview, key)

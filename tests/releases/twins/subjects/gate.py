@@ -13,10 +13,11 @@ class Bursty:
 
     LIMIT = 200
 
-    def __init__(self, start, threshold_ms):
-        labels = {"latency-ms": str(threshold_ms)}
+    def __init__(self, start, threshold_ms, **labels):
+        labels["latency-ms"] = str(threshold_ms)
         self.stage = start(Workload("app", self.LIMIT, {"port": 1}, [IDLE], labels=labels))
         self._left_ms = self._waited_ms = 0.0
+        self._exit_codes = set()
 
     def run(self, seconds, burst_ms, latency_ms, periods_a_sample):
         """`burst_ms` gets the number of the period, and `latency_ms` that of the sample and its longest burst."""
@@ -25,6 +26,8 @@ class Bursty:
             if period % periods_a_sample == 0:
                 self.stage.report("app", latency_ms=latency_ms(period // periods_a_sample, longest_ms))
                 longest_ms = 0.0
+            if period % 30 == 0 and period:
+                self._exit_codes.add(self.stage.seen()[""]["status"])
             longest_ms = max(longest_ms, self._work(burst_ms(period)))
 
     def _work(self, more_ms):
@@ -41,8 +44,13 @@ class Bursty:
         is_raised = self.stage.limits("app").cpu_limit > self.LIMIT
         return {"late": bool(self.stage.heard("PerfDegraded", "app")), "raised": is_raised}
 
+    def claims(self):
+        """What has been said about it. A raise may have come or not."""
+        helped = any(one.helped for one in self.stage.heard("PerfEffect", "app"))
+        return {"helped": helped, "needs attention": any(self._exit_codes)}
 
-RAISED, LEFT_ALONE = {"late": True, "raised": True}, {"late": False, "raised": False}
+
+RAISED, NO_CLAIMS = {"late": True, "raised": True}, {"helped": False, "needs attention": False}
 
 
 def bursts_that_throttling_delays(start, draw):
@@ -57,9 +65,20 @@ def bursts_that_throttling_delays(start, draw):
     return service.outcome()
 
 
-def outliers_among_bursts(start, draw):
+def bursts_of_which_few_meet_a_request(start, draw):
+    """Each second has a burst, and the throttling of each is the same."""
+    service, work_ms, apart = Bursty(start, 250), draw.uniform(70, 65, 78), draw.choice(6, 4, 8)
+
+    def latency_ms(sample, longest_ms):
+        return longest_ms if sample % apart == 2 else FAST_MS
+
+    service.run(22, lambda period: work_ms * (period % 10 == 4), latency_ms, 10)
+    return service.outcome()
+
+
+def _outliers(start, draw, **labels):
     """The bursts use 40 % of the limit. One sample in seven is slow, whatever the limit."""
-    service, slow_ms = Bursty(start, 300), draw.uniform(400, 320, 900)
+    service, slow_ms = Bursty(start, 300, **labels), draw.uniform(400, 320, 900)
     first = draw.choice(4, 3, 5)
     service.run(
         30,
@@ -67,7 +86,15 @@ def outliers_among_bursts(start, draw):
         lambda sample, _: slow_ms if sample % 7 == 6 else FAST_MS,
         10,
     )
-    return service.outcome()
+    return service.claims()
+
+
+def outliers_among_bursts(start, draw):
+    return _outliers(start, draw)
+
+
+def outliers_at_the_maximum(start, draw):
+    return _outliers(start, draw, **{"cpu-max": f"{Bursty.LIMIT}m"})
 
 
 def outliers_far_longer_than_their_throttling(start, draw):
@@ -79,7 +106,7 @@ def outliers_far_longer_than_their_throttling(start, draw):
         lambda sample, _: slow_ms if sample % apart == 2 else FAST_MS,
         10,
     )
-    return service.outcome()
+    return service.claims()
 
 
 SMALL, LARGEST = 30, 300
@@ -113,17 +140,18 @@ def a_service_that_is_short_of_cpu(start, draw):
 
 
 def a_poller_that_is_late_once(start, draw):
-    """Its latency happens to drift upwards, far below the threshold."""
+    """Its latency happens to drift upwards, far below the threshold. It may keep its raise."""
     stage, steps = _small_service(start, ONE_THREAD), draw.choice(10, 5, 2)
     noise_ms, slow_ms = draw.uniform(0, 0, 4), draw.uniform(900, 350, 2000)
 
     def fast():
         return abs(draw.rng.gauss(FAST_MS + stage.seconds / 10, noise_ms))
 
-    _report(stage, draw.uniform(10, 6, 15), fast, steps)
+    _report(stage, draw.uniform(10, 10, 15), fast, steps)
     _report(stage, draw.choice(1, 2) * steps * PERIOD_S, lambda: slow_ms, steps)
     _report(stage, 20, fast, steps)
-    return _share(stage)
+    effects = stage.heard("PerfEffect", "app")
+    return {"helped": any(one.helped for one in effects), "advice": any("cpu-max" in str(one) for one in effects)}
 
 
 def a_poller_whose_probe_answers_after_its_start(start, draw):
@@ -142,13 +170,19 @@ PAIRS = [
     Pair(
         "bursts",
         Scene(bursts_that_throttling_delays, RAISED, wrong_in=("0.7.0", "0.8.0")),
-        Scene(outliers_among_bursts, LEFT_ALONE, wrong_in=("0.9.0",)),
-        Scene(outliers_far_longer_than_their_throttling, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(bursts_of_which_few_meet_a_request, RAISED, wrong_in=("0.7.0", "0.8.0", "0.10.0")),
+        Scene(outliers_among_bursts, NO_CLAIMS, wrong_in=("0.9.0",)),
+        Scene(outliers_at_the_maximum, NO_CLAIMS, wrong_in=("0.9.0",)),
+        Scene(outliers_far_longer_than_their_throttling, NO_CLAIMS, wrong_in=("0.9.0",)),
     ),
     Pair(
         "polling",
         Scene(a_service_that_is_short_of_cpu, {"episodes": 1, "enough": True}, wrong_in=("0.7.0",)),
-        Scene(a_poller_that_is_late_once, "at most one step", wrong_in=("0.9.0",)),
+        Scene(
+            a_poller_that_is_late_once,
+            {"helped": False, "advice": True},
+            wrong_in=("0.7.0", "0.8.0", "0.9.0", "0.10.0"),
+        ),
         Scene(a_poller_whose_probe_answers_after_its_start, "at most one step", wrong_in=("0.9.0",)),
     ),
 ]

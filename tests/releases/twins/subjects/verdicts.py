@@ -11,6 +11,7 @@ ONE_THREAD = 1000
 STEP_S = 0.25
 VERDICT_S = 45
 """A verdict is due this long after a raise. If the metric still moved then, it comes 30 s later."""
+RETRY_S = 300
 
 
 class Service:
@@ -54,6 +55,10 @@ class Service:
         fate = "none" if since is None else "stays" if all(since) else "returns" if since[-1] else "is taken back"
         return {"raise": fate, "helped": any(one.helped for one in self.stage.heard("PerfEffect", "app"))}
 
+    def end(self):
+        """The same for a service that may get a second trial."""
+        return {"at its baseline": self.limit == BASELINE, "helped": self.outcome()["helped"]}
+
 
 class Queue:
     """The length of a deep backlog whose inflow needs so many millicores. One CPU does 100 items a second."""
@@ -82,6 +87,8 @@ class MeanFrameRate:
 HELPED = {"raise": "stays", "helped": True}
 IN_VAIN = {"raise": "is taken back", "helped": False}
 LEFT_ALONE = {"raise": "none", "helped": False}
+UNTOLD = {"raise": "stays", "helped": False}
+GIVEN_UP = {"at its baseline": True, "helped": False}
 BEFORE_0_9_0 = ("0.7.0", "0.8.0")
 
 
@@ -97,24 +104,44 @@ def a_long_mean_that_stops_falling(start, draw):
     return service.outcome()
 
 
+def a_long_mean_whose_raise_is_just_enough(start, draw):
+    """The service uses all of its raise, and its mean still falls a little."""
+    service, need = Service(start, draw, "frames", 27), round(draw.uniform(1.02, 1.0, 1.04) * MAXIMUM)
+    service.run(20 + VERDICT_S, need, MeanFrameRate(service, need))
+    return service.outcome()
+
+
+def a_percentile_that_stays_high_for_a_minute(start, draw):
+    service, need = Service(start, draw, "latency_ms", 300), round(draw.uniform(0.6, 0.5, 0.7) * MAXIMUM)
+    service.run(VERDICT_S + 10, need, lambda _: 900)
+    return service.outcome()
+
+
+def a_hang_whose_time_out_is_close_to_its_threshold(start, draw):
+    """Nothing tells it from a long mean, until that would have improved."""
+    service = Service(start, draw, "latency_ms", draw.uniform(4700, 4600, 4800))
+    service.run(RETRY_S + 2 * VERDICT_S, ONE_THREAD, lambda seconds: min(5000, 4000 + 100 * seconds))
+    return service.outcome()["raise"]
+
+
 def a_hang_that_reaches_its_time_out(start, draw):
     """Its latency is the age of its oldest request. It may have a whole processor, or be throttled to the end."""
     timeout_ms = draw.choice(5000, 4000, 10_000)
-    threshold_ms = timeout_ms - draw.uniform(2000, 1100, 3500)
+    threshold_ms = timeout_ms * draw.uniform(0.6, 0.3, 0.6)
     service = Service(start, draw, "latency_ms", threshold_ms, maximum=draw.choice(MAXIMUM, 2 * ONE_THREAD))
     service.run(30 + VERDICT_S, ONE_THREAD, lambda seconds: min(timeout_ms, 1000 * seconds))
     return service.outcome()
 
 
 def a_hang_whose_mean_approaches_its_time_out(start, draw):
-    service, lag_s = Service(start, draw, "latency_ms", draw.uniform(4000, 3000, 4500)), draw.uniform(3, 1, 5)
+    service, lag_s = Service(start, draw, "latency_ms", draw.uniform(3000, 2000, 3000)), draw.uniform(3, 1, 5)
     service.run(30 + VERDICT_S, ONE_THREAD, lambda seconds: 5000 * (1 - math.exp(-seconds / lag_s)))
     return service.outcome()
 
 
 def a_busy_service_whose_peer_hangs(start, draw):
     """It is near its limit, so it gets a raise, but it never uses it."""
-    service = Service(start, draw, "latency_ms", draw.uniform(3000, 2000, 3900))
+    service = Service(start, draw, "latency_ms", draw.uniform(3000, 2000, 3000))
     service.run(VERDICT_S, round(0.9 * BASELINE), lambda seconds: min(5000, 1000 * seconds))
     return service.outcome()
 
@@ -138,8 +165,8 @@ def a_hang_whose_latency_rises_later(start, draw):
     service, later_s = Service(start, draw, "latency_ms", 300), draw.uniform(10, 7, 40)
     worse_ms = draw.uniform(500, 450, 750)
     service.lose_the_raise(lambda _: 400)
-    service.run(later_s + VERDICT_S, ONE_THREAD, lambda seconds: 400 if seconds < later_s else worse_ms)
-    return service.outcome()
+    service.run(later_s + 2 * VERDICT_S, ONE_THREAD, lambda seconds: 400 if seconds < later_s else worse_ms)
+    return service.end()
 
 
 def a_hang_whose_inflow_rises_later(start, draw):
@@ -148,8 +175,8 @@ def a_hang_whose_inflow_rises_later(start, draw):
     service.lose_the_raise(queue)
     service.run(draw.uniform(10, 8, 40), ONE_THREAD, queue)
     queue.inflow *= draw.uniform(2, 1.6, 3)
-    service.run(VERDICT_S + 20, ONE_THREAD, queue)
-    return service.outcome()
+    service.run(2 * VERDICT_S + 20, ONE_THREAD, queue)
+    return service.end()
 
 
 def a_hang_that_gets_worse_whenever_it_loses_its_raise(start, draw):
@@ -175,14 +202,20 @@ PAIRS = [
         Scene(a_busy_service_whose_peer_hangs, IN_VAIN, wrong_in=("0.9.0",)),
     ),
     Pair(
+        "just-enough",
+        Scene(a_long_mean_whose_raise_is_just_enough, HELPED, wrong_in=(*BEFORE_0_9_0, "0.10.0")),
+        Scene(a_percentile_that_stays_high_for_a_minute, UNTOLD, wrong_in=(*BEFORE_0_9_0, "0.9.0", "0.10.0")),
+        Scene(a_hang_whose_time_out_is_close_to_its_threshold, "is taken back", wrong_in=("0.9.0",)),
+    ),
+    Pair(
         "worse-level",
         Scene(a_latency_that_is_higher_without_the_raise, HELPED, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_latency_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(a_hang_whose_latency_rises_later, GIVEN_UP, wrong_in=("0.9.0",)),
         Scene(a_hang_that_gets_worse_whenever_it_loses_its_raise, LEFT_ALONE, wrong_in=("0.9.0",)),
     ),
     Pair(
         "worse-course",
         Scene(a_queue_that_grows_faster_without_the_raise, {"stays in the end": True}, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_inflow_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(a_hang_whose_inflow_rises_later, GIVEN_UP, wrong_in=("0.9.0",)),
     ),
 ]
