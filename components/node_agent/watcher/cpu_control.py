@@ -118,7 +118,7 @@ class CpuControl:
         is_suspect, ends_window = meter.may_be_short(counters, now, read_limit), meter.ends_window(now, floor)
         limit = read_limit() if is_suspect or ends_window else None
         is_protected = now - meter.pressure.read_at >= PRESSURE_PERIOD_S and self._has_donor(one)
-        if is_protected or (limit and ends_window and limit > floor):
+        if is_protected or (limit and ends_window and (limit > floor or meter.nearly_uses(limit))):
             meter.pressure.add(one.cgroup.waited_us(now), counters, now)
         if is_protected or self._waited:
             self._idle.follow(now)

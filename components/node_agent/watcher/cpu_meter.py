@@ -184,11 +184,16 @@ class CpuMeter:
         """
         is_settled = now - WINDOW_S >= max(self._deaf_until, self._throttled_at)
         is_new = limit > self._guessed_from or now - self._guessed_at >= GUESS_EXPIRES_S
-        if not (is_settled and is_new and self._uses_whole(limit) and _reach(limit) > THREAD):
-            return None
-        if self._has_real_time():
+        # Its threads never sleep, and more waiting than this earns a weight.
+        can_use = min(limit, max(limit, _reach(limit)) * (1 - min(WORTH, self.pressure.share(now))))
+        uses_whole = self._mean(WINDOW_S) >= SPENT_SHARE * can_use
+        if not (is_settled and is_new and uses_whole and self.nearly_uses(limit)) or self._has_real_time():
             return None
         return Shortage(limit, limit, 0, has_queue=False, reach=limit, is_guess=True)
+
+    def nearly_uses(self, limit: int) -> bool:
+        """Whether several threads use so much that a little waiting for processors can explain the rest."""
+        return _reach(limit) > THREAD and self._mean(WINDOW_S) >= QUOTA_SHARE * limit
 
     def observed_limit(self, limit: int, now: float) -> None:
         """Note a limit that was read from the kernel. If it is higher than before, somebody else has raised it."""
@@ -259,10 +264,7 @@ class CpuMeter:
         That is so just below all that they can use, and while they also wait for processors.
         """
         is_long = throttled_us >= THROTTLED_SHARE * self._period_s * 1e6 * max(1, limit / THREAD)
-        return is_long or (self._uses_whole(limit) and limit < _reach(limit))
-
-    def _uses_whole(self, limit: int) -> bool:
-        return self._mean(WINDOW_S) >= SPENT_SHARE * limit
+        return is_long or (self._mean(WINDOW_S) >= SPENT_SHARE * limit and limit < _reach(limit))
 
     def _note_throttled(self, now: float) -> None:
         if now - self._throttled_at > max(WINDOW_S, 2 * self._period_s):

@@ -194,6 +194,15 @@ def test_a_go_service_gets_what_it_needs_although_it_is_never_throttled(node):
     assert go.limits[CPU] >= 3200 and go.threads >= 4
 
 
+@pytest.mark.parametrize(("load", "is_raised"), [(3300, True), (1700, False)], ids=["peak", "below its limit"])
+def test_a_go_service_is_raised_although_waiting_keeps_it_just_below_its_limit(load, is_raised):
+    node = wide_node()
+    node.add("unlabelled", 0, permitted=False, runs={"threads": 8, "load": 8000, "is_job": True})
+    go = serve(node, "go", 2000, go=True, load=load)
+    node.run(3)
+    assert (go.limits[CPU] > 2000) is is_raised
+
+
 def test_a_wrong_guess_is_not_repeated_at_once_but_expires(node):
     busy = serve(node, "busy", 2000, threads=2, load=3000)
     node.run(2)
