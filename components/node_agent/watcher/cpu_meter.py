@@ -35,8 +35,8 @@ QUEUE_PERIODS: Final = 2.5
 """A container that is short twice within this many periods has a queue."""
 LASTS_S: Final = 0.5
 """By then, a limit that is enough has usually worked off a burst, or the queue from before its raise."""
-GUESS_EXPIRES_S: Final = 5.0
-"""After this time, the guess that a container could use more may be made again at the same limit."""
+GUESS_EXPIRES_S: Final = 60.0
+"""A wrong guess that a container could use more is forgotten after this time, or when its usage decreases."""
 THREAD: Final = 1000
 """What one running thread uses."""
 TICK_ERROR: Final = 0.25
@@ -240,6 +240,8 @@ class CpuMeter:
         self._bursts.add_window(WINDOW_S if used > floor or self._queued_at > at else 0.0, now)
         if now - at > 2 * WINDOW_S:  # it has slept, and nobody looked at it meanwhile
             self._bursts.add_window(0.0, now)
+        if used < self._guessed_from * (1 - WORTH):
+            self._guessed_from = 0
         return True
 
     def recent_usage(self, now: float, seconds: float = WINDOW_S) -> float:

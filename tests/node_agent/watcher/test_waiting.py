@@ -205,11 +205,11 @@ def test_a_go_service_is_raised_although_waiting_keeps_it_just_below_its_limit(l
 
 def test_a_wrong_guess_is_not_repeated_at_once_but_expires(node):
     busy = serve(node, "busy", 2000, threads=2, load=3000)
-    node.run(2)
+    node.run(3)
     busy.set_limit(CPU, 2000)
-    node.run(2)
+    node.run(50)
     assert [one["after"][CPU] for one in node.reports] == [4000]
-    node.run(2)
+    node.run(10)
     assert busy.limits[CPU] == 4000
 
 
@@ -217,7 +217,7 @@ def test_a_go_service_is_raised_for_its_peak_although_a_burst_was_raised_in_vain
     go = serve(node, "go", 2000, go=True, load=3000)
     node.run(0.5)
     go.load, go.queue_us = 300, 0
-    node.run(6)
+    node.run(1)
     assert go.limits[CPU] == 4000
     go.set_limit(CPU, 2000)
     node.run(1.5)
