@@ -120,15 +120,9 @@ class ResourceManager(Durable):
         ]
 
     def misread(self, now: Instant) -> str | None:
-        """A notice of nodes whose name another machine has taken, and of missing models; None: there are none."""
-        return (
-            "; ".join(
-                filter(
-                    None, (presence.describe_machine_changes(self.live, now), containers.unread_models(self.live))
-                )
-            )
-            or None
-        )
+        """A notice of nodes with another machine or name, and of missing models; None: there are none."""
+        texts = (presence.describe_machine_changes(self.live, now), containers.unread_models(self.live))
+        return "; ".join(filter(None, texts)) or None
 
     def notes(self, now: Instant) -> tuple[str, ...]:
         """Lifted protections, and warnings about Pullpiri's models."""

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from components.resource_manager.capacity import Share, limits_together, together
 from components.resource_manager.records import NodeRecord, WorkloadRecord, replace
-from schemas._processors import is_bound, is_confined, processors_of, sets_of, shared_of
+from schemas._processors import is_bound, is_confined, sets_of, shared_of
 from schemas.limits import parse_cpuset
 from schemas.resources import PINNED_NAMED, NodeCapacity
 from schemas.units import MILLICORES_PER_CPU
@@ -28,9 +28,9 @@ def parts_for(
     """
     if node.processors and (part := shared_part(node)).total != node.total:
         shared = parse_cpuset(node.processors.shared)
-        if is_confined(_processors(taker), shared):
+        if is_confined(taker.processors, shared):
             inside = {
-                one.name for one in records() if is_confined(_processors(one), shared) and one.in_force.cpu_limit
+                one.name for one in records() if is_confined(one.processors, shared) and one.in_force.cpu_limit
             }
             yield part, {one.name: Share() for one in records() if one.name not in inside}
     yield node, {}
@@ -38,7 +38,7 @@ def parts_for(
 
 def with_sets(room: NodeCapacity, records: Sequence[WorkloadRecord], shares: Mapping[str, Share]) -> NodeCapacity:
     """Add a node's sets to its capacity, if it has several."""
-    runs_on = {one.name: _processors(one) for one in records if one.running or any(shares[one.name].taken)}
+    runs_on = {one.name: one.processors for one in records if one.running or any(shares[one.name].taken)}
     isolated = [parse_cpuset(room.processors.isolated)] if room.processors and room.processors.isolated else []
     if room.processors is None or len(found := sets_of(room, (*runs_on.values(), *isolated))) == 1:
         return room
@@ -56,7 +56,3 @@ def with_sets(room: NodeCapacity, records: Sequence[WorkloadRecord], shares: Map
 
 def _real_time_beyond_limit(one: Share) -> int:
     return one.real_time_cpu and min(one.real_time_cpu, together([one]).cpu - limits_together([one]).cpu)
-
-
-def _processors(record: WorkloadRecord) -> frozenset[int]:
-    return processors_of(record.cpu_place, record.in_force)

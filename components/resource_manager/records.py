@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 from pydantic import Field
 
 from components.common.component import Refusal
+from schemas._processors import processors_of
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
@@ -263,6 +264,11 @@ class WorkloadRecord:
     def in_force(self) -> Limits:
         """The limits last known to be in force."""
         return self.actual or _NO_LIMITS
+
+    @property
+    def processors(self) -> frozenset[int]:
+        """Those on which the container runs; empty: not known."""
+        return processors_of(self.cpu_place, self.in_force)
 
     @property
     def mismatched(self) -> list[str]:

@@ -123,3 +123,11 @@ def test_more_weight_is_granted_only_with_a_limit_that_fits(lent):
 
 def test_memory_is_never_borrowed(lent):
     assert lent.validate("act-lend-2", memory=15_360).reason is Reason.INSUFFICIENT_MEMORY
+
+
+@pytest.mark.parametrize(("processors", "borrows"), [("0-3", True), ("0-7", False), (None, False)])
+def test_a_container_in_another_slice_prevents_a_loan_only_on_shared_processors(lent, processors, borrows):
+    isolated = CpuPlace(path="/rt-isolated", shares=(1024,), processors="4-7")
+    lent.snapshot(job(place=SLICE.model_copy(update={"processors": processors})), nav(place=isolated))
+    assert (lent.state().cpu_baseline == 200) == borrows
+    assert borrows or lent.state().not_borrowing.endswith("and on other processors")

@@ -4,7 +4,7 @@ import pytest
 
 from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState, Verdict
 from schemas.limits import Limits
-from schemas.resources import Reconcile
+from schemas.resources import Reconcile, ResourceState
 from tests.resource_manager.bench import ResourceManagerDriver, container
 
 CAM, NAV = container("cam", 700, 1024), container("nav", 3000, 2048)
@@ -77,3 +77,24 @@ def test_the_same_machine_has_its_limits_again(away: ResourceManagerDriver, mach
     away.agent_is(ConnectionState.READY)
     away.agent_restarts(CAM, NAV)
     assert away.only(Reconcile).desired == Limits(cpu_limit=2500)
+
+
+@pytest.mark.parametrize(
+    ("machine", "runtime_id", "is_renamed"),
+    [("a", "cam-id-1", True), ("b", "cam-id-1", False), ("a", "cam-id-2", False)],
+    ids=["a new host name", "a copy of its disk", "a second agent with other containers"],
+)
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_node_with_a_new_name_keeps_its_baselines(kept, machine, runtime_id, is_renamed, restarts):
+    kept.machine = "a"
+    kept.agent_restarts(container("cam", memory=64))
+    kept.snapshot(container("cam", memory=256, instant=Limits(memory_limit=256)))
+    kept.agent_is(ConnectionState.LOST)
+    if restarts:
+        kept.reopen()
+    kept.machine, kept.boot_id = machine, kept.boot_id + 1
+    kept.info(node="new")
+    kept.snapshot(container("cam", memory=256, runtime_id=runtime_id), node="new")
+    states = {one.node: one for one in kept.retained.values() if isinstance(one, ResourceState)}
+    assert states["new"].baselines["memory_limit"].value == (64 if is_renamed else 256)
+    assert ("hpc-1" in states, "hpc-1 is called new now" in told(kept)) == (not is_renamed, is_renamed)

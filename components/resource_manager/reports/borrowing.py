@@ -9,12 +9,15 @@ from typing import Final
 from components.common._service import is_foreground
 from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
+from schemas._room import overlap
 from schemas.allocation import WorkloadDemand
 from schemas.limits import CPU, is_lowest_weight
 from schemas.node import CpuPlace
 
 OUTWEIGHS_FROM: Final = 256
 """CPU shares. Under cgroup v2 this is ten times the lowest weight, or more."""
+REAL_TIME_SLICE: Final = "rt-isolated"
+"""Pullpiri keeps its real-time containers there. No job belongs in it."""
 PLANS_MAX: Final = 10_000
 
 
@@ -72,7 +75,8 @@ def _why_not(work: UnitOfWork, job: WorkloadRecord) -> str | None:
             "which it could use up whatever its weight; take it out of there, or lift that limit"
         )
     others = (one for one in work.ledger.workloads_of(job.node) if one.running and one.actual and one is not job)
-    return next((why for one in others if (why := _why_not_first(one, place)) and _is_promised(work, one)), None)
+    rivals = (one for one in others if overlap(job.processors, one.processors))
+    return next((why for one in rivals if (why := _why_not_first(one, place)) and _is_promised(work, one)), None)
 
 
 def _why_not_first(other: WorkloadRecord, place: CpuPlace) -> str | None:
@@ -87,9 +91,10 @@ def _why_not_first(other: WorkloadRecord, place: CpuPlace) -> str | None:
     ours, theirs = place.path.split("/")[1:], there.path.split("/")[1:]
     depth = len(list(takewhile(lambda names: names[0] == names[1], zip(ours, theirs, strict=False))))
     if depth < len(ours) and not is_lowest_weight(next(iter(place.shares[depth:]), None)):
+        where = "on other processors" if REAL_TIME_SLICE in theirs else "in the same slice as the services"
         return (
             f"its weight counts only inside {place.path}, and {other.name} runs outside; run the job in a pod "
-            "of its own or in none (podman-compose --in-pod=false), and in the same slice as the services"
+            f"of its own or in none (podman-compose --in-pod=false), and {where}"
         )
     weight = next(iter(there.shares[depth:]), other.in_force.cpu_shares) or 0
     if weight < OUTWEIGHS_FROM:

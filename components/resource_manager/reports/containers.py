@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from components.common.messaging.presence import same_machine
 from components.common.pullpiri.labels import labels_of
 from components.resource_manager.actions.admission import why_bound_unreadable
 from components.resource_manager.actions.drift import check_drift
@@ -11,6 +12,7 @@ from components.resource_manager.ownership.release import release_if_disabled, r
 from components.resource_manager.records import (
     ABSENT,
     ActionRow,
+    Key,
     NodeRecord,
     Stage,
     Stamp,
@@ -141,6 +143,7 @@ def _apply_report(
     presence.note_boot(work, node, report.boot_id)
     if is_first:
         work.new_nodes.add(report.node)
+        _follow_node_rename(work, report)
     agent = work.agent(report.node)
     work.live.agents[report.node] = replace(agent, has_reported=True)
     cause = cause if agent.has_reported else ReconcileCause.STARTUP
@@ -351,8 +354,26 @@ def _apply_renames(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: 
     # All containers leave their names before any takes a new one: two may have swapped names.
     left = [(*_vacate_name(work, record, name), name) for record, name in moved]
     for record, rows, name in left:
-        _move_to_name(work, record, rows, name)
+        if record.managed:  # otherwise it is judged as any other container that takes the name
+            _move_to(work, record, rows, (report.node, name), f"was called {record.name}")
     return named
+
+
+def _follow_node_rename(work: UnitOfWork, report: NodeSnapshot | StatusReply) -> None:
+    """A new node with the machine and a container of an earlier one is that node, as after a new host name."""
+    ids, new = {one.runtime_id for one in report.containers} - {""}, report.node
+    for old in [one for one in work.ledger.nodes.values() if one.node != new and one.boot_id < report.boot_id]:
+        records = work.ledger.workloads_of(old.node)
+        is_here = old.machine and report.machine and same_machine(old.machine, report.machine)
+        if not (is_here and any(one.runtime_id in ids for one in records)):
+            continue
+        for record in records:
+            left = _vacate_name(work, record, f"{record.name} on {new}")
+            _move_to(work, *left, (new, record.name), f"was on {old.node}")
+        text = f"{old.node} is called {new} now. Its containers keep their baselines and their desired limits"
+        presence.forget_node(work, old.node, text)
+        remedy = f"To keep a name, set node_agent.node. To drop the old one: piriscale forget-node {old.node}"
+        presence.announce(work, new, f"{text}. {remedy}")
 
 
 def _vacate_name(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:
@@ -365,23 +386,20 @@ def _vacate_name(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[W
     return record, sent
 
 
-def _move_to_name(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], name: str) -> None:
-    """Keep a workload under its new name, with a new generation: generations and fences belong to a name."""
-    there = work.ledger.workloads.get((record.node, name))
-    if not record.managed:
-        return  # any desired state of that name is judged as for any other container that takes the name
+def _move_to(work: UnitOfWork, record: WorkloadRecord, sent: list[ActionRow], key: Key, was: str) -> None:
+    """Keep a workload under a new name or node, with a new generation: generations and fences belong to a key."""
+    (node, name), there = key, work.ledger.workloads.get(key)
     if there is not None:
         cancel_open_work(work, there, f"another container has the name {name} now")
     revision = there.revision if there else 0
-    moved = replace(record, name=name, fence=None, attempt=0, confirmed_generation=0, revision=revision)
+    moved = replace(record, node=node, name=name, fence=None, attempt=0, confirmed_generation=0, revision=revision)
     generation = work.ledger.next_generation(moved)
-    moved = work.save(replace(moved, generation=generation), SyncEvent.RECORDED)
-    work.save(
-        replace(moved, message=f"was called {record.name} before; its limits are confirmed under the new name")
-    )
+    moved = work.save(replace(moved, generation=generation), SyncEvent.RECORDED if moved.managed else None)
+    if moved.managed:
+        work.save(replace(moved, message=f"{was} before; its limits are confirmed under the new name"))
     for row in sent:
         ended = replace(
             row, stage=Stage.ROLLING_BACK, verdict=Verdict.FAILED, rollback_generation=generation, closed_ms=0
         )
         copy_id = f"{name}:{generation}:{row.action_id}"
-        work.ledger.save_row(replace(ended, action_id=copy_id, workload=name))
+        work.ledger.save_row(replace(ended, action_id=copy_id, node=node, workload=name))

@@ -33,7 +33,7 @@ from schemas.resources import NodeCapacity, credible
 COMING_S: Final = 5.0
 """After an agent connects, validations may stay unanswered for this long. Their senders repeat them."""
 NOTICE_S: Final = 3600.0
-"""How long the notice is shown that another machine took a node's name."""
+"""How long the notice is shown that a node has another machine or another name."""
 INTERVALS_MISSED: Final = 3
 """An agent is asked after this many intervals without a report."""
 ANSWER_WITHIN_S: Final = 10.0
@@ -216,15 +216,20 @@ def _reset_node(work: UnitOfWork, node: NodeRecord, machine: str) -> None:
     text = f"{name} is another machine now ({machine}; before: {node.machine})"
     presence = work.agent(name)
     forget_node(work, name, text)
-    work.live.agents[name] = agent = Agent(presence.presence, presence.first_report_by)
+    work.live.agents[name] = Agent(presence.presence, presence.first_report_by)
     if ended:
         text += f". Its desired limits were dropped: {ended}. Scale again if you need them. "
         text += "If both machines are in use, give one of them another name (node_agent.node)"
-        work.live.agents[name] = replace(agent, notice=text, notice_until=work.now.monotonic + NOTICE_S)
+        announce(work, name, text)
+
+
+def announce(work: UnitOfWork, node: str, text: str) -> None:
+    """Let `status` show a change of a node's machine or name."""
+    work.live.agents[node] = replace(work.agent(node), notice=text, notice_until=work.now.monotonic + NOTICE_S)
 
 
 def describe_machine_changes(live: Live, now: Instant) -> str | None:
-    """A notice of nodes that recently changed machine: which limits ended, and what to do; None: no such node."""
+    """A notice of nodes that recently changed their machine or name, and what to do; None: no such node."""
     return "; ".join(one.notice for one in live.agents.values() if now.monotonic < one.notice_until) or None
 
 
