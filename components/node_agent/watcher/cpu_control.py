@@ -54,10 +54,6 @@ def _processors(one: Watched) -> tuple[int, ...]:
     return tuple(one.member.get("processors", ()))
 
 
-def _is_inside(one: Watched, part: Part) -> bool:
-    return part.issuperset(_processors(one))
-
-
 def _busy_cpu(shares: Mapping[int, float], part: Iterable[int]) -> float:
     return THREAD * sum(shares.get(number, 0) for number in part)
 
@@ -106,7 +102,7 @@ class CpuControl:
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
-            least = RETURN_SHARE * THREAD * len(_processors(one) or self._idle.online(now)) / len(jobs)
+            least = RETURN_SHARE * THREAD * len(self._runs_on(one, now)) / len(jobs)
             for change in self._pool.return_borrowed(one.key, more, least, now):
                 yield self._report(change, now)
 
@@ -206,7 +202,7 @@ class CpuControl:
             """The smallest full set comes first. What its members give also relieves those around it."""
             beside = [it for key, it in self._watched.items() if key in limits and overlap(cpus, _processors(it))]
             for part, load in full.items():
-                inside = (it for it in beside if _is_inside(it, part))
+                inside = (it for it in beside if self._runs_on(it, now) <= part)
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
                 if lowered := cpu_rule.relief(taker, -cpu_rule.room(len(part), load), others, used):
                     return lowered
@@ -225,7 +221,8 @@ class CpuControl:
         if (waiting := self._watched.get(key)) is None:
             return math.inf, None
         if any(
-            now - full_at < RETURN_AFTER_S and _is_inside(one, part) for part, full_at in self._full_at.items()
+            now - full_at < RETURN_AFTER_S and self._runs_on(one, now) <= part
+            for part, full_at in self._full_at.items()
         ):
             return 0, waiting
         used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
@@ -245,11 +242,14 @@ class CpuControl:
             found[key] = max(used, unhindered)
         return found
 
+    def _runs_on(self, one: Watched, now: float) -> Part:
+        return Part(_processors(one) or self._idle.online(now))
+
     def _parts(self, now: float, *together: Watched) -> list[Part]:
         """The processors of these containers, and their unions with those of each rival; the smallest first."""
-        sets = {_processors(one) for one in self._watched.values()}
-        own = Part().union(*(_processors(one) or self._idle.online(now) for one in together))
-        return sorted({own, *(own.union(its) for its in sets if not own.isdisjoint(its))}, key=len)
+        sets = {self._runs_on(one, now) for one in self._watched.values()}
+        own = Part().union(*(self._runs_on(one, now) for one in together))
+        return sorted({own, *(own | its for its in sets if own & its)}, key=len)
 
     def _loads(self, parts: list[Part], used: Mapping[str, float], now: float) -> dict[Part, float]:
         """How busy each part would be if the containers used so much, beside the programs outside containers."""
@@ -258,7 +258,7 @@ class CpuControl:
         outside = _busy_cpu(busy, busy) - sum(measured.values())
         loads = {}
         for part in parts:
-            inside = [key for key, one in self._watched.items() if _is_inside(one, part)]
+            inside = [key for key, one in self._watched.items() if self._runs_on(one, now) <= part]
             unexplained = _busy_cpu(busy, part) - sum(measured[key] for key in inside)
             loads[part] = sum(used[key] for key in inside) + max(0, min(outside, unexplained))
         return loads
