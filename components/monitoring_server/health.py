@@ -10,7 +10,7 @@ from components.common.component import Instant, Output
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, WORKLOADS_OF_NODE_MAX, Fleet
 from components.monitoring_server.lasting import GREEDY_S
-from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER
+from components.monitoring_server.pace import NEVER
 from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.window import Window
 from components.monitoring_server.workload import Workload
@@ -243,10 +243,8 @@ def _state(window: Window, now: float) -> tuple[str, float, bool, bool, bool, bo
 
 def _silent(workload: Workload, now: float) -> tuple[str, ...]:
     """The own metrics that have had no sample for longer than their pace explains."""
-    if workload.may_await_first_sample(now):
-        return ()
-    late = (one for one in workload.app_windows if not one.arrives(now) and now - one.arrived_at >= FIRST_SAMPLE_S)
-    return tuple(dict.fromkeys(window.threshold.metric for window in late))
+    silent = (window for window in workload.app_windows if workload.is_silent(window, now))
+    return tuple(dict.fromkeys(window.threshold.metric for window in silent))
 
 
 def _pace_changed(last: _Published, intervals: tuple[float, ...], now: float) -> bool:

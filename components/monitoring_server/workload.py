@@ -78,7 +78,7 @@ class Workload:
         """Whether the workload's container runs, as far as is known."""
         self.started_at = 0
         self._last_run_was_silent = False
-        self.began_at = now
+        self.began_at = self._long_run_ended_at = now
         """When the workload's run began, or when it was first seen, monotonic seconds."""
         self.awaits_first_good_sample = self.rules.startup
         """Whether the first good sample is still awaited, which ends the help for a start."""
@@ -296,6 +296,8 @@ class Workload:
         if report.started_at != self.started_at:
             if self.started_at:
                 self._last_run_was_silent = self._has_no_sample_yet
+                if now - self.began_at >= FIRST_SAMPLE_S:
+                    self._long_run_ended_at = now
                 self.began_at, self._growth = now, None
             self.awaits_first_good_sample |= self.rules.startup
             self.started_at = report.started_at
@@ -337,6 +339,12 @@ class Workload:
     def may_await_first_sample(self, now: float) -> bool:
         """Whether it is too early to miss a sample. In a restart loop, that time does not begin with each run."""
         return now - self.began_at + self._waited_s < FIRST_SAMPLE_S
+
+    def is_silent(self, window: Window, now: float) -> bool:
+        """Whether samples are overdue. Short runs may find no work, so one sample in any of them is enough."""
+        if self.may_await_first_sample(now) or window.arrives(now) or now - window.arrived_at < FIRST_SAMPLE_S:
+            return False
+        return window.arrived_at < self._long_run_ended_at or now - self.began_at >= FIRST_SAMPLE_S
 
     def _lacks_metric(self, now: float) -> bool:
         return self.starting(now) or (

@@ -7,7 +7,7 @@ LIMIT = 100
 NOTICED, LEFT_ALONE = {"status": 1, "raised": True}, {"status": 0, "raised": False}
 
 
-def _worker(start, run_s, endings, *, gives_frames=False):
+def _worker(start, run_s, endings, *, fps=None):
     """Each run computes at its limit. `endings` has each run's exit code, and Podman's count after it."""
     from tests.releases.twins.restarts_stage import RestartingStage
 
@@ -15,8 +15,8 @@ def _worker(start, run_s, endings, *, gives_frames=False):
     is_raised = False
     for ending in endings:
         stage.wait(run_s)
-        if gives_frames:
-            stage.report("app", fps=25)
+        if fps:
+            stage.report("app", fps=fps)
         is_raised |= stage.limits("app").cpu_limit > LIMIT
         stage.restart("app", *ending)
     stage.wait(run_s)
@@ -29,7 +29,12 @@ def a_watchdog_ends_each_run(start, draw):
 
 
 def a_job_is_repeated_on_purpose(start, draw):
-    return _worker(start, draw.choice(10, 8, 15), [(0, count) for count in range(1, 6)], gives_frames=True)
+    return _worker(start, draw.choice(10, 8, 15), [(0, count) for count in range(1, 6)], fps=25)
+
+
+def timeout_ends_each_run_on_purpose(start, draw):
+    code = draw.choice(143, 124)
+    return _worker(start, draw.choice(7, 10, 15), [(code, count) for count in range(1, 6)], fps=25)["status"]
 
 
 def one_restart(start, draw):
@@ -45,6 +50,7 @@ PAIRS = [
         "restarts",
         Scene(a_watchdog_ends_each_run, NOTICED, wrong_in=("0.7.0", "0.8.0", "0.9.0")),
         Scene(a_job_is_repeated_on_purpose, LEFT_ALONE),
+        Scene(timeout_ends_each_run_on_purpose, 0, wrong_in=("0.10.0",)),
         Scene(one_restart, LEFT_ALONE),
         Scene(its_owner_restarts_it, LEFT_ALONE),
     ),
