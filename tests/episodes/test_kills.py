@@ -8,6 +8,7 @@ import pytest
 from components.node_agent.runtime import OomKills
 from components.tools.cli.commands.why import answer
 from components.tools.dashboard.episodes import EpisodeRows
+from components.tools.overview.attention import attention, notes
 from schemas.codec import Cleared
 from schemas.limits import Limits
 from schemas.metrics import Strain
@@ -195,6 +196,25 @@ def test_the_slow_restart_after_a_kill_is_not_blamed_on_the_application(drive):
     drive.recover()
     text = drive.text("why", "web")
     assert "OOM-killed" in text[0] and "look into the application" not in str(text)
+
+
+@pytest.mark.parametrize("likely", [True, False], ids=["a guess", "a counted kill"])
+@pytest.mark.parametrize("labels", [{}, {"piriscale.class": "service"}], ids=["unwatched", "a service"])
+def test_a_kill_that_is_only_likely_needs_no_attention(likely, labels):
+    with closing(Play()) as play:
+        runtime, seen = play.runtime, []
+        runtime.add("web", Limits(memory_limit=64), labels=labels)
+        replaced = runtime.find("web")
+        runtime.remove("web")
+        runtime.add("web", Limits(memory_limit=64), labels=labels)
+        play.changed()
+        play.wait(2)
+        runtime._oom_kills.append(OomKills(replaced, 1, Limits(), likely=likely))  # its limits are gone
+        for _ in range(10):
+            play.wait(0.5)
+            seen.append(picture([*well(NODE), *play.retained.values()]))
+    assert any(attention(one, NOW_MS) for one in seen) != likely
+    assert ("probably killed" in str(notes(seen[-1]))) == likely
 
 
 def test_a_likely_kill_is_called_so_from_the_agents_sample_to_why():

@@ -85,7 +85,7 @@ def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
     told = (text for one in overview.components.values() if not away(one) for text in one.notes or ())
     doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *more))]
     doubts += beyond_real_memory(overview)
-    noted = {key: found for key in overview.workloads if (found := _notes_on(overview, key))}
+    noted = {key: found for key in {*overview.workloads, *overview.health} if (found := _notes_on(overview, key))}
     return doubts + [
         Need(dotted(name, node, note.text), Level.QUIET, f"{note.why} {node}/{name}", node, name, note.why)
         for node, name in in_order(noted)
@@ -94,9 +94,10 @@ def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
 
 
 def _notes_on(overview: Overview, key: Key) -> list[Note]:
-    if overview.workloads[key].actual is None and (condition := condition_of(overview, key, 0)).why == REMOVED:
-        return [Note(condition.note, REMOVED)]
-    return list(notes_on(overview, key))
+    state, found = overview.workloads.get(key), list(notes_on(overview, key))
+    if state and state.actual is None and (condition := condition_of(overview, key, 0)).why == REMOVED:
+        return [*found, Note(condition.note, REMOVED)]
+    return found
 
 
 def all_clear(noted: Collection[Need], *, shown: bool = False) -> str:

@@ -173,12 +173,13 @@ def describe_silent_sources(overview: Overview, key: Key, now_ms: int) -> str:
 
 
 def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_source: bool) -> Iterator[Remark]:
-    if health.oom_kills:
+    is_more_than_kills = health.silence or not health.oom_kills
+    if health.oom_kills and not health.oom_likely:  # a guess gets a note
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
         yield Remark(KILLS, for_people(dotted(health.attention or kills, missed)), "OOM kills")
     elif health.attention and health.takes_all:
         yield Remark("cpu", health.attention, "takes all CPU")
-    elif health.attention and not (has_broken_source or health.starving):
+    elif health.attention and is_more_than_kills and not (has_broken_source or health.starving):
         # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
         text = (
             f"{silence}: unless it is idle, see `piriscale sources`" if silence else for_people(health.attention)

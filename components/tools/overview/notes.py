@@ -38,8 +38,10 @@ class Note(NamedTuple):
 
 
 def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
-    """All notes on a workload."""
+    """All notes on a workload. Its container may be gone."""
     state, health, use = overview.workloads.get(key), overview.health.get(key), overview.measures.uses.get(key)
+    if health is not None and health.oom_likely and health.attention:
+        yield Note(f"{for_people(health.attention)}. Or the victim was another program", "a likely OOM kill")
     if state is None or overview.measures.absence_of(key):
         return
     if health is not None and health.starving:
