@@ -92,6 +92,19 @@ def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(queues,
 
 
 @both_ways
+def test_an_image_that_comes_back_after_a_failed_update_has_its_peak_need_again(queues):
+    vehicle = queues()
+    app, old, limits = helped(vehicle), vehicle.runtime.find("app"), []
+    for image in ("update", old.image_id):
+        vehicle.runtime.remove("app")
+        vehicle.runtime.add("app", Limits(cpu_limit=200), labels=old.labels, image_id=image)
+        vehicle.changed()
+        vehicle.wait(4)
+        limits.append(vehicle.cpu("app"))
+    assert limits[0] == 200 < limits[1] and peak(vehicle, app) == 0
+
+
+@both_ways
 def test_a_peak_that_ends_before_its_queue_is_measured_by_the_whole_episode(queues, instant):
     vehicle = queues(8)
     app = vehicle.serve("app", load=CALM, threads=4)

@@ -14,6 +14,7 @@ from schemas.limits import Amount, Limits
 from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingControl
+from schemas.sizing import Recommendation
 from schemas.topics import Role
 from tests.fixtures.store import MemoryStore
 from tests.integration.vehicle import BOOT, NODE, Vehicle
@@ -117,6 +118,14 @@ def test_an_image_that_comes_back_after_a_failed_update_has_its_raise_again(node
         limits.append(node.create("db", labels=its_labels, image_id=image))
         node.wait(2)
     assert (limits, node.memory("db")) == ([32, 128], 128)
+
+
+def test_the_last_peak_of_a_replaced_container_is_no_peak_of_the_new_one(node):
+    assert node.fill("db", 90)
+    node.runtime.remove("db")
+    node.create("db", image_id="update")
+    node.wait(5)
+    assert node.all(Recommendation)[-1].recommended.memory_limit < 32
 
 
 def test_the_first_container_of_a_node_is_watched_before_its_program_begins(boot):

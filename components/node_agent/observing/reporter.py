@@ -287,5 +287,6 @@ def _size(body: Mapping[str, Any], wire: Wire) -> int:
 
 
 def _with_peak(use: ContainerUse, mib: int) -> ContainerUse:
-    is_higher = mib > (use.memory_peak or use.usage.memory * PEAK_ABOVE + 1)
+    """The watcher reports by name. A reading above the limit is from the container that this one has replaced."""
+    is_higher = (use.memory_peak or use.usage.memory * PEAK_ABOVE + 1) < mib <= (use.limits.memory_limit or mib)
     return use.model_copy(update={"memory_peak": mib}) if is_higher else use

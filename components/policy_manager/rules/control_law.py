@@ -130,9 +130,12 @@ def remember_peaks(facts: Facts) -> Record:
     need = min(need, ceiling(facts, CPU_LIMIT).limit) if need else 0
     if headroom := facts.headroom:
         headroom = headroom.with_need(need, facts.running_s, facts.headroom_s)
+    if headroom and headroom.peaks:
+        if not facts.peak_need:  # the spare must not step back to this peak just before it expires
+            record = replace(record, stepped_at=facts.now)
+    elif headroom and record.headroom and record.headroom.program not in ("", headroom.program):
+        headroom = record.headroom.with_need(0, facts.running_s, facts.headroom_s)  # that image may come back
     headroom = headroom if headroom and headroom.peaks else None
-    if headroom and not record.headroom:  # the spare must not step back to this peak just before it expires
-        record = replace(record, stepped_at=facts.now)
     return record if headroom == record.headroom else replace(record, headroom=headroom)
 
 
