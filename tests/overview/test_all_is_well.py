@@ -3,15 +3,15 @@
 import pytest
 
 from components.tools.cli.watch.texts import cells, problems
-from components.tools.overview.attention import attention
+from components.tools.overview.attention import attention, notes
 from components.tools.overview.rows import workload_row
 from schemas.codec import Cleared
-from schemas.enums import Reason, SnapshotTrigger, SyncState
+from schemas.enums import ConnectionState, Reason, SnapshotTrigger, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from schemas.metrics import AppMetrics, AppValue
 from schemas.node import ContainerReport, NodeSnapshot
-from schemas.performance import WorkloadHealth
+from schemas.performance import Indicator, PerfState, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingControl, VehicleMode
 from schemas.sources import NodeSources, SourceStatus
@@ -78,6 +78,24 @@ def test_status_and_watch_tell_it(says):
     rows = [cells(workload_row(seen, key, NOW_MS), 200) for key in seen.workloads]
     warned = [what.plain for name, *_, what in rows if name.plain.startswith("▲")]
     assert says in " ".join([problems(attention(seen, NOW_MS), seen.workloads).plain, *warned])
+
+
+def test_the_error_of_a_source_ends_with_its_adapter():
+    stopped = component(Role.METRICS_ADAPTER, NODE, ConnectionState.DISCONNECTED)
+    seen = picture([*shared(), *source("camera", "refused"), stopped])
+
+    assert [need.key for need in attention(seen, NOW_MS)] == [f"adapter {NODE}"]
+
+
+@pytest.mark.parametrize(("sporadic", "needs", "noted"), [(True, 0, True), (None, 1, False)])
+def test_single_late_samples_get_a_note_with_both_causes(sporadic, needs, noted):
+    late = Indicator(metric="latency_ms", value=900, threshold=300)
+    state = PerfState(episode_id="e", since=NOW_MS, indicators=(late,), sporadic=sporadic, **about("camera"))
+    seen = picture([*shared(), state])
+
+    assert len(attention(seen, NOW_MS)) == needs
+    assert any("bursts" in one.text and "outliers" in one.text for one in notes(seen)) is noted
+    assert workload_row(seen, (NODE, "camera"), NOW_MS).plain_state == "late"
 
 
 def test_all_is_well_again_when_the_kills_are_over():

@@ -234,7 +234,7 @@ CASES = {
     "a restart": scraped("", 7, 7, 0, 1, latency_ms=900),
     "two workers that are replaced after 20 s": counted(
         "0.2.0 0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.10.0",
-        [(second + 10 * int(worker)) % 20 for second, worker in enumerate("01101001011010010110100")],
+        [(second + 10 * int(worker)) % 20 for second, worker in enumerate("0011001100111000100001")],
         15,
     ),
     "a counter that is reset with each clip": counted("0.9.0", [second % 8 for second in range(38)], 30, fps=30),

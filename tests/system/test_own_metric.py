@@ -152,7 +152,7 @@ def cpu_limit(box):
 
 
 @pytest.mark.extended
-def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_regain_it_by_getting_worse(start):
+def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_keep_it_by_getting_worse(start):
     hang, client = start("hang", "latency_ms", HANG, {"latency-ms": 3000, "cpu-max": 0.3})
     worse, _ = start("worse", "latency_ms", HANG_THAT_GETS_WORSE, {"latency-ms": 300, "cpu-max": 0.3})
     assert [first(client, "perf/effect", name)["verdict"] for name in ("worse", "hang")] == ["DID_NOT_HELP"] * 2
@@ -162,15 +162,17 @@ def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_regain_it_by_gettin
         "perf/outcome",
         lambda body: body["workload_id"] == "worse" and body.get("reason") == "NO_EFFECT",
         since=client.mark(),
-        timeout_s=WITHIN_S,
+        timeout_s=2 * WITHIN_S,  # it gets a second trial first
     )
+    time.sleep(5)
     assert (cpu_limit(hang), cpu_limit(worse)) == (200, 200)
 
 
 @pytest.mark.extended
-def test_throttling_that_does_no_harm_gets_at_most_one_step(start):
-    outliers, client = start("outliers", "latency_ms", OUTLIERS, {"latency-ms": 300})
+def test_throttling_that_does_no_harm_is_not_said_to_be_cured(start):
+    _, client = start("outliers", "latency_ms", OUTLIERS, {"latency-ms": 300})
     poller, _ = start("poller", "latency_ms", POLLER, {"latency-ms": 300, "cpu-max": 0.8})
-    first(client, "perf/recovered", "poller")
+    for name in ("outliers", "poller"):
+        assert first(client, "perf/effect", name)["verdict"] == "CANNOT_TELL"
     time.sleep(15)
-    assert (cpu_limit(outliers), cpu_limit(poller)) == (200, 400), client.story(0)
+    assert cpu_limit(poller) == 400, client.story(0)

@@ -173,7 +173,7 @@ PAIRS = [
         Scene(bursts_of_which_few_meet_a_request, RAISED, wrong_in=("0.7.0", "0.8.0", "0.10.0")),
         Scene(outliers_among_bursts, NO_CLAIMS, wrong_in=("0.9.0",)),
         Scene(outliers_at_the_maximum, NO_CLAIMS, wrong_in=("0.9.0",)),
-        Scene(outliers_far_longer_than_their_throttling, NO_CLAIMS, wrong_in=("0.9.0",)),
+        Scene(outliers_far_longer_than_their_throttling, NO_CLAIMS),
     ),
     Pair(
         "polling",

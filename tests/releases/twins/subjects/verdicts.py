@@ -198,7 +198,7 @@ PAIRS = [
     Pair(
         "levelling",
         Scene(a_long_mean_that_stops_falling, HELPED, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_mean_approaches_its_time_out, IN_VAIN, wrong_in=("0.9.0",)),
+        Scene(a_hang_whose_mean_approaches_its_time_out, IN_VAIN),
         Scene(a_busy_service_whose_peer_hangs, IN_VAIN, wrong_in=("0.9.0",)),
     ),
     Pair(
