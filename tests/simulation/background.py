@@ -18,7 +18,7 @@ def yields(job, others, are_services):
     The job must yield to each container that has a CPU limit. A service counts even without one.
     """
     (limits, place), promised = job, [one for one in others if one[0] and (are_services or one[0].cpu_limit)]
-    first = (its.cpu_shares > LOWEST if there == place else there == POD for its, there in promised)
+    first = (its.cpu_shares > LOWEST if there.path == place.path else there == POD for its, there in promised)
     return limits is not None and limits.cpu_shares == LOWEST and all(first)
 
 

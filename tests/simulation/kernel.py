@@ -30,10 +30,11 @@ from schemas.limits import ROOMS, Amount, Limits, mismatches, ranges
 from schemas.node import UpdateRequest
 from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB
-from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Cpu
+from tests.fixtures.cpu import Cpu
 from tests.simulation.cgroups import INNER, Cgroups, Layout
 from tests.simulation.pods import Pod
 from tests.simulation.processes import Process
+from tests.simulation.programs import Waiting, processor_times
 from tests.simulation.truth import Mood, Truth, Write
 from tests.simulation.world import World
 
@@ -59,6 +60,9 @@ class Kernel(ContainerRuntime):
         self.layout = platform.choice((Layout.PLAIN, Layout.CRUN, Layout.CRUN, Layout.RUNC))
         self.stores = platform.random() < 0.7
         """Whether every call writes all limits, as from Podman 5.1 on."""
+        self.has_psi = platform.random() < 0.5
+        self._waiting: dict[str, Waiting] = defaultdict(lambda: Waiting(self))
+        self.processor_times = processor_times(self)
         self.moody = 0.8
         """Share of writes that meet its mood."""
         self.containers_by_name: dict[str, Truth] = {}
@@ -164,27 +168,6 @@ class Kernel(ContainerRuntime):
         """Let it use so much from now on."""
         truth.used_before, truth.growth_mib_s = truth.usage.memory, 0.0
         truth.usage, truth.used_since = usage, self.world.now
-
-    def run_programs(self, step_us: int) -> None:
-        """Share the processors for the next step, and let that time pass."""
-        before = {}
-        for truth in self.containers_by_name.values():
-            if truth.running and (one := truth.program):
-                before[truth] = one, one.used_us, one.periods, one.throttled_us, round(one.pressure_us)
-                if one.cpu_limit != truth.limits.cpu_limit:
-                    one.refill()
-                one.cpu_limit, one.shares = truth.limits.cpu_limit, truth.limits.cpu_shares or USUAL_SHARES
-                one.idle = self.layout is Layout.CRUN and one.shares == LOWEST_SHARES  # as the adapter marks it
-        self.cpu.run([one for one, *_ in before.values()], step_us)
-        for truth, (one, used_us, *_) in before.items():
-            self.meter(truth)
-            truth.usage = Amount(cpu=round(1000 * (one.used_us - used_us) / step_us), memory=truth.usage.memory)
-        self.world.run(self.world.now + step_us / 1e6)
-        for truth, (one, _, periods, throttled_us, pressure_us) in before.items():
-            truth.pressure_us += round(one.pressure_us) - pressure_us
-            if one.periods > periods or one.throttled_us > throttled_us:
-                seconds = (one.periods - periods) * PERIOD_US / 1e6
-                truth.periods.count(self.world.now, seconds, round(one.throttled_us - throttled_us))
 
     def change_by_hand(self, name: str, changes: Limits) -> None:
         """Somebody else writes."""
@@ -298,7 +281,8 @@ class Kernel(ContainerRuntime):
         seen = Enforced(truth.limits, memory_bytes=used, cpu_time_us=int(truth.cpu_time_us), cpu_place=truth.place)
         if self.throttling is not None:
             throttling = self.throttling[truth.id].add(truth.periods.read())
-            others = {"cpu_pressure_us": truth.pressure_us or None, "busy_threads": truth.busy_threads}
+            waited_us = self._waiting[truth.id].total_us(truth)
+            others = {"cpu_pressure_us": waited_us or None, "busy_threads": truth.busy_threads}
             seen = replace(seen, counters=Counters(**throttling, **others))
         return replace(seen, parents=truth.pod.parent.limits, groups=(truth.pod.parent,)) if truth.pod else seen
 

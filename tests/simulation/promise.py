@@ -9,11 +9,9 @@ from random import Random
 from typing import NamedTuple
 
 from components.common.settings import PolicySettings
-from schemas.limits import Amount, Limits, ranges
-from schemas.metrics import NodeMetrics
-from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Cpu, Group
-from tests.simulation.processes import TICK_S
-from tests.simulation.system import System
+from schemas.limits import Amount
+from tests.fixtures.cpu import LOWEST_SHARES, PERIOD_US, USUAL_SHARES, Group
+from tests.simulation.modelled import ModelledNode
 from tests.simulation.world import Violation
 
 PROMISE = "39 (no service is late because of what a lower rank was given)"
@@ -80,20 +78,17 @@ def _pin(rng, drawn, own, processors):
         one.program["cpuset"] = frozenset(range(first, end))
 
 
-class SharedNode(System):
+class SharedNode(ModelledNode):
     """One node with services of several threads and priorities, and with background jobs."""
 
     def __init__(self, world, directory):
         rng = Random(f"promise {world.seed}")
-        self._processors = rng.randint(1, 12)
-        self._drawn = _draw(rng, self._processors)
-        self._of_services = self._processors
-        if self._processors <= 8 and rng.random() < 0.4:
-            self._processors += rng.randint(1, 4)
-            _pin(rng, self._drawn, self._of_services, self._processors)
-        self._told = (0.0, 0.0)
-        """When the node's usage was last measured, and its CPU time by then."""
-        super().__init__(world, directory, ("enforce",), instant=True)
+        processors = self._of_services = rng.randint(1, 12)
+        self._drawn = _draw(rng, processors)
+        if processors <= 8 and rng.random() < 0.4:
+            processors += rng.randint(1, 4)
+            _pin(rng, self._drawn, self._of_services, processors)
+        super().__init__(world, directory, processors)
         self.background.jobs = {name for name, one in self._drawn.items() if one.rank == JOB_RANK}
 
     def _configure(self):
@@ -101,35 +96,20 @@ class SharedNode(System):
             own = {"class": "background"} if rank == JOB_RANK else {"class": "service", "priority": rank}
             return PolicySettings(workload=name, **own)
 
-        self.has_monitoring = True
-        agent = self.settings.node_agent.model_copy(update={"metrics_interval_s": 1})
-        return {"node_agent": agent, "policy": tuple(policy(name, one.rank) for name, one in self._drawn.items())}
-
-    def _draw_total(self):
-        return Amount(cpu=1000 * self._processors, memory=8192)
+        policies = tuple(policy(name, one.rank) for name, one in self._drawn.items())
+        return super()._configure() | {"policy": policies}
 
     def _draw_containers(self, kernel):
         for name, one in self._drawn.items():
-            cpuset = ranges(one.program.get("cpuset", ())) or None
-            limits = Limits(cpu_limit=one.limit, memory_limit=512, cpu_shares=USUAL_SHARES, cpuset_cpus=cpuset)
-            kernel.create(name, "image-a", limits, Amount(cpu=0, memory=100)).program = Group(**one.program)
-
-    def _node_use(self, node):
-        cpu, (at_us, busy_us) = self.kernels[node].cpu, self._told
-        self._told = cpu.now_us, cpu.busy_us
-        percent = min(100, 100 * (cpu.busy_us - busy_us) / max(1, cpu.now_us - at_us) / cpu.processors)
-        return NodeMetrics(node=node, cpu_usage=percent, cpu_count=cpu.processors, used_memory=0, total_memory=1)
+            self._create(kernel, name, one.limit, one.program)
 
     def check_promise(self):
         """Play the peaks. Raises Violation."""
-        kernel, watcher = self.kernels["n1"], self.peaks.watchers["n1"]
-        programs = {name: truth.program for name, truth in kernel.containers_by_name.items()}
-        self.world.note("SCENE on {} processors: {}", self._processors, self._drawn)
-        self.agents["n1"].idle_tick_s = TICK_S
+        programs = {name: truth.program for name, truth in self.kernel.containers_by_name.items()}
+        self.world.note("SCENE {}", self._drawn)
         self.start()
         for step_us in self._steps(programs):
-            kernel.run_programs(step_us)
-            watcher.look()
+            self.step(step_us)
         ranks = sorted({one.rank for one in self._drawn.values()})
         for rank in (one for one in ranks[1:] if one > GREEDY_RANK):
             for name, fixed_s in self._late_with_fixed_limits(rank).items():
@@ -140,7 +120,7 @@ class SharedNode(System):
                     text = (
                         f"{name} was late for {programs[name].late_s:.2f} s, and {fixed_s:.2f} s with fixed limits"
                     )
-                    raise Violation(PROMISE, f"{text}, on {self._processors} processors: {self._drawn}")
+                    raise Violation(PROMISE, f"{text}, on {self.processors} processors: {self._drawn}")
 
     def _steps(self, programs):
         """Set the loads, and yield the length of each step. Lateness counts from the last calm second on."""
@@ -156,7 +136,7 @@ class SharedNode(System):
     def _late_with_fixed_limits(self, rank):
         """For how long each service of a rank is late, if the lower ranks keep their own limits.
 
-        The other limits are meant for the peaks. If they do not fit the node, nothing is promised.
+        The other limits are meant for the peaks. Nothing is promised unless they fit beside the host's programs.
         """
         programs = {
             name: Group(
@@ -166,9 +146,11 @@ class SharedNode(System):
             )
             for name, one in self._drawn.items()
         }
-        total, cpu = Amount(cpu=1000 * self._of_services), Cpu(self._processors)
+        total, cpu = Amount(cpu=1000 * self._of_services), self.new_cpu()
         grantable = total.less(self.settings.resource_manager.reserved.of(total)).cpu
-        if sum(one.cpu_limit for one in programs.values()) > grantable:
+        if sum(one.cpu_limit for one in programs.values()) > min(
+            grantable, 1000 * (self.processors - self.host_cpus)
+        ):
             return {}
         for step_us in self._steps(programs):
             cpu.run(programs.values(), step_us)

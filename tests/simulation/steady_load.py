@@ -6,6 +6,7 @@ from random import Random
 from schemas.enums import SyncState
 from schemas.limits import Amount
 from tests.fixtures.cpu import PERIOD_US, Group
+from tests.simulation.programs import run_programs
 from tests.simulation.world import Violation
 
 NOT_LOWERED = "33 (no service is lowered below what it uses)"
@@ -38,7 +39,7 @@ def check_steady_load(system):
         used = {name: min(loads[name], limits[name]) for name in loads if world.now >= begins[name]}
         for name in used:
             truths[name].program = programs[name]
-        kernel.run_programs(PERIOD_US)
+        run_programs(kernel, PERIOD_US)
         if any(truth.cgroups is not cgroups for truth, cgroups in runs):
             break  # the start that follows an earlier stop has come only now
         if _running(kernel) - running and not _still_fit(system, kernel, loads):

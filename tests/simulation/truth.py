@@ -7,7 +7,7 @@ from typing import Any
 from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace, Deployment
-from tests.fixtures.cpu import Group
+from tests.fixtures.cpu import PERIOD_US, Group
 from tests.simulation.cgroups import Cgroups
 from tests.simulation.periods import Periods
 from tests.simulation.pods import Pod
@@ -56,6 +56,7 @@ class Truth:
     program: Group | None = None
     """None: its CPU usage is set by hand, and it never waits for a processor."""
     pressure_us: int = 0
+    run_queue_us: float = 0.0
     busy_threads: int | None = None
     ours: dict[str, int] = field(default_factory=dict)
     """Generation of our write that each limit in force comes from; absent: not from us."""
@@ -91,6 +92,14 @@ class Truth:
     @property
     def exceeds_its_limit(self) -> bool:
         return self.usage.memory > (self.limits.memory_limit or self.usage.memory)
+
+    def count(self, before: Group, after: Group, now: float) -> None:
+        """Add what the model has counted for its program in a step that has ended now."""
+        self.pressure_us += round(after.pressure_us) - round(before.pressure_us)
+        self.run_queue_us += after.run_queue_us - before.run_queue_us
+        if after.periods > before.periods or after.throttled_us > before.throttled_us:
+            seconds = (after.periods - before.periods) * PERIOD_US / 1e6
+            self.periods.count(now, seconds, round(after.throttled_us - before.throttled_us))
 
     def may_have(self, limits: Limits) -> None:
         self.highest_limit = max(self.highest_limit, limits.memory_limit or 0)

@@ -8,9 +8,9 @@ from components.node_agent.watcher.plan import MEMORY, CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
 from components.node_agent.watcher.throttling import Throttling
 from components.node_agent.watcher.watcher import Watcher
-from tests.fixtures.cpu import ProcessorTimes
 from tests.fixtures.instant import SharedMemory
 from tests.simulation import brakes
+from tests.simulation.programs import Waiting
 from tests.simulation.watched import Killed
 
 RESTART_AFTER_S = 1.0
@@ -25,7 +25,7 @@ class Cgroup:
 
     def __init__(self, kernel, container_id, write):
         self._kernel, self._id, self._write = kernel, container_id, write
-        self._throttling = Throttling()
+        self._throttling, self._waiting = Throttling(), Waiting(kernel)
 
     def _truth(self):
         truth = self._kernel.with_id(self._id)
@@ -53,7 +53,7 @@ class Cgroup:
         return False
 
     def waited_us(self, _now):
-        return self._truth().pressure_us
+        return self._waiting.total_us(self._truth())
 
     def cpu_time_us(self):
         """It never counts as asleep."""
@@ -73,9 +73,6 @@ class WatcherProcess:
         self._files = SharedMemory()
         self._watcher, self._own_pool, self._is_wanted = None, None, False
         self._has_brakes = Random(f"brakes {kernel.node} {kernel.world.seed}").random() < 0.5
-        self._times = ProcessorTimes(
-            lambda: self._world.now, lambda: kernel.cpu.processors, self._cpu_times, lambda: kernel.cpu.host_load
-        )
         self.started_at = 0.0
         self.dies = None
         """Whether it is killed "before" or "after" its next write to a cgroup; None: it is not."""
@@ -87,12 +84,6 @@ class WatcherProcess:
 
     def _pool(self, write):
         return Pool(self._files, lambda key, _member: Cgroup(self._kernel, key, write))
-
-    def _cpu_times(self):
-        running = [truth for truth in self._kernel.containers_by_name.values() if truth.running]
-        for truth in running:
-            self._kernel.meter(truth)
-        return {truth: (truth.program and truth.program.cpuset, truth.cpu_time_us) for truth in running}
 
     def _now(self):
         return self._kernel.process.now().monotonic
@@ -108,7 +99,8 @@ class WatcherProcess:
     def _start(self):
         if self._is_wanted and not self.runs:
             self._own_pool, self.started_at = self._pool(self._write), self._world.now
-            self._watcher = Watcher(self._own_pool, self._times, self._lever if self._has_brakes else None)
+            lever = self._lever if self._has_brakes else None
+            self._watcher = Watcher(self._own_pool, self._kernel.processor_times, lever)
             self._world.after(IDLE_LOOK_S, self._idle, self._watcher)
             self.wake()
 
