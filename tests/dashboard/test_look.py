@@ -324,6 +324,51 @@ def test_the_labels_of_a_chart_cross_no_line_and_a_kill_is_not_hidden_by_the_rai
     assert left["end"] < right["x"] and max(left["bottom"], right["bottom"]) < min(drawn["tops"])
 
 
+LINE_ENDS = """(canvas) => {
+  const pen = new OffscreenCanvas(canvas.width, canvas.height).getContext('2d', {willReadFrequently: true});
+  pen.drawImage(canvas, 0, 0);
+  const { data, width } = pen.getImageData(0, 0, canvas.width, canvas.height);
+  const style = getComputedStyle(document.documentElement);
+  const colours = ['measure', 'use'].map((name) => {
+    pen.fillStyle = style.getPropertyValue(`--chart-${name}`);
+    pen.fillRect(0, 0, 1, 1);
+    return pen.getImageData(0, 0, 1, 1).data.join();
+  });
+  const columns = new Set();
+  for (let at = 0; at < data.length; at += 4) {
+    if (colours.includes(data.subarray(at, at + 4).join())) columns.add((at / 4) % width);
+  }
+  return [...columns].filter((x) => !columns.has(x + 1)).length;
+}"""
+"""How many pieces the line of the metric, or of the usage, has on a canvas."""
+
+
+@pytest.mark.parametrize(
+    ("seconds", "pieces", "now"),
+    [
+        ([*range(30), *range(270, 300)], 2, "[0-9]"),
+        ([*range(30), 150], 2, "–"),
+        (range(0, 301, 30), 1, "[0-9]"),
+    ],
+    ids=["a silence", "one sample in a silence that goes on", "a slow sender"],
+)
+@pytest.mark.parametrize("part", ["measured", "used"])
+def test_no_line_crosses_a_time_without_samples(seen, part, seconds, pieces, now):
+    def silent(route):
+        series, values = route.fetch().json(), {"latency_ms": 20, "cpu_use": 300, "cpu_limit": 1000}
+        for one, times in ({"measured": range(301), "used": range(301)} | {part: seconds}).items():
+            at = [series["now"] - 1000 * (300 - second) - len(one) for second in times]
+            series[one] = {name: [values.get(name)] * len(at) for name in series[one]} | {"at": at}
+        route.fulfill(json=series | {"marks": [], "kills": []})
+
+    seen.page.route("**/api/series?*", lambda route: silent(route) if "after=0" in route.request.url else None)
+    seen.page.reload()
+    word, place = ("latency", 0) if part == "measured" else ("use", 1)
+    expect(seen.page.locator("#chart")).to_have_attribute("aria-label", re.compile(f"^now:.* {word} {now}"))
+    drawn = [one.evaluate(LINE_ENDS) for one in seen.page.locator("#chart canvas").all()]
+    assert (drawn[place], drawn[1 - place]) == (pieces, 1)
+
+
 def test_the_filter_and_the_order_find_a_workload(seen: Watched) -> None:
     rows = seen.page.locator("#workload-list tr")
     assert "app-failed" in rows.all_text_contents()[0], "what is in trouble comes first"

@@ -6,6 +6,9 @@ import { clock } from './words.js';
 
 const POINTS_MAX = 600;
 const EVERY_MS = 1000;
+const GAP_MS = 10000; // a line has a gap where no sample came for this time, and for GAP_INTERVALS of its usual intervals
+const GAP_INTERVALS = 3;
+const WIDEN = 2; // for uPlot.join: a null also covers the other table's times, up to the next value
 const HEIGHTS = [130, 124];
 const AXIS_WIDTH = 76; // for the longest label, such as "0.025 CPU"
 const LABELS_HEIGHT = 22; // above the plot, where no line runs
@@ -77,7 +80,7 @@ function take(news) {
     }
     data.last = Math.max(data.last, ...news[part].at.slice(-1));
   }
-  Object.assign(data, { thresholds: news.thresholds, marks: news.marks, kills: news.kills, named: news.named, own: news.own, recommended: news.recommended });
+  Object.assign(data, { now: news.now, thresholds: news.thresholds, marks: news.marks, kills: news.kills, named: news.named, own: news.own, recommended: news.recommended });
   draw();
 }
 
@@ -132,17 +135,37 @@ function draw() {
 
 /** One time axis for samples that came at different times. Use and limits get the largest unit that they reach. */
 function columns(name, kind) {
-  const seconds = (times) => times.map((ms) => ms / 1000);
   const { measured, used } = data;
   limitUnit = unitFor(kind, Math.max(0, ...used[kind.use], ...used[kind.name], data.own[kind.name] ?? 0, data.recommended[kind.name] ?? 0));
   const [, size] = limitUnit;
   const scaled = (values) => values.map((value) => (value === null ? null : value / size));
   const [x, value, use, limit] = window.uPlot.join([
-    measured.at.length ? [seconds(measured.at), measured[name]] : [[], []],
-    [seconds(used.at), scaled(used[kind.use]), scaled(used[kind.name])],
-  ]);
+    withGaps(measured.at, measured[name]),
+    withGaps(used.at, scaled(used[kind.use]), scaled(used[kind.name])),
+  ], [[WIDEN, WIDEN], [WIDEN, WIDEN, WIDEN]]);
   const flat = (one) => x.map(() => one ?? null);
   return [x, value, flat(thresholdOf(name)), use, limit, scaled(flat(data.own[kind.name])), scaled(flat(data.recommended[kind.name]))];
+}
+
+/** The samples that have a value in the first column, with times in seconds, and with a row of null in each gap. */
+function withGaps(times, ...values) {
+  const samples = times.map((at, row) => [at, ...values.map((column) => column[row])]).filter(([, value]) => value !== null);
+  const intervals = samples.slice(1).map(([at], row) => at - samples[row][0]).sort((one, other) => one - other);
+  const pause = Math.max(GAP_MS, GAP_INTERVALS * (intervals[(intervals.length - 1) >> 1] ?? 0));
+  const gap = (at) => [at, ...values.map(() => null)];
+  const rows = samples.flatMap((sample, row) => {
+    const next = samples[row + 1]?.[0];
+    if ((next ?? data.now) - sample[0] <= pause) return [sample];
+    return [sample, gap(sample[0] + 1), ...(next ? [] : [gap(data.now)])];
+  });
+  return [rows.map(([at]) => at / 1000), ...values.map((_, column) => rows.map((row) => row[column + 1]))];
+}
+
+/** The points that have a gap on both sides. No line shows them. */
+function isolated(plot, series) {
+  const known = plot.data[series].map((value, row) => [value, row]).filter(([value]) => value !== undefined);
+  const isGap = (at) => (known[at]?.[0] ?? null) === null;
+  return known.filter((_, at) => !isGap(at) && isGap(at - 1) && isGap(at + 1)).map(([, row]) => row);
 }
 
 const unitFor = ({ units }, amount) => units.find(([, size]) => amount >= size) ?? units.at(-1);
@@ -158,7 +181,7 @@ function options(at, [, label, unit], alone) {
   const style = getComputedStyle(document.documentElement);
   const colour = (name) => style.getPropertyValue(`--${name}`).trim();
   const axis = { stroke: colour('muted'), font: AXIS_FONT, ticks: { show: false }, grid: { stroke: colour('chart-grid'), width: 1 } };
-  const line = (name, stroke, more) => ({ label: name, stroke: colour(stroke), width: 2, spanGaps: true, points: { show: false }, ...more });
+  const line = (name, stroke, more) => ({ label: name, stroke: colour(stroke), width: 2, points: { show: false, filter: isolated }, ...more });
   const stepped = { paths: window.uPlot.paths.stepped({ align: 1 }) };
   return {
     width: widthOf(),
@@ -172,7 +195,7 @@ function options(at, [, label, unit], alone) {
       { ...axis, size: AXIS_WIDTH, values: (_plot, values) => ticks(values, at ? ` ${limitUnit[0]}` : unit) },
     ],
     series: at
-      ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', { ...stepped, spanGaps: false }),
+      ? [{}, line('use', 'chart-use'), line('limit', 'chart-limit', stepped),
         line('baseline', 'muted', { width: 1, dash: [2, 3] }), line('recommended', 'chart-advice', { dash: [6, 4] })]
       : [{}, line(label, 'chart-measure'), line('threshold', 'bad', { width: 1, dash: [5, 5] })],
     hooks: { draw: [(plot) => drawMarks(plot, colour, alone || at === 0)], setCursor: [(plot) => at && hover(plot.cursor.idx)] },
@@ -234,7 +257,8 @@ function drawLegend() {
   const at = moment === null ? undefined : moment;
   const value = (column) => {
     const values = table?.[column] ?? [];
-    return values.slice(0, (at ?? POINTS_MAX * 2) + 1).findLast((one) => one !== undefined && (one !== null || column === 4));
+    const last = values.slice(0, (at ?? values.length) + 1).findLast((one) => one !== undefined);
+    return last === null && (column !== 4 || value(3) === undefined) ? undefined : last;
   };
   const amount = (one) => {
     if (one === undefined) return '–';
@@ -247,7 +271,7 @@ function drawLegend() {
   const items = [
     ['measure', label, measured(value(1))], ['threshold', 'threshold', measured(value(2))],
     ['use-line', 'use', amount(value(3))], ['limit', 'limit', amount(value(4))],
-  ].filter(([key, , text]) => text !== '–' || key === 'use-line' || key === 'limit');
+  ].filter(([key, , text]) => text !== '–' || key === 'use-line' || key === 'limit' || (key === 'measure' && table?.[1].some(Number.isFinite)));
   for (const [key, word, column] of [['own', 'baseline', 5], ['advice', 'recommended', 6]]) {
     if (value(column) !== undefined) items.push([key, word, amount(value(column))]);
   }
