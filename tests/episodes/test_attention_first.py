@@ -98,3 +98,11 @@ def test_lateness_or_a_kill_that_the_headline_has_is_not_said_twice():
     assert printed(why.answer(WEB, seen_with(killed), None))[0].startswith("web on hpc-1 was OOM-killed")
     first, second, *_ = printed(why.answer(WEB, seen_with(killed, OPEN), None))
     assert "1 OOM kill" in first and "has been late" in second
+
+
+def test_status_has_the_newest_value_that_why_shows(drive):
+    drive.degrade()
+    drive.samples(730)
+    (stored,), seen = drive.episodes, seen_with(drive.state)
+    assert "lately 730 ms" in dict(why.answer(WEB, seen, stored).lines)["metric"]
+    assert [one.text for one in attention(seen, NOW_MS)] == ["web · hpc-1 · 450 > 100 ms, lately 730 ms"]

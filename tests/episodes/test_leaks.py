@@ -10,9 +10,12 @@ from components.common.measurement._memory_peaks import MemoryPeak
 from components.policy_manager.measurement.memory_floor import POINTS_MAX, MemoryFloor
 from components.tools.cli.commands.why import answer
 from components.tools.overview.attention import notes
-from schemas.allocation import WorkloadDemand
+from schemas.allocation import Leak, Rising, WorkloadDemand
 from schemas.limits import Amount
 from schemas.metrics import ContainerUse
+from schemas.performance import Indicator, PerfState
+from tests.cli.fleet import NOW_MS, picture, well, workload
+from tests.episodes.drive import about, demand, health
 from tests.episodes.test_rescues import metric, seen
 from tests.integration.status import needs
 from tests.integration.test_instant import SmallNode
@@ -323,3 +326,21 @@ def test_a_short_ramp_that_is_killed_at_its_maximum_is_a_peak_that_did_not_fit(c
     found = why(car, drive)
     assert found["cause"] == "MAXIMUM" and "likely a memory leak" not in str(found["text"])
     assert "memory-max=512" in found["remedy"]["paste"]
+
+
+@pytest.mark.parametrize(
+    ("growth", "pastes"),
+    [
+        ({}, ["recommend"]),
+        ({"rising": Rising(mib_per_s=1.2)}, ["recommend", "podman top"]),
+        ({"leak": Leak(mib_per_s=1.2, from_mib=10, to_mib=220, maximum=256)}, ["podman top", "memory-max=512Mi"]),
+    ],
+)
+def test_memory_that_still_grows_gets_the_remedy_for_a_leak_and_that_for_a_warm_up(growth, pastes):
+    full = (Indicator(metric="memory_percent", value=90, threshold=80),)
+    state = PerfState(**about(), episode_id="now", since=NOW_MS, indicators=full)
+    plan = demand("MEMORY_LIMIT", limit="memory_limit", **growth)
+    found = answer((NODE, "web"), picture([*well(NODE), workload("web"), health(), state, plan]), None)
+    pasted = [text for label, text in found.lines if not label]
+    assert all(part in text for part, text in zip(pastes, pasted, strict=True)), pasted
+    assert ("you can", f"{found.remedy.text}:") in found.lines

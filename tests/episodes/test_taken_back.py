@@ -3,6 +3,7 @@
 import pytest
 
 from schemas.diagnosis import Detail, Diagnosis
+from schemas.enums import CauseType
 from schemas.instant import InstantChange
 from schemas.limits import Limits
 from tests.episodes.drive import about, demand, health
@@ -57,3 +58,19 @@ def test_on_many_processors_the_advice_is_a_label_or_a_limit_and_no_lower_weight
         "you can if xz can wait, give it a CPU limit that leaves enough, or create xz with:",
         "--label piriscale.class=background",
     ]
+
+
+@pytest.mark.parametrize(("before_s", "is_told"), [(None, True), (1, True), (600, False)])
+def test_why_names_both_rivals_and_the_decrease_that_it_had_for_one_of_them(drive, before_s, is_told):
+    if before_s:
+        drive.scale("web", 800, 400, CauseType.RESTORE, "xz")
+        drive.advance(before_s)
+    drive.degrade()
+    if not before_s:
+        drive.scale("web", 800, 400, CauseType.RESTORE, "xz")
+    drive.say(demand("OUTSIDE_LOAD", others=["xz"]))
+    drive.recover()
+    lines = drive.text("why", "web")
+    assert "cause load outside containers, and busy neighbours: xz" in lines
+    assert ("lowered its own CPU 0.8 → 0.4, for xz" in lines) == is_told
+    assert lines[-3].startswith("ps -eo") and lines[-1].startswith("piriscale scale xz")

@@ -10,7 +10,6 @@ from tempfile import gettempdir
 from typing import Any, Final, NamedTuple
 
 from psutil import pid_exists
-from pydantic import BaseModel
 
 from components.action_controller.journal import Ending, read_endings
 from components.common.database.storage import StorageError, read_rows
@@ -20,10 +19,12 @@ from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.cli.errors import CliError
 from components.tools.cli.past import (
     Decision,
+    Notice,
     merged,
     read_episodes,
     read_file,
     read_kills,
+    read_silences,
     remark,
     stored_endings,
 )
@@ -65,15 +66,6 @@ class Past(NamedTuple):
     """For each action that claims to answer an event: whether PolicyManager made it. Both maps are by action."""
 
 
-class Notice(BaseModel):
-    """A change that was no scaling, such as a pause that ended because its topic was deleted."""
-
-    at_ms: int
-    node: str | None
-    workload_id: str | None
-    message: str
-
-
 def as_kept(settings: Settings, data: Path | None = None) -> Settings:
     """The settings, with the journals in the folder `data`, else where this machine's components keep them now."""
     if data is not None:
@@ -110,11 +102,15 @@ def add_journals(overview: Overview, settings: Settings) -> None:
     if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
         with suppress(CliError):
             _add_history(overview, settings.history_file)
-    for role, add in ((Role.ACTION_CONTROLLER, _add_actions), (Role.POLICY_MANAGER, _add_pauses)):
-        ours = belongs_to_broker(settings, getattr(settings, role).database)
-        with suppress(StorageError, ValueError, PermissionError):  # `history` says why
-            if ours and (path := database_of(role, settings)).exists():
-                add(overview, path)
+    with suppress(StorageError, ValueError, PermissionError):  # `history` says why
+        path = database_of(Role.ACTION_CONTROLLER, settings)
+        if belongs_to_broker(settings, settings.action_controller.database) and path.exists():
+            _add_actions(overview, path)
+    if (
+        belongs_to_broker(settings, settings.policy_manager.database)
+        and (pauses := kept_pauses(settings)) is not None
+    ):
+        overview.pauses_are(pauses)
 
 
 def _add_history(overview: Overview, path: Path) -> None:
@@ -137,21 +133,13 @@ def _add_actions(overview: Overview, path: Path) -> None:
             overview.record.add_action(action)
 
 
-def _add_pauses(overview: Overview, path: Path) -> None:
-    overview.pauses_are(_read_pauses(path))
-
-
 def kept_pauses(settings: Settings) -> tuple[Pause, ...] | None:
     """The pauses in PolicyManager's journal; None: it cannot be read here."""
     with suppress(StorageError, PermissionError):
         if (path := database_of(Role.POLICY_MANAGER, settings)).exists():
-            return _read_pauses(path)
+            rows: Sequence[Any] = read_rows(path, _PAUSES)
+            return tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows)
     return None
-
-
-def _read_pauses(path: Path) -> tuple[Pause, ...]:
-    rows: Sequence[Any] = read_rows(path, _PAUSES)
-    return tuple(Pause(bool(paused), node, workload) for paused, node, workload in rows)
 
 
 def read_past(settings: Settings, wanted: Filter, rows: int) -> Past:
@@ -226,6 +214,8 @@ def _decisions(manager: Path, wanted: Filter, rows: int) -> list[Decision]:
 def read_notices(settings: Settings, wanted: Filter, rows: int) -> list[Notice]:
     """The latest notices of all databases. One that cannot be read hides no scaling, and is told in one line."""
     found: list[Notice] = []
+    with suppress(CliError):  # `read_past` reports it
+        found += read_silences(settings.history_file, wanted)
     for role in (Role.ACTION_CONTROLLER, Role.POLICY_MANAGER, Role.RESOURCE_MANAGER):
         try:
             if (path := database_of(role, settings)).exists() and read_rows(

@@ -1,9 +1,10 @@
 """Reads the history's file for `why` and `history`."""
 
 import heapq
+import json
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -12,7 +13,6 @@ from typing import Annotated, Final, NamedTuple, TypeVar
 
 import typer
 from pydantic import BaseModel
-from rich.console import Console
 
 from components.action_controller.journal import Ending
 from components.common.clock_steps import STEP_MIN_MS
@@ -20,16 +20,12 @@ from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
-from components.tools.cli.screen import console, show_table
+from components.tools.cli.screen import console
 from components.tools.episodes import unwritten
-from components.tools.episodes.causes import cause_of
-from components.tools.episodes.explanation import describe_cause, how_long, raises_of, sparkline, utc, verdict_of
-from components.tools.episodes.peaks import describe_peak, duration_of
 from components.tools.episodes.store import Filter, Kind, missing_log, read_entries
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
-from components.tools.overview.kills import Kill, describe_kills
-from components.tools.overview.words import describe_indicators
+from components.tools.overview.kills import Kill
 from schemas.limits import Limits
 from schemas.performance import OomKill, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -54,6 +50,15 @@ class _Scaling(BaseModel):
     def ending(self, at_ms: int) -> Ending:
         about = self.final.model_dump(include={"action_id", "node", "workload_id", "dry_run", "cause"})
         return Ending(at_ms, self.final, ScalingAction(**about, current=self.current, target=self.target))
+
+
+class Notice(BaseModel):
+    """A change that was no scaling, such as a silence, or a pause that ended because its topic was deleted."""
+
+    at_ms: int
+    node: str | None
+    workload_id: str | None
+    message: str
 
 
 class ListedKill(OomKill):
@@ -137,6 +142,12 @@ def read_each_kill(path: Path, wanted: Filter) -> list[ListedKill]:
     return [one for one in found.values() if wanted.has(one.at)][: wanted.limit]
 
 
+def read_silences(path: Path, wanted: Filter) -> list[Notice]:
+    """The newest notices that samples have stopped, or have come again. Raises CliError."""
+    entries = read_file(path, lambda: read_entries(path, Kind.SILENCE, wanted)) or ()
+    return read_file(path, lambda: [Notice(at_ms=at_ms, **json.loads(body)) for at_ms, body in entries]) or []
+
+
 def read_last_instant(path: Path, wanted: Filter) -> Ending | None:
     """The newest instant change, unless many scalings have followed it. Raises CliError."""
     endings = read_file(path, lambda: stored_endings(path, replace(wanted, limit=LATEST_SCALINGS)))
@@ -162,40 +173,6 @@ def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str
     journal = [one for one in journal if recorded.get(id_of(one), 0) - one.at_ms < STEP_MIN_MS]
     known = set(map(id_of, journal))
     return list(heapq.merge(journal, (one for one in kept if id_of(one) not in known), key=lambda one: -one.at_ms))
-
-
-def show_episodes(episodes: Sequence[Episode], screen: Console) -> None:
-    """Print a row for each episode."""
-    rows = [
-        (
-            *(utc(one.since), one.node, one.workload_id, how_long(one)),
-            describe_indicators([one.worst] if one.worst else []),
-            *(describe_cause(one, cause_of(one)), raises_of(one), verdict_of(one), sparkline(one)),
-        )
-        for one in episodes
-    ]
-    heads = ("BEGAN (UTC)", "NODE", "WORKLOAD", "WAS", "WORST", "CAUSE", "RAISED", "VERDICT", "CHART")
-    show_table(screen, "episodes", heads, rows, none="no episode was recorded")
-
-
-def show_peaks(peaks: Sequence[MemoryPeak], screen: Console) -> None:
-    """Print a row for each memory peak."""
-    rows = [(utc(one.since), one.node, one.workload_id, describe_peak(one), duration_of(one)) for one in peaks]
-    show_table(screen, "memory peaks", ("BEGAN (UTC)", "NODE", "WORKLOAD", "WHAT", "LASTED"), rows)
-
-
-def show_kills(kills: Sequence[ListedKill], screen: Console) -> None:
-    """Print a row for each OOM kill."""
-    rows = [
-        (
-            utc(one.at),
-            one.node,
-            one.workload_id,
-            describe_kills(one.number, one.cause, one.limit, likely=bool(one.likely)),
-        )
-        for one in kills
-    ]
-    show_table(screen, "OOM kills", ("AT (UTC)", "NODE", "WORKLOAD", "WHAT"), rows)
 
 
 def no_history(path: Path) -> str:

@@ -1,5 +1,6 @@
 """Episodes and memory peaks as rows of the page, each with the text of `why`."""
 
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -7,7 +8,7 @@ from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.dashboard.items import Document
 from components.tools.episodes.causes import cause_of, coincides
-from components.tools.episodes.explanation import describe_cause, how_long, lines_of
+from components.tools.episodes.explanation import Line, describe_cause, how_long, lines_of
 from components.tools.episodes.peaks import beside_peaks, describe_peak, lines_of_peak
 from components.tools.episodes.recorder import Recorder
 from components.tools.episodes.store import Filter
@@ -55,25 +56,16 @@ class EpisodeRows:
 
 
 def _peak_row(peak: MemoryPeak) -> Document:
-    return {
-        "key": peak.peak_id,
-        "node": peak.node,
-        "workload": peak.workload_id,
-        "since": peak.since,
-        "level": Level.BAD if peak.oom_kills else Level.GOOD,
-        "text": describe_peak(peak),
-        "lines": list(lines_of_peak(peak)),
-    }
+    level = Level.BAD if peak.oom_kills else Level.GOOD
+    return _document(peak.peak_id, peak, level, describe_peak(peak), lines_of_peak(peak))
 
 
 def _row(episode: Episode) -> Document:
-    cause = cause_of(episode)
-    return {
-        "key": episode.episode_id,
-        "node": episode.node,
-        "workload": episode.workload_id,
-        "since": episode.since,
-        "level": Level.BAD if episode.killed else _LEVELS.get(episode.state, Level.QUIET),
-        "text": f"{how_long(episode)} · {describe_cause(episode, cause)}",
-        "lines": list(lines_of(episode, cause)),
-    }
+    cause, level = cause_of(episode), Level.BAD if episode.killed else _LEVELS.get(episode.state, Level.QUIET)
+    text = f"{how_long(episode)} · {describe_cause(episode, cause)}"
+    return _document(episode.episode_id, episode, level, text, lines_of(episode, cause))
+
+
+def _document(key: str, one: Episode | MemoryPeak, level: Level, text: str, lines: Iterable[Line]) -> Document:
+    about = {"key": key, "node": one.node, "workload": one.workload_id, "since": one.since}
+    return about | {"level": level, "text": text, "lines": list(lines)}

@@ -16,12 +16,13 @@ from components.tools.episodes.explanation import (
 )
 from components.tools.episodes.peaks import describe_peak, lines_of_peak
 from components.tools.episodes.present import Answer, is_seen, notes_on_limits, present_answer
-from components.tools.episodes.remedies import against_leak, remedy_for
+from components.tools.episodes.remedies import LEVELS_OFF, against_leak, mend_leak, raise_maximum, remedy_for
 from components.tools.overview.attention import attention
 from components.tools.overview.bursts import CrowdedBursts, crowded_bursts
 from components.tools.overview.conditions import DEGRADED, KILLS
 from components.tools.overview.episode import BY_HAND, Episode, EpisodeState
 from components.tools.overview.heaps import HeapCrash
+from components.tools.overview.kills import MEMORY_LIMIT
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import describe_restarts
 from components.tools.overview.overview import Overview
@@ -81,7 +82,7 @@ def _of_cause(key: Key, facts: Facts, cause: Cause, overview: Overview | None, n
         case Subject.CRASH if facts.crash and overview:
             return _of_crash(key, facts.crash, cause.episode, overview, now_ms)
         case Subject.PEAK if facts.peak:
-            found = _of_peak(key, facts.peak, cause, rises=bool(rising and not rising.killed))
+            found = _of_peak(key, facts.peak, cause)
         case Subject.KILL if facts.kill:
             found = _of_kill(key, facts.kill, cause, memory_limit)
         case Subject.EPISODE if cause.episode:
@@ -92,6 +93,7 @@ def _of_cause(key: Key, facts: Facts, cause: Cause, overview: Overview | None, n
             return Answer(key, f"no episode of {key[1]} on {key[0]} is kept for that time")
     if overview is not None:
         _add_present(found, overview, now_ms)
+        _add_growth(found, cause, overview)
     if facts.leak and not cause.leak:
         found.add_line("also", for_people(str(facts.leak)))
     elif rising and rising.killed:
@@ -109,6 +111,22 @@ def _add_present(found: Answer, overview: Overview, now_ms: int) -> None:
     found.lines[after_kill:after_kill] = added + notes_on_limits(overview, key)
 
 
+def _add_growth(found: Answer, cause: Cause, overview: Overview) -> None:
+    """While memory still grows, a leak looks like a warm-up. So each gets its remedy."""
+    demand = overview.demands.get(found.key)
+    is_about_memory = any(one.limit == MEMORY_LIMIT for one in cause.diagnoses[:1])
+    if not (demand and found.remedy and is_about_memory) or "killed" in dict(found.lines):
+        return
+    if cause.leak and cause.leak.maximum and not cause.leak.held_back:
+        deployment = overview.measures.deployment_of(found.key) or BY_HAND
+        found.lines += advise(raise_maximum(deployment, MEMORY_LIMIT, cause.leak.maximum, LEVELS_OFF), "or")
+    elif demand.rising and not (demand.rising.killed or cause.leak):
+        place = found.lines.index(advise(found.remedy)[0])
+        found.remedy = found.remedy.after("once it has levelled off,")
+        found.lines[place] = advise(found.remedy)[0]
+        found.lines += advise(mend_leak(found.key[1]), "or")
+
+
 def _in_short(episode: Episode, *, dated: bool = True) -> str:
     when = f" from {utc(episode.since)} UTC" if dated else ""
     return f"{how_long(episode)}{when}: {describe_cause(episode, cause_of(episode))}"
@@ -122,16 +140,14 @@ def _of_crash(key: Key, crash: HeapCrash, last: Episode | None, overview: Overvi
     return Answer(key, title, lines, "HEAP", remedy, recent)
 
 
-def _of_peak(key: Key, peak: MemoryPeak, cause: Cause, *, rises: bool) -> Answer:
+def _of_peak(key: Key, peak: MemoryPeak, cause: Cause) -> Answer:
     lines, episode = [("began", f"{utc(peak.since)} UTC"), *lines_of_peak(peak)], cause.episode
     if episode is not None and not coincides(episode, peak):
         lines.append(("earlier", _in_short(episode)))
     elif episode is not None and not is_part_of(episode, peak):
         lines.append(("also", _in_short(episode, dated=False)))
-    remedy = Remedy(
-        f"{'once it has levelled off, ' * rises}see the limits that it would need without raises",
-        f"piriscale recommend --node {key[0]} --workload {key[1]}",
-    )
+    recommend = f"piriscale recommend --node {key[0]} --workload {key[1]}"
+    remedy = Remedy("see the limits that it would need without raises", recommend)
     if cause.leak:
         remedy = against_leak(*key, cause.leak)
         lines.append(("cause", for_people(str(cause.leak))))

@@ -58,6 +58,8 @@ class Kind(Enum):
     KILLED_AT_START = auto()
     KILLED_BEFORE_RAISE = auto()
     SWITCHED_OFF = auto()
+    MAY_HANG = auto()
+    """Its samples stopped while it was spinning."""
     NOT_RECORDED = auto()
     RECOVERED_BY_ITSELF = auto()
     COLLECTOR = auto()
@@ -183,6 +185,7 @@ def _kind_of_lateness(
     ranked = (
         (Kind.LEAK, leak is not None),
         (Kind.SWITCHED_OFF, episode.switched_off),
+        (Kind.MAY_HANG, episode.may_hang and not any(map(_is_about_usage, diagnoses[:1]))),
         (Kind.NOT_RECORDED, not diagnoses),
         (Kind.RECOVERED_BY_ITSELF, verdict is RaiseVerdict.NEEDLESS),
         (Kind.COLLECTOR, collector is not None and collector.soft_limit is not None),

@@ -1,25 +1,27 @@
 """An episode in words. `why`, `history --episodes` and the page all show these."""
 
+import math
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
+from itertools import pairwise
 from typing import Any, Final
 
-from components.tools.episodes.brake import brake_switch_for, too_early_for_brake
 from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
-from components.tools.episodes.preallocation import switch_for, what_it_had
-from components.tools.episodes.raise_on import raise_on_switch_for
-from components.tools.episodes.remedies import remedy_for, unless_it_leaks
+from components.tools.episodes.remedies import remedy_for, second_remedy
+from components.tools.episodes.switches import switches_for, too_early_for_brake, what_it_had
 from components.tools.overview.decisions import changed, result_of
-from components.tools.overview.diagnoses import name_bottleneck, some_of
+from components.tools.overview.diagnoses import LISTED_MAX, name_bottleneck, some_of
 from components.tools.overview.episode import Change, Episode, EpisodeState
 from components.tools.overview.pullpiri import NO_NEXT_RUN
+from components.tools.overview.silence import MAY_HANG, longest_pause_ms
 from components.tools.overview.words import lasting, listed, measure
 from schemas.limits import MEMORY
 from schemas.performance import Ending, RaiseVerdict
 from schemas.wording import describe_actual, for_people
 
 BARS: Final = "▁▂▃▄▅▆▇█"
+GAP: Final = "·"
 CAUSES_SHOWN: Final = 2
 LATEST_MS: Final = 253_402_300_799_000
 """The end of the year 9999. Later times cannot be formatted, and a sender's clock may be wrong by any amount."""
@@ -68,6 +70,7 @@ def describe_cause(episode: Episode, cause: Cause) -> str:
         Kind.WATCHER_DOWN: "the watcher did not work",
         Kind.NO_ROOM: episode.missed_raise.text if episode.missed_raise else words,
         Kind.SWITCHED_OFF: describe_switch(episode.deployment_of(episode.workload_id)),
+        Kind.MAY_HANG: MAY_HANG,
         Kind.RECOVERED_BY_ITSELF: f"{words}, but it recovered by itself",
         Kind.COLLECTOR: f"{words}, but its garbage collector may be the cause",
         Kind.RAISED_IN_VAIN: f"{words}, but more did not help",
@@ -97,19 +100,19 @@ def _ending_of(episode: Episode) -> str:
 
 
 def sparkline(episode: Episode) -> str:
-    """The chart as bars from zero. A step without a sample repeats the one before."""
-    known = [one for one in episode.chart.values if one is not None]
+    """The chart as bars from zero. A step without a sample repeats the one before, unless it is in a gap."""
+    chart = episode.chart
+    known = {step: one for step, one in enumerate(chart.values) if one is not None}
     if len(known) <= 1:
         return ""
-    scale = max(map(abs, known)) or 1
-    low, high = min(0, *known) / scale, max(0, *known) / scale
+    scale = max(map(abs, known.values())) or 1
+    low, high = min(0, *known.values()) / scale, max(0, *known.values()) / scale
+    is_sampled = episode.worst is not None and episode.worst.is_app_metric  # the kernel's come only with events
+    pause_ms = longest_pause_ms([step * chart.step_ms for step in known]) if is_sampled else math.inf
     bars = ""
-    for value in episode.chart.values:
-        bars += (
-            bars[-1:]
-            if value is None
-            else BARS[round((value / scale - low) / (high - low or 1) * (len(BARS) - 1))]
-        )
+    for step, until in pairwise((*known, len(chart.values))):
+        bar = BARS[round((known[step] / scale - low) / (high - low or 1) * (len(BARS) - 1))]
+        bars += bar.ljust(until - step, GAP if (until - step) * chart.step_ms > pause_ms else bar)
     return bars
 
 
@@ -134,10 +137,8 @@ def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
     if too_early := too_early_for_brake(episode, cause):
         yield "note", too_early
     yield from advise(remedy_for(episode, cause))
-    preallocation = switch_for(episode, cause)
-    sooner = raise_on_switch_for(episode, cause, preallocation) or preallocation
-    for switch in filter(None, (unless_it_leaks(episode, cause), brake_switch_for(episode, cause), sooner)):
-        yield from advise(switch, "or")
+    for other in filter(None, (second_remedy(episode, cause), *switches_for(episode, cause))):
+        yield from advise(other, "or")
 
 
 def _measurements(episode: Episode) -> Iterator[Line]:
@@ -204,6 +205,8 @@ def _actions(episode: Episode, memory_limit: int | None) -> Iterator[Line]:
     yield "done", raised if episode.raised else listed(none, kept)
     if (episode.raised or episode.lowered) and not episode.partial:
         yield "cost", _changes(episode.lowered, "") or "no other limit was lowered"
+    for taker, change in list(episode.lowered_for.items())[:LISTED_MAX]:
+        yield "lowered", f"its own {changed(change.before, change.after, change.after)}, for {taker}"
     if episode.by_hand is not None and (text := _changes({"": episode.by_hand}, "")):
         yield "by hand", text
     if episode.restarted_after_ms is not None and not episode.killed:

@@ -8,7 +8,7 @@ from components.common.messaging.presence import CONTROL_PLANE, away
 from components.tools.episodes.deployed import Remedy, describe_switch, give_label
 from components.tools.episodes.explanation import Line, advise, document_of
 from components.tools.episodes.kernel import evidence_of, hindrance_of, missing_limits, remedies_for_unwatched
-from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE
+from components.tools.episodes.remedies import NO_SAMPLES, SILENT_SOURCE, against_hang
 from components.tools.overview.bursts import crowded_bursts
 from components.tools.overview.conditions import condition_of, describe_silent_sources
 from components.tools.overview.decisions import refusal_of
@@ -19,6 +19,7 @@ from components.tools.overview.notes import on_usage
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
+from components.tools.overview.silence import MAY_HANG
 from components.tools.overview.words import describe_misses, describe_threshold, listed
 from schemas.allocation import WorkloadDemand
 from schemas.limits import CPU, ROOMS, Limits
@@ -151,6 +152,8 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
         if not silence and (reason := overview.health[key].silence):
             notes.insert(0, ("note", reason))
         remedy = SILENT_SOURCE if silence else NO_SAMPLES
+        if overview.record.may_hang(key):
+            cause, remedy = ("cause", MAY_HANG), against_hang(key[1])
         lines = [thresholds, cause, *notes, *advise(remedy)]
         return Answer(key, f"{who} has no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
     if misses := [("metric", text) for text in map(describe_misses, watched) if text]:

@@ -21,10 +21,11 @@ from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.exposition import attention_gauge
 from components.tools.overview.instant import OF_INSTANT, is_instant
+from components.tools.overview.newest import Key
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
-from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
-from schemas.scaling import ScalingAction, ScalingStatus, proved
+from schemas.performance import PerfEffect, PerfOutcome
+from schemas.scaling import ScalingAction, proved
 from schemas.topics import Role, may_be_retained, topic_of
 from schemas.units import BYTES_PER_MIB
 
@@ -40,8 +41,6 @@ BATCH: Final = 200
 """When this many entries are pending, they are written at once."""
 PENDING_MAX: Final = 5_000
 """The bound on entries that wait for a full disk."""
-
-_About = Episode | MemoryPeak | ScalingStatus | PerfOutcome | PerfEffect | WorkloadHealth
 
 
 class Recorder(Component):
@@ -152,9 +151,9 @@ class Recorder(Component):
         for peak in self._memory.update(message, self._now):
             self._note_peak(peak)
         if isinstance(message, PerfOutcome):
-            self._add(Kind.DECISION, message.event_id, message, message)
+            self._add(Kind.DECISION, message.event_id, (message.node, message.workload_id), message)
         elif isinstance(message, PerfEffect):
-            self._add(Kind.EFFECT, message.action_id, message, message)
+            self._add(Kind.EFFECT, message.action_id, (message.node, message.workload_id), message)
         return message
 
     def episodes(self, wanted: Filter) -> list[Episode]:
@@ -212,14 +211,17 @@ class Recorder(Component):
             step_s = max(NEWS_WITHIN_S, episode.chart.step_ms / 1000)
             self._share_at = min(self._share_at, self._now.monotonic + step_s)
         for kill in changes.kills:
-            report = kill.report
-            self._add(Kind.KILL, f"{report.node}/{report.workload_id}/{report.killed_at}", report, kill.stored())
-            self._write_within(NEWS_WITHIN_S)
+            workload = (kill.report.node, kill.report.workload_id)
+            self._add(Kind.KILL, f"{'/'.join(workload)}/{kill.report.killed_at}", workload, kill.stored())
+        for workload, text in changes.silences:
+            body = {"node": workload[0], "workload_id": workload[1], "message": text}
+            self._add(Kind.SILENCE, f"{'/'.join(workload)}/{self._now.epoch_ms}/{text}", workload, body)
         if (action := changes.action) is not None:
             final, current = action.status, {} if action.before.empty else {"current": action.before}
-            self._add(Kind.SCALING, final.action_id, final, {**current, "target": action.target, "final": final})
-            if is_instant(final):  # no journal has its reason
-                self._write_within(NEWS_WITHIN_S)
+            scaling = {**current, "target": action.target, "final": final}
+            self._add(Kind.SCALING, final.action_id, (final.node, final.workload_id), scaling)
+        if changes.kills or changes.silences or (action and is_instant(action.status)):  # no journal has these
+            self._write_within(NEWS_WITHIN_S)
 
     def _note_peak(self, peak: MemoryPeak) -> None:
         creeps = peak.lasted_ms is None and peak.grew_ms > 1000 * STEADY_S  # a leak must not write every second
@@ -232,15 +234,14 @@ class Recorder(Component):
         self._changed[kind, key] = one
         self._write_within(within_s)
 
-    def _add(self, kind: Kind, key: str, about: _About, body: object) -> None:
+    def _add(self, kind: Kind, key: str, workload: Key, body: object) -> None:
         if len(self._entries) >= PENDING_MAX:
             self._lost += 1
             return
-        self._entries.append(self._entry(kind, key, about, body))
+        self._entries.append(self._entry(kind, key, workload, body))
         self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
 
-    def _entry(self, kind: Kind, key: str, about: _About, body: object) -> Entry:
-        workload = (about.node, about.workload_id)
+    def _entry(self, kind: Kind, key: str, workload: Key, body: object) -> Entry:
         stable_name = self.overview.measures.stable_name_of(workload)
         return Entry(kind, key, self._now.epoch_ms, *workload, _text_of(body), stable_name)
 
@@ -248,7 +249,9 @@ class Recorder(Component):
         self._write_at = min(self._write_at, self._now.monotonic + seconds)
 
     def _write(self) -> None:
-        changed = [self._entry(kind, key, one, one) for (kind, key), one in self._changed.items()]
+        changed = [
+            self._entry(kind, key, (one.node, one.workload_id), one) for (kind, key), one in self._changed.items()
+        ]
         self._write_at = math.inf
         try:
             self._store.write([*changed, *self._entries])

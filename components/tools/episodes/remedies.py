@@ -19,14 +19,16 @@ SOFT_LIMIT_MARGIN: Final = 1.1
 """Go advises a memory limit this far above GOMEMLIMIT."""
 MEMORY_STEP: Final = 16
 _BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
+_LARGEST: Final = "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6"
 _POOLS: Final = {
     "dotnet": (".NET sizes", "DOTNET_PROCESSOR_COUNT"),
     "jvm": ("The JVM sizes", "-XX:ActiveProcessorCount"),
     None: ("A runtime may size", "for Rust, TOKIO_WORKER_THREADS or RAYON_NUM_THREADS"),
 }
 """By the runtime that the agent has seen. Go follows a raise, and Node's own pools have fixed sizes."""
-
-
+_RAISED_FREELY: Final = (Bottleneck.CPU_LIMIT, Bottleneck.THREADS, Bottleneck.NONE)
+"""Under these, nothing has kept a workload from the CPU that it can use."""
+LEVELS_OFF: Final = "if it should level off, "
 NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
 SILENT_SOURCE: Final = Remedy("unless it is idle, see what that source reads", "piriscale sources")
 
@@ -37,31 +39,33 @@ def remedy_for(episode: Episode, cause: Cause) -> Remedy:
     Names come from topics, so they need no quoting.
     """
     node, name, deployment = episode.node, episode.workload_id, episode.deployment_of(episode.workload_id)
-    match cause.kind:
-        case Kind.NODE_MEMORY:
-            text = f"limit the memory of all that runs on {node}; see what uses most"
-            remedy = Remedy(text, "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6")
-        case Kind.LEAK if cause.leak:
-            remedy = against_leak(node, name, cause.leak)
-        case Kind.WATCHER_DOWN:
-            remedy = Remedy("see whether the watcher works again", f"piriscale status --node {node}")
-        case Kind.NO_ROOM if cause.bottleneck is not Bottleneck.PARENT_LIMIT:
-            text = "keep these peaks apart, or make room on the node; see who has more than they need"
-            remedy = Remedy(text, f"piriscale recommend --node {node}")
-        case Kind.KILLED_AT_START:
-            twice = 2 * (episode.killed_under_mib or 0)
-            remedy = give_memory(deployment, max(twice, episode.limits.memory_limit or 0))
-        case Kind.KILLED_BEFORE_RAISE:
-            remedy = give_memory(deployment, episode.limits.memory_limit)
-        case Kind.SWITCHED_OFF:
-            remedy = switch_on(deployment)
-        case Kind.NOT_RECORDED | Kind.RECOVERED_BY_ITSELF:
-            remedy = Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
-        case Kind.COLLECTOR if cause.collector:
-            remedy = _against_collector(deployment, cause.collector)
-        case _:
-            remedy = _against_bottleneck(episode, cause.diagnoses[0], in_vain=cause.kind is Kind.RAISED_IN_VAIN)
-    return remedy
+    if cause.kind is Kind.LEAK and cause.leak:
+        return against_leak(node, name, cause.leak)
+    if cause.kind is Kind.COLLECTOR and cause.collector:
+        return _against_collector(deployment, cause.collector)
+    history = Remedy("see what was decided", f"piriscale history --node {node} --workload {name}")
+    for_its_start = max(2 * (episode.killed_under_mib or 0), episode.limits.memory_limit or 0)
+    by_kind = {
+        Kind.NODE_MEMORY: Remedy(f"limit the memory of all that runs on {node}; see what uses most", _LARGEST),
+        Kind.WATCHER_DOWN: Remedy("see whether the watcher works again", f"piriscale status --node {node}"),
+        Kind.KILLED_AT_START: give_memory(deployment, for_its_start),
+        Kind.KILLED_BEFORE_RAISE: give_memory(deployment, episode.limits.memory_limit),
+        Kind.SWITCHED_OFF: switch_on(deployment),
+        Kind.MAY_HANG: against_hang(name),
+        Kind.NOT_RECORDED: history,
+        Kind.RECOVERED_BY_ITSELF: history,
+    }
+    if cause.kind in by_kind:
+        return by_kind[cause.kind]
+    if cause.kind is Kind.NO_ROOM and cause.bottleneck is not Bottleneck.PARENT_LIMIT:
+        return _spare(episode).after("keep these peaks apart, or make room on the node;")
+    if cause.diagnoses[0].unseen:
+        return Remedy(f"see on {node} what its kernel lacks", "piriscale doctor")
+    return _against(episode, cause.diagnoses[0], in_vain=cause.kind is Kind.RAISED_IN_VAIN)
+
+
+def _spare(episode: Episode) -> Remedy:
+    return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
 
 
 def against_leak(node: str, name: str, leak: Leak) -> Remedy:
@@ -71,14 +75,40 @@ def against_leak(node: str, name: str, leak: Leak) -> Remedy:
         return Remedy("give it enough CPU, and see whether it still grows; see what it needs", recommend)
     if leak.paused:
         return Remedy("if it has only loaded data, create it with the limits that it needs", recommend)
+    return mend_leak(name)
+
+
+def mend_leak(name: str) -> Remedy:
+    """The remedy for growing memory, if it is a leak."""
     text = "if it leaks, mend it, and keep its maximum, which protects its neighbours; see which process grows"
     return Remedy(text, f"podman top {name} pid vsz comm")
 
 
-def unless_it_leaks(episode: Episode, cause: Cause) -> Remedy | None:
-    """The other remedy for steady growth that was killed at its maximum. Data that is loaded looks like a leak."""
-    if cause.kind is Kind.LEAK and episode.killed and cause.bottleneck is Bottleneck.MAXIMUM:
-        return _against_bound(episode, cause.diagnoses[0], doubt="if it should level off, ")
+def raise_maximum(deployment: Deployment, name: str, reached: int, doubt: str) -> Remedy:
+    """The remedy for a limit that has reached its maximum, or will."""
+    remedy = give_label(deployment, f"{ROOMS[name].option}-max", ROOMS[name].show(2 * reached))
+    return remedy.after(f"{doubt}raise `max` where a [[policy]] sets it, or else")
+
+
+def against_hang(name: str) -> Remedy:
+    """The remedy for a service whose samples have stopped while it spins."""
+    text = (
+        "restart it if it hangs: more CPU does not end that, and one thread cannot use more than one CPU. "
+        "If it does its work, see `piriscale sources` for its samples; see which process is busy"
+    )
+    return Remedy(text, f"podman top {name} pid pcpu comm")
+
+
+def second_remedy(episode: Episode, cause: Cause) -> Remedy | None:
+    """The remedy for another cause that fits too, or that adds to the first."""
+    if (first := next(iter(cause.diagnoses), None)) is None:
+        return None
+    if cause.kind is Kind.LEAK and episode.killed and first.bottleneck is Bottleneck.MAXIMUM:
+        return _against_bound(episode, first, doubt=LEVELS_OFF)  # data that is loaded looks like a leak
+    if cause.kind is Kind.MAY_HANG and first.bottleneck not in _RAISED_FREELY:
+        return _against(episode, first, in_vain=False).after("if it is only overloaded,")
+    if cause.kind is Kind.BOTTLENECK and first.bottleneck is Bottleneck.OUTSIDE_LOAD and first.workloads:
+        return _against_neighbour(episode, first.workloads[0], None)
     return None
 
 
@@ -87,12 +117,6 @@ def _against_collector(deployment: Deployment, collector: Collector) -> Remedy:
     memory = max(collector.baseline or 0, MEMORY_STEP * math.ceil(soft_limit * SOFT_LIMIT_MARGIN / MEMORY_STEP))
     variable, advice = f"GOMEMLIMIT={soft_limit}MiB", "give its collector more room, before you give it more CPU"
     return give_variable(deployment, advice, variable, memory)
-
-
-def _against_bottleneck(episode: Episode, diagnosis: Diagnosis, *, in_vain: bool) -> Remedy:
-    if diagnosis.unseen:
-        return Remedy(f"see on {episode.node} what its kernel lacks", "piriscale doctor")
-    return _against(episode, diagnosis, in_vain=in_vain)
 
 
 def _against(episode: Episode, diagnosis: Diagnosis, *, in_vain: bool) -> Remedy:
@@ -159,8 +183,7 @@ def _against_pause(episode: Episode) -> Remedy:
 def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
     if other := next((one for one in holders if one not in episode.lenders), None):
         return label_for(episode, "lend", "true", other).after(f"let {other} lend what it does not use:")
-    text = f"{holders[0]} lends already; see who has more than they need"
-    return Remedy(text, f"piriscale recommend --node {episode.node}")
+    return _spare(episode).after(f"{holders[0]} lends already;")
 
 
 def _starved(workload: str, diagnosis: Diagnosis) -> tuple[str, ...]:
@@ -185,7 +208,7 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
             "if the peaks come at different times, add to [resource_manager]", f"overcommit = {{ cpu = {factor} }}"
         )
     if not diagnosis.workloads:
-        return Remedy("see who has more than they need", f"piriscale recommend --node {episode.node}")
+        return _spare(episode)
     other, rival = diagnosis.workloads[0], episode.rival_priority
     if diagnosis.bottleneck is Bottleneck.NEIGHBOURS:
         return _against_neighbour(episode, other, detail_of(diagnosis))
@@ -214,9 +237,8 @@ def _against_bound(
 ) -> Remedy:
     """No message has the workload's maximum. But its limit has reached it, so twice that limit is a higher one."""
     name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
-    kind = ROOMS[name]
     killed_under = episode.killed_under_mib if name == MEMORY_LIMIT else None
-    twice = 2 * max(killed_under or 0, episode.limits.number(name) or 0, episode.demand.number(name) or 0)
+    reached = max(killed_under or 0, episode.limits.number(name) or 0, episode.demand.number(name) or 0)
     if detail_of(diagnosis) == Detail.UNIT:
         return Remedy("let piriscale scale its unit: add to the quadlet", "Label=piriscale.scale-unit=true")
     if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT:
@@ -224,7 +246,6 @@ def _against_bound(
             "give its pod (`podman pod create`) or slice the sum of what its members need",
             f"piriscale recommend --node {episode.node}",
         )
-    if not twice:
+    if not reached:
         return Remedy("raise its `max` to what it needs", _recommend(episode, episode.workload_id))
-    remedy = label_for(episode, f"{kind.option}-max", kind.show(twice))
-    return remedy.after(f"{doubt if killed_under else ''}raise `max` where a [[policy]] sets it, or else")
+    return raise_maximum(episode.deployment_of(episode.workload_id), name, reached, doubt if killed_under else "")

@@ -33,6 +33,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",  # a missed raise may say why no brake held the peak
     # In the same version, a leak may have paused, or have grown while CPU was short.
     "SELECT 1",  # an episode may say when its container was restarted
+    "SELECT 1",  # there are entries of the kind `silence`; an episode may hang, or have been lowered for others
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
@@ -60,6 +61,8 @@ class Kind(StrEnum):
     KILL = "kill"
     """The WorkloadHealth that reported an OOM kill. A workload without a threshold has no episode for it."""
     PEAK = "peak"
+    SILENCE = "silence"
+    """The notice that a workload's samples have stopped, or have come again."""
 
 
 _IN_VAIN: Final = (
@@ -71,6 +74,7 @@ _MAY_NEED_ATTENTION: Final = {
     Kind.EPISODE: """NOT (instr(body, '"state":"RECOVERED"') AND instr(body, '"helped":true'))"""
     """ OR instr(body, '"oom_kills":') OR instr(body, '"killed_under_mib":')""",
     Kind.KILL: "1",
+    Kind.SILENCE: "1",
     Kind.PEAK: """NOT instr(body, '"oom_kills":0')""",
     Kind.SCALING: f"""{_NOT_COMPLETED} OR instr(body, '"dry_run":true') OR id IN ({_IN_VAIN.format("id")})""",
     Kind.DECISION: f"""instr(body, '"reason":') OR {_NOT_COMPLETED} AND NOT instr(body, '"NOT_REQUIRED"')"""
@@ -284,11 +288,11 @@ def read_dropped(path: Path, since_ms: int) -> list[tuple[str, int, int]]:
 
 
 def read_workloads(path: Path) -> list[tuple[str, str]]:
-    """Node and names of each workload that has an episode, a peak or a kill. Raises StorageError."""
+    """Node and names of each workload that has an episode, a peak, a kill or a silence. Raises StorageError."""
     rows = _read(
         path,
-        "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind IN (?, ?, ?)",
-        (Kind.EPISODE, Kind.PEAK, Kind.KILL),
+        "SELECT DISTINCT node, workload, stable_name FROM entry WHERE kind IN (?, ?, ?, ?)",
+        (Kind.EPISODE, Kind.PEAK, Kind.KILL, Kind.SILENCE),
     )
     return [(node, name) for node, *names in rows for name in names if name]
 

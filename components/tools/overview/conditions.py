@@ -17,7 +17,15 @@ from components.tools.overview.notes import ON_PURPOSE, TIMED_OUT, describe_rest
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
-from components.tools.overview.words import describe_indicators, describe_unreadable, dotted, joined, lasting
+from components.tools.overview.silence import MAY_HANG
+from components.tools.overview.words import (
+    describe_indicators,
+    describe_unreadable,
+    dotted,
+    joined,
+    lasting,
+    measure,
+)
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, Amount, Limits, mismatches
@@ -144,7 +152,9 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
         silence = describe_silent_sources(overview, key, now_ms)
         kill = overview.record.kills.newest.get(key)
         missed = kill.missed_raise.text if kill and kill.missed_raise else ""
-        yield from _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken))
+        for remark in _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken)):
+            hangs = remark.kind == "samples" and overview.record.may_hang(key)
+            yield replace(remark, text=f"{MAY_HANG}: restart it, or see `piriscale sources`") if hangs else remark
     yield from _on_restarts(overview, key)
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its limits need attention")
@@ -282,10 +292,15 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     elif action is not None:
         why = _waits(action, now_ms, reason) if action.waiting else f"being scaled: {action.status.phase}"
     elif reason is not None and not recovers:
-        why = common = f"stuck: {reason.short}"
+        # A maximum would be the diagnosis. The reason is also given for what its threads or its node can use.
+        is_no_maximum = diagnosis is not None and reason is Reason.AT_MAXIMUM
+        why = common = f"stuck: {'no further raise' if is_no_maximum else reason.short}"
     else:
         why = result or (Reason.COOLDOWN.short if episode.last_reason is Reason.COOLDOWN else "")
     over = describe_indicators(episode.indicators) or "no new samples"
+    latest = known.latest if (known := overview.record.episode_of(key)) else None
+    if latest and latest.is_app_metric and latest not in episode.indicators:  # the event's value may be 10 s old
+        over += f", lately {measure(latest.metric, latest.value)}"
     over = f"recovering: {over}" if recovers else over  # it must stay so for a while
     line = dotted(over, change, why, found.trouble)
     if found.trouble:

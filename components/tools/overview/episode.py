@@ -1,5 +1,6 @@
 """The record of one episode."""
 
+from collections.abc import Callable
 from dataclasses import replace
 from enum import StrEnum
 from typing import Final
@@ -88,6 +89,19 @@ class Change(BaseModel):
     after: Limits = Limits()
 
 
+def _extend(
+    changes: dict[str, Change], name: str, action: Action, furthest: Callable[[Limits, Limits], Limits]
+) -> bool:
+    """Add the limits that an action has moved in the direction of `furthest`. Returns whether there are any."""
+    moved = furthest(action.after, action.before).unlike(action.before)
+    moved = moved if furthest is Limits.at_least else moved.only(action.before.by_name)
+    if not moved.empty and (name in changes or len(changes) < CHANGED_MAX):
+        known = changes.get(name, Change())
+        before = action.before.only(moved.by_name).merged(known.before)
+        changes[name] = Change(before=before, after=known.after.merged(furthest(moved, known.after)))
+    return not moved.empty
+
+
 class Episode(BaseModel):
     """One time that a workload missed a threshold: how badly, why, what was done, and whether that helped."""
 
@@ -169,6 +183,10 @@ class Episode(BaseModel):
     """The raises of this workload and of its dependencies, by workload."""
     lowered: dict[str, Change] = Field(default_factory=dict)
     """The limits of other workloads that were lowered to make room, by workload."""
+    lowered_for: dict[str, Change] = Field(default_factory=dict)
+    """Its own limits that were lowered to make room, by the workload that got it."""
+    may_hang: bool = False
+    """Whether its samples stopped while it was spinning, and did not come again within the episode."""
     asked: Limits = Field(Limits(), exclude=True)
     """The highest limits that its raises asked for. After a refusal, PolicyManager asks for a part of them."""
     last_raise_id: str = Field("", exclude=True)
@@ -302,35 +320,30 @@ class Episode(BaseModel):
     def add_limits(self, action: Action, *, by_hand: bool) -> None:
         """Take the limits that an action has given the workload, whatever its cause."""
         self.limits = self.limits.merged(action.after)
+        self.add_decrease(action)
         if by_hand:
             known = self.by_hand or Change()
             self.by_hand = Change(
                 before=action.before.merged(known.before), after=known.after.merged(action.after)
             )
 
+    def add_decrease(self, action: Action) -> None:
+        """Take an action on its own limits, if that has lowered them for another workload."""
+        if action.completed and (taker := action.status.cause.for_workload):
+            _extend(self.lowered_for, taker, action, Limits.at_most)
+
     def add_action(self, action: Action) -> bool:
         """Take an action that was made for the episode, on any workload. Returns whether it changed a limit."""
-        name, before, after = action.status.workload_id, action.before, action.after
+        name = action.status.workload_id
         if name == self.workload_id:
             self.asked = self.asked.merged(action.target.at_least(self.asked))
         if not action.completed:
             return False
-        rises, falls = after.at_least(before).unlike(before), after.at_most(before).unlike(before)
-        falls = Limits() if name == self.workload_id else falls.only(before.by_name)
-        for changes, moved, furthest in (
-            (self.raised, rises, Limits.at_least),
-            (self.lowered, falls, Limits.at_most),
-        ):
-            if not moved.empty and (name in changes or len(changes) < CHANGED_MAX):
-                known = changes.get(name, Change())
-                changes[name] = Change(
-                    before=before.only(moved.by_name).merged(known.before),
-                    after=known.after.merged(furthest(moved, known.after)),
-                )
-        if not rises.empty:
+        was_lowered = name != self.workload_id and _extend(self.lowered, name, action, Limits.at_most)
+        if was_raised := _extend(self.raised, name, action, Limits.at_least):
             self._note_raise()
             self.last_raise_id = action.status.action_id if name == self.workload_id else self.last_raise_id
-        return not (rises.empty and falls.empty)
+        return was_raised or was_lowered
 
     def _note_raise(self) -> None:
         """Remember the main bottleneck at the moment when a raise came into force. None cures busy threads."""

@@ -4,11 +4,13 @@ from array import array
 from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
+from itertools import pairwise
 from math import isnan, nan
 from typing import Final
 
 from components.common.measurement.peaks import Peaks
 from components.tools.overview.newest import Key
+from components.tools.overview.silence import longest_pause_ms
 from schemas.codec import Cleared, Decoded
 from schemas.instant import InstantChange
 from schemas.limits import ROOMS, Amount, rooms
@@ -71,13 +73,22 @@ class Series:
         self.needed_ms: int | None = None
         """When the last sweep found it in use; None: it was used since."""
 
-    def main_metric(self) -> tuple[str, list[float]]:
-        """The name and the values of the metric to show. Of those that come, one with a threshold goes first."""
+    def main_metric(self, now_ms: int = 0) -> tuple[str, list[float]]:
+        """The name of the metric to show, and its values since its last gap. One with a threshold goes first."""
         columns = self.measured.since()
         names = {"latency_ms": "latency_ms", "throughput": "throughput", "fps": "fps", self.named or "": "value"}
-        values = {name: [one for one in columns[column] if one is not None] for name, column in names.items()}
-        name = min(names, key=lambda one: (not values[one], one not in self.thresholds))
-        return name, values[name]
+        points = {
+            name: [
+                (at or 0, one) for at, one in zip(columns["at"], columns[column], strict=True) if one is not None
+            ]
+            for name, column in names.items()
+        }
+        name = min(names, key=lambda one: (not points[one], one not in self.thresholds))
+        times = [at for at, _ in points[name]]
+        pause_ms = longest_pause_ms(times)
+        gaps = (at for at, later in pairwise((*times, now_ms)) if later - at > pause_ms)
+        gap_at = max(gaps, default=-1)
+        return name, [one for at, one in points[name] if at > gap_at]
 
 
 class History:

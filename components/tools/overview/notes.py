@@ -107,7 +107,8 @@ def on_usage(overview: Overview, key: Key) -> Iterator[Note]:
     if (demand := overview.demands.get(key)) is None or overview.measures.absence_of(key):
         return
     if demand.rising and not demand.rising.killed:
-        yield Note(str(demand.rising), "its memory usage is still rising")
+        remedies = "" if demand.rising.held_back else ". Mend it if it leaks, and else give it more memory"
+        yield Note(f"{demand.rising}{remedies}", "its memory usage is still rising")
     elif demand.outgrown_memory and not demand.leak:
         text = (
             f"it steadily uses more than the {MEMORY.words(demand.outgrown_memory)} that it was created with, so "

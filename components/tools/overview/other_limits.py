@@ -39,17 +39,13 @@ def _describe(reached: Reached) -> ReachedLimit | None:
     match reached.limit:
         case OtherLimit.SHM:
             return _shm(f"it has lately filled at least {reached.used} of the {reached.size} MiB of its /dev/shm")
-        case OtherLimit.PIDS if reached.unit:
-            text = (
-                f"the limit of {reached.size} processes and threads of {reached.unit} has lately refused it a new "
-                "one. If it needs more, give that unit a higher TasksMax="
-            )
-            return ReachedLimit(text, "it was refused a process")
         case OtherLimit.PIDS:
-            text = (
-                f"its limit of {reached.size} processes and threads has lately refused it a new one. "
-                "If it needs more, create it with a higher --pids-limit"
+            limit = f"limit of {reached.size} processes and threads"
+            whose = f"the {limit} of {reached.unit}" if reached.unit else f"its {limit}"
+            remedy = (
+                "give that unit a higher TasksMax=" if reached.unit else "create it with a higher --pids-limit"
             )
+            text = f"{whose} has lately refused it a new one. If it needs more, {remedy}"
             return ReachedLimit(text, "it was refused a process")
         case OtherLimit.OPEN_FILES:
             text = (

@@ -15,6 +15,7 @@ from components.tools.overview.kills import Kill
 from components.tools.overview.measures import Measures
 from components.tools.overview.missed_raises import Kills
 from components.tools.overview.newest import WORKLOADS_MAX, Key
+from components.tools.overview.silence import Silence
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Decoded
 from schemas.diagnosis import Diagnosis
@@ -61,6 +62,7 @@ class _Workload:
     """When the open episode's chart starts, monotonic s."""
     sampled: bool = False
     """Whether samples of the open episode's metric arrive. If not, its events give the values."""
+    silence: Silence = field(default_factory=Silence)
 
     def offset_ms(self, monotonic: float) -> int:
         return round((monotonic - self.chart_at) * 1000)
@@ -75,6 +77,8 @@ class Changes:
     """Whether that is more than a sample: a start, a cause, a raise, a verdict or an end."""
     action: Action | None = None
     kills: list[Kill] = field(default_factory=list)
+    silences: list[tuple[Key, str]] = field(default_factory=list)
+    """The notices that a workload's samples have stopped, or have come again."""
 
 
 class Record:
@@ -102,6 +106,10 @@ class Record:
         """The last action that has ended on a workload since its newest episode began."""
         return self._workloads[key].last_action if key in self._workloads else None
 
+    def may_hang(self, key: Key) -> bool:
+        """Whether a workload's samples have stopped while it spins."""
+        return key in self._workloads and self._workloads[key].silence.may_hang(self._measures.uses.get(key))
+
     def fix_starts(self) -> list[Episode]:
         """Return the episodes, and freeze their starts: a later message may still have the old time."""
         found = [one.episode for one in self._workloads.values() if one.episode]
@@ -121,7 +129,9 @@ class Record:
             case PerfDegraded() | PerfState():
                 self._on_degraded(message)
             case WorkloadHealth():
-                self._workload((message.node, message.workload_id))  # its samples are kept from now on
+                key = (message.node, message.workload_id)
+                silence = self._workload(key).silence  # its samples are kept from now on
+                self.changes.silences += ((key, text) for text in silence.add_health(message, now.monotonic))
             case WorkloadDemand() if episode := self._open.get((message.node, message.workload_id)):
                 self._take_demand(episode, message)
             case PerfOutcome() if episode := self._open.get((message.node, message.workload_id)):
@@ -138,7 +148,9 @@ class Record:
         """Take in what an application has measured."""
         if (workload := self._workloads.get(key)) is None:
             return
-        episode = self._open.get(key)
+        self.changes.silences += ((key, text) for text in workload.silence.add_sample(measures, now.monotonic))
+        if episode := self._open.get(key):
+            episode.may_hang &= self.may_hang(key)
         if episode and episode.worst and episode.worst.metric in measures:
             workload.sampled = True
             episode.add_sample(measures[episode.worst.metric], workload.offset_ms(now.monotonic))
@@ -229,7 +241,10 @@ class Record:
     def _on_usage(self, samples: ContainerMetrics) -> None:
         """Only events have the value of a kernel's metric. Between them, its episode grows with each sample."""
         for key in ((samples.node, one.workload_id) for one in samples.containers):
-            if (episode := self._open.get(key)) and episode.worst and not episode.worst.is_app_metric:
+            if (episode := self._open.get(key)) and not episode.may_hang and self.may_hang(key):
+                episode.may_hang = True
+                self._changed(episode)
+            if episode and episode.worst and not episode.worst.is_app_metric:
                 episode.add_sample(None, self._workloads[key].offset_ms(self._now.monotonic))
                 self._changed(episode, is_news=False)
 
@@ -275,6 +290,8 @@ class Record:
     def _begin(self, key: Key, workload: _Workload, episode: Episode) -> None:
         self.end_open(key)
         if episode is not workload.episode:
+            if (last := workload.last_action) and 0 <= self._now.epoch_ms - last.since_ms <= 1000 * LEAD_IN_S:
+                episode.add_decrease(last)  # it may be why the workload is late
             workload.last_action, workload.sampled, workload.episode_before = None, False, workload.episode
         episode.resumed |= episode.state is EpisodeState.INTERRUPTED
         episode.state, workload.episode, self._open[key] = EpisodeState.OPEN, episode, episode
@@ -284,6 +301,7 @@ class Record:
         """Add what came before an episode's first event. The watcher, for one, is faster than an event."""
         report = self._measures.report_of(key)
         workload.started_at = report.started_at
+        episode.may_hang |= self.may_hang(key)
         episode.switched_off |= bool(report.policy and report.policy.untouchable)
         episode.add_deployments(self._measures)
         if key in self._demands:

@@ -6,7 +6,7 @@ from typing import Final, Literal, NamedTuple
 
 from components.common._refusals import unbound
 from components.tools.overview.overview import Overview
-from components.tools.overview.preallocation import describe_preallocation, explain_preallocation
+from components.tools.overview.preallocation import describe_preallocation, explain_preallocation, in_words
 from components.tools.overview.words import dotted, listed, natural
 from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
@@ -68,10 +68,9 @@ def share_of(demand: WorkloadDemand | None, actual: Limits | None) -> Share:
     """Without a demand, the limits in force are the workload's baseline, and all that it wants."""
     if demand is None:
         return Share(describe_actual(actual), demand=describe_actual(actual))
-    extras = {name: value for name, kind in ROOMS.items() if (value := kind.room(demand.extra))}
     return Share(
         describe_actual(demand.baseline, demand.demand),
-        ", ".join(ROOMS[name].words(value) for name, value in extras.items()) or "none",
+        in_words(demand.extra) or "none",
         describe(demand.baseline.merged(demand.demand).only({*ROOMS, *demand.demand.by_name})),
         for_people(demand.message),
         listed(*(_brief(name, demand, actual) for name in demand.baseline.merged(demand.demand).numbers)),

@@ -1,7 +1,7 @@
 """`history`: how scalings ended and what was decided, as tables or as JSON."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Any, Final
@@ -13,10 +13,11 @@ from rich.text import Text
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.settings import Settings
 from components.tools.cli.errors import CliError
-from components.tools.cli.journals import Notice, Past, as_kept, read_notices, read_past
+from components.tools.cli.journals import Past, as_kept, read_notices, read_past
 from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import (
     ListedKill,
+    Notice,
     Since,
     Until,
     incomplete,
@@ -26,13 +27,19 @@ from components.tools.cli.past import (
     read_file,
     read_peaks,
     remark,
-    show_episodes,
-    show_kills,
-    show_peaks,
 )
 from components.tools.cli.screen import console, show_table, styled
-from components.tools.episodes.explanation import document_of, utc
-from components.tools.episodes.peaks import beside_peaks
+from components.tools.episodes.causes import cause_of
+from components.tools.episodes.explanation import (
+    describe_cause,
+    document_of,
+    how_long,
+    raises_of,
+    sparkline,
+    utc,
+    verdict_of,
+)
+from components.tools.episodes.peaks import beside_peaks, describe_peak, duration_of
 from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.actions import Action
 from components.tools.overview.decisions import (
@@ -46,8 +53,9 @@ from components.tools.overview.decisions import (
     would,
 )
 from components.tools.overview.episode import Episode
+from components.tools.overview.kills import describe_kills
 from components.tools.overview.steps import name_of_outcome
-from components.tools.overview.words import joined, listed
+from components.tools.overview.words import describe_indicators, joined, listed
 from schemas.enums import EventOutcome, Reason
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import ScalingStatus
@@ -58,6 +66,9 @@ LIMIT: Final = 20
 LIMIT_SINCE: Final = 200
 LIMIT_MAX: Final = 10_000
 """The most rows that are read from a journal."""
+
+_Row = tuple[Any, ...]
+"""A time, a node, a workload, and further cells."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -103,29 +114,25 @@ class Entry:
         in_vain = self.effect is not None and self.effect.is_app_metric and self.effect.judged.in_vain
         return not (done or idle or self.end.reason is Reason.SUPERSEDED) or in_vain or self.observed
 
-    def row(self, times: int = 1) -> tuple[str | Text, ...]:
+    def row(self, times: int = 1) -> _Row:
         """For people."""
-        end, at = self.end, utc(self.at_ms)
-        count = f" ({times} ×)" if times > 1 else ""
-        refusal = refusal_of(end)
+        end, count = self.end, f" ({times} ×)" if times > 1 else ""
+        about = (self.at_ms, end.node, end.workload_id)
         if self.observed:
-            but = f"but {refusal}" if end.outcome == EventOutcome.REJECTED else ""
-            return (
-                at,
-                end.node,
-                end.workload_id,
-                Text(f"observed{count}", "cyan"),
-                "",
-                listed(self.why, but),
-                self.asked_by,
-            )
+            but = f"but {refusal_of(end)}" if end.outcome == EventOutcome.REJECTED else ""
+            return *about, Text(f"observed{count}", "cyan"), "", listed(self.why, but), self.asked_by
         suffix = " (dry run)" if getattr(end, "dry_run", False) else count
         word = name_of_outcome(str(end.outcome), end.reason)
         outcome = Text(f"{word}{suffix}", styled(word))
         if end.outcome == EventOutcome.NOT_REQUIRED:
             outcome = Text(f"{'gave up' if end.reason is Reason.NO_EFFECT else 'not scaled'}{suffix}", "yellow")
-        why = listed(self.why, refusal, result_of(self.effect))
-        return at, end.node, end.workload_id, outcome, self.limits, why, self.asked_by
+        return (
+            *about,
+            outcome,
+            self.limits,
+            listed(self.why, refusal_of(end), result_of(self.effect)),
+            self.asked_by,
+        )
 
     def document(self) -> dict[str, Any]:
         """For scripts."""
@@ -191,13 +198,35 @@ def _document(one: Episode | MemoryPeak | ListedKill | Entry | Notice) -> dict[s
 
 def _show_parts(parts: Mapping[str, Any]) -> None:
     if kills := parts.get("kills"):
-        show_kills(kills, console())
+        _table("OOM kills", ("AT", "WHAT"), map(_kill_row, kills))
     if peaks := parts.get("peaks", ()):
-        show_peaks(peaks, console())
+        rows = ((one.since, one.node, one.workload_id, describe_peak(one), duration_of(one)) for one in peaks)
+        _table("memory peaks", ("BEGAN", "WHAT", "LASTED"), rows)
     if parts.get("episodes") is not None and ((others := beside_peaks(parts["episodes"], peaks)) or not peaks):
-        show_episodes(others, console())
+        heads = ("BEGAN", "WAS", "WORST", "CAUSE", "RAISED", "VERDICT", "CHART")
+        _table("episodes", heads, map(_episode_row, others), none="no episode was recorded")
     if "actions" in parts:
-        _show_journals(parts["actions"], parts["decisions"], parts.get("notices", ()))
+        _show_journals(parts["actions"], parts["decisions"])
+    if notices := parts.get("notices"):
+        told = ((one.at_ms, one.node or "", one.workload_id or "", for_people(one.message)) for one in notices)
+        _table("silences, pauses, modes and releases", ("AT", "WHAT"), told)
+
+
+def _table(title: str, heads: Sequence[str], rows: Iterable[_Row], none: str = "") -> None:
+    """`heads` are those of the time, and of the cells after the workload."""
+    cells = [(utc(at_ms), *more) for at_ms, *more in rows]
+    show_table(console(), title, (f"{heads[0]} (UTC)", "NODE", "WORKLOAD", *heads[1:]), cells, none=none)
+
+
+def _kill_row(kill: ListedKill) -> _Row:
+    text = describe_kills(kill.number, kill.cause, kill.limit, likely=bool(kill.likely))
+    return kill.at, kill.node, kill.workload_id, text
+
+
+def _episode_row(one: Episode) -> _Row:
+    worst, cause = describe_indicators([one.worst] if one.worst else []), describe_cause(one, cause_of(one))
+    cells = (how_long(one), worst, cause, raises_of(one), verdict_of(one), sparkline(one))
+    return one.since, one.node, one.workload_id, *cells
 
 
 def _entries(settings: Settings, selection: Selection) -> dict[str, Any]:
@@ -215,7 +244,7 @@ def _entries(settings: Settings, selection: Selection) -> dict[str, Any]:
     } | ({"notices": notices} if notices else {})
 
 
-def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None, notices: Sequence[Notice]) -> None:
+def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None) -> None:
     """A decision that led to a scaling is shown only as that scaling, and a recovery is not shown at all."""
     observed = {(one.end.node, one.end.workload_id) for one in scalings or () if one.observed}
 
@@ -230,29 +259,17 @@ def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None, 
     ]
     if rest != []:
         _show("other decisions", "DECIDED", rest, Role.POLICY_MANAGER)
-    if notices:
-        rows = [
-            (utc(one.at_ms), one.node or "", one.workload_id or "", for_people(one.message)) for one in notices
-        ]
-        show_table(console(), "pauses, modes and releases", ("AT (UTC)", "NODE", "WORKLOAD", "WHAT"), rows)
 
 
 def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role) -> None:
     """A decision that repeats for a workload is one row: the latest, with a count."""
     same: dict[object, list[Entry]] = {}
     for one in found or ():
-        key = (
-            one.end.node,
-            one.end.workload_id,
-            one.end.action_id,
-            one.end.reason,
-            result_of(one.effect),
-            one.observed,
-        )
-        same.setdefault(key, []).append(one)
-    heads = (f"{when} (UTC)", "NODE", "WORKLOAD", "OUTCOME", "LIMITS", "WHY, AND DID IT HELP", "ASKED BY")
+        key = (one.end.node, one.end.workload_id, one.end.action_id, one.end.reason, result_of(one.effect))
+        same.setdefault((key, one.observed), []).append(one)
+    rows = (group[0].row(len(group)) for group in same.values())
     none = f"{whose} keeps no journal on this machine" if found is None else "nothing was scaled"
-    show_table(console(), title, heads, [group[0].row(len(group)) for group in same.values()], none=none)
+    _table(title, (when, "OUTCOME", "LIMITS", "WHY, AND DID IT HELP", "ASKED BY"), rows, none)
 
 
 def _entry_of(action: Action, past: Past) -> Entry:

@@ -13,7 +13,6 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from components.action_controller.journal import Ending
 from components.common.labels.merging import policy_for
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.common.messaging.pauses import Pause
@@ -32,17 +31,18 @@ from components.tools.cli.past import (
     read_kills,
     read_last_instant,
     read_peaks,
+    read_silences,
     remark,
 )
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.answers import render
 from components.tools.episodes.causes import Facts, find_cause
-from components.tools.episodes.explanation import utc
+from components.tools.episodes.explanation import Line, utc
 from components.tools.episodes.peaks import describe_peak
 from components.tools.episodes.present import Answer, absent_role, open_episode
-from components.tools.episodes.raise_on import RAISE_ON
 from components.tools.episodes.recorder import NEWS_WITHIN_S
 from components.tools.episodes.store import Filter, read_workloads
+from components.tools.episodes.switches import RAISE_ON
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.heaps import heap_crash_of
@@ -76,9 +76,7 @@ def why(
     settings = as_kept(settings, data)
     path: Path | None = settings.history_file
     overview = _present(settings) if data is None and until is None else None
-    if overview is not None and not belongs_to_broker(
-        settings, settings.history.database or settings.policy_manager.database
-    ):
+    if overview and not belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
         path = None
     key = _find(workload, node, overview, path, settings)
     wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
@@ -91,14 +89,13 @@ def why(
         time.sleep(RECORDED_WITHIN_S)
         overview = _present(settings)
         kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
-    peak, instant = _about_instant_raises(path, wanted, is_copy=data is not None)
+    peak, others = _other_events(path, wanted, is_copy=data is not None)
     found = answer(key, overview, kept[0] if kept else None, kill, settings, peak=peak)
     if peak is not None and found.peak is None:
         found.peak = peak
         found.add_line("peak", f"from {utc(peak.since)} UTC it {describe_peak(peak)}")
-    if instant is not None:
-        verb, text = describe_instant(instant.final)
-        found.add_line("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}")
+    for label, text in others:
+        found.add_line(label, text)
     if path and (lack := incomplete(path)):
         remark(lack)
     if kept is None:
@@ -121,9 +118,7 @@ def _history_lags(overview: Overview, key: Key, last: Episode | None, kill: Kill
     differs = stored_open != (state.episode_id if state else None)
     if not waited and (age_s < RECORDED_WITHIN_S or (stored_open and differs)):
         return True
-    lacks_kill = bool(health and health.oom_kills) and (kill and kill.report.killed_at) != (
-        health and health.killed_at
-    )
+    lacks_kill = bool(health and health.oom_kills and health.killed_at != (kill and kill.report.killed_at))
     return (differs or lacks_kill) and age_s < WAITS_MAX * RECORDED_WITHIN_S
 
 
@@ -146,15 +141,16 @@ def _recorded(
         return None, None
 
 
-def _about_instant_raises(
-    path: Path | None, wanted: Filter, *, is_copy: bool
-) -> tuple[MemoryPeak | None, Ending | None]:
-    """The last peak, and the last instant change."""
+def _other_events(path: Path | None, wanted: Filter, *, is_copy: bool) -> tuple[MemoryPeak | None, list[Line]]:
+    """The last peak, and a line each for the last silence and the last instant change."""
     with suppress(CliError):  # `_recorded` has reported a history that cannot be read
         if path is not None:
-            peak = next(iter(read_peaks(path, wanted, is_copy=is_copy)), None)
-            return peak, read_last_instant(path, wanted)
-    return None, None
+            lines = [("silence", f"at {utc(one.at_ms)} UTC: {one.message}") for one in read_silences(path, wanted)]
+            if instant := read_last_instant(path, wanted):
+                verb, text = describe_instant(instant.final)
+                lines.append(("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
+            return next(iter(read_peaks(path, wanted, is_copy=is_copy)), None), lines
+    return None, []
 
 
 def answer(

@@ -250,7 +250,7 @@ class Detail(View):
         top = Text(f"{SIGN_OF_LEVEL[row.level]} {row.plain_state}{changed}\n", STYLE_OF_LEVEL[row.level])
         top.append(printable(row.trouble or row.note or "nothing needs attention") + "\n\n", "bold")
         self.query_one("#facts", Static).update(Text.assemble(top, facts(row)))
-        metric, values = series.main_metric()
+        metric, values = series.main_metric(now_ms())
         threshold = series.thresholds.get(metric)
         limit = f"threshold {measure(metric, threshold)}" if threshold is not None else ""
         title = "latency" if metric == "latency_ms" else ""
