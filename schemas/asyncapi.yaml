@@ -6261,6 +6261,12 @@ components:
           description: what `ceiling` leaves for containers without a limit
           allOf:
           - $ref: '#/components/schemas/Amount'
+        unlimited:
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Limits'
+          type: object
+          description: limits of the whole node, which count as none
         has_real_time:
           type: boolean
           description: 'true: `for_unlimited` covers real-time threads too'

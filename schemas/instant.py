@@ -151,6 +151,7 @@ class Permit(LongMessage):
         None, max_length=HOLDS_MAX, description="what `ceiling` leaves for containers that do not run"
     )
     for_unlimited: Amount | None = Field(None, description="what `ceiling` leaves for containers without a limit")
+    unlimited: dict[Name, Limits] | None = Field(None, description="limits of the whole node, which count as none")
     has_real_time: bool | None = Field(None, description="true: `for_unlimited` covers real-time threads too")
     sets: tuple[ProcessorSet, ...] | None = Field(
         None,

@@ -72,6 +72,7 @@ class _Run(NamedTuple):
     """Those of the whole node."""
     passes: tuple[str, ...] | None
     borrows_above: int | None
+    unlimited: Limits | None
     protected_at: int | None
     """Its priority, if the lower ranks give while it waits for processors."""
     owed: Limits
@@ -179,6 +180,7 @@ class Planner:
             sets=permit.sets or (),
             passes=(permit.pinned or {}).get(container.name),
             borrows_above=permit.borrowers.get(container.name),
+            unlimited=(permit.unlimited or {}).get(container.name),
             protected_at=permit.protection.priorities.get(container.name) if permit.protection else None,
             owed=_owed(permit, container.name),
             base=base if base_seq <= permit.seq else None,
@@ -264,6 +266,8 @@ def _member(
         member["processors"] = sorted(run.processors)
     if run.passes is not None:
         member["passes"] = list(run.passes)
+    if run.unlimited:
+        member["unlimited"] = _amounts(run.unlimited)
     if run.protected_at is not None:
         member["protected"] = True
     applied = bounds and _without(bounds, obstructed)

@@ -28,6 +28,7 @@ _NOT_STORED = {
     "pinned": None,
     "held": None,
     "for_unlimited": None,
+    "unlimited": None,
     "protection": None,
     "sets": None,
 }

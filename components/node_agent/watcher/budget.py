@@ -62,6 +62,8 @@ class Budget:
         sets = list(member.get("sets", {}).items()) if self.name == CPU else []
         passes = member.get("passes")
         passed = passes and [other for other, one in self.members.items() if one["name"] in passes]
+        if limit == member.get("unlimited", {}).get(self.name):
+            return Holding(0, parents, None, sets, passed)
         limit = limit if baseline is None else min(limit, baseline)
         return Holding(limit, parents, baseline or self.baselines.get(key), sets, passed)
 

@@ -39,6 +39,8 @@ class Member(TypedDict):
     """Set if it is pinned and not protected: the names of the neighbours whose usage does not block its raise."""
     counts_up_to: Amounts
     """A background job takes capacity only up to its baseline."""
+    unlimited: NotRequired[Amounts]
+    """Its limits of the whole node. They take no capacity, because the ceiling leaves room for its usage."""
     most: Amounts
     """The limits that may be raised, each with its bound."""
     least: Amounts

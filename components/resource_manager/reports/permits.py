@@ -81,6 +81,8 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         host_margin=capacity.host_margin,
         held=largest(held),
         for_unlimited=None if for_unlimited == Amount() else for_unlimited,
+        unlimited={name: one.in_force.only(one.unlimited) for name, one in running.items() if one.unlimited}
+        or None,
         has_real_time=any(one.real_time_cpu for one in running.values()) or None,
         sets=tuple(one.model_copy(update=_ONLY_SIZE) for one in capacity.sets or () if is_bound(capacity, one))
         or None,
