@@ -301,9 +301,8 @@ class Workload:
                 self.began_at, self._growth = now, None
             self.awaits_first_good_sample |= self.rules.startup
             self.started_at = report.started_at
-        loop = report.restarts  # runs that succeed and give samples are a job that is repeated on purpose
-        goes_on = loop is not None and (loop.exit_code or self._last_run_was_silent)
-        self._waited_s = loop.number * loop.run_ms / 1000 if loop and goes_on else 0.0
+        loop = report.restarts  # runs that give samples are judged by those, however they end
+        self._waited_s = loop.number * loop.run_ms / 1000 if loop and self._last_run_was_silent else 0.0
         if not report.running:
             self.app = {}
 

@@ -58,3 +58,16 @@ def test_samples_are_missed_only_if_no_run_of_the_loop_has_had_one(exit_code, fi
 )
 def test_any_other_run_gets_the_whole_wait(twin):
     assert play(**twin) == (False, False)
+
+
+def test_the_busy_start_of_a_run_is_no_lateness_if_the_last_run_was_in_time():
+    monitor, events = MonitorDriver(ThresholdSettings(workload="nav", fps_min=7)), []
+    monitor.use(1000)
+    for run in range(6):
+        loop = Restarts(number=run, run_ms=25_000, exit_code=143) if run >= 3 else None
+        monitor.report(ContainerReport(workload_id="nav", started_at=1 + run, restarts=loop))
+        for second in range(25):
+            if second >= 15:
+                monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", fps=30))
+            events += monitor.use(1000, after_s=0, cpu_throttled_percent=100) + monitor.wait(1)
+    assert events == []

@@ -16,7 +16,7 @@ LOOP_FROM: Final = 3
 """This many restarts in a row are a loop."""
 IN_A_ROW_S: Final = 600.0
 """A run that lasts longer ends a row."""
-OVER_S: Final = 30.0
+LOOP_ENDS_AFTER_S: Final = 30.0
 """A loop is over when a run has lasted this long, and twice as long as the one before it."""
 
 
@@ -32,7 +32,7 @@ class _Row:
 
     @property
     def loops_until(self) -> float:
-        return self.at + max(OVER_S, 2 * self.run_s) if self.number >= LOOP_FROM else -math.inf
+        return self.at + max(LOOP_ENDS_AFTER_S, 2 * self.run_s) if self.number >= LOOP_FROM else -math.inf
 
     def after(self, counted: int, now: float) -> "_Row":
         if counted == self.counted:

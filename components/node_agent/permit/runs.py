@@ -121,8 +121,7 @@ class Runs:
                     found[container.id] = wanted
             elif limit:
                 self._take_last_run(container)
-        for name in list(self._runs)[:-PERMITTED_MAX]:
-            del self._runs[name]
+        self._runs = dict(list(self._runs.items())[-PERMITTED_MAX:])
         self._replaced = dict(list(self._replaced.items())[-PERMITTED_MAX:])
         return found
 

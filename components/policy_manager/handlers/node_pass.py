@@ -165,11 +165,7 @@ def _update_record(state: State, workload: Workload, work: Work) -> Facts:
     if facts.record != before:
         work.edit(workload, facts.record)
     if before.growth or facts.record.growth:
-        found = leak.course_of(facts).leak
-        leaks = found is not None and not found.held_back
-        state.sizing.note_leak(
-            workload.node, workload.name, leaks=leaks, killed=bool(leaks and found and found.killed)
-        )
+        state.sizing.note_leak(workload.node, workload.name, leak.course_of(facts).leak)
     return facts
 
 

@@ -21,7 +21,7 @@ from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.profile import Profile
 from components.policy_manager.sizing.run import GAP_S, Run
 from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, PROFILE, Key, parse_rows
-from schemas.allocation import WorkloadDemand
+from schemas.allocation import Leak, WorkloadDemand
 from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
@@ -197,11 +197,12 @@ class Sizing:
             record.background, record.max_memory_factor = background, max_memory_factor
             self._changed((node, workload))
 
-    def note_leak(self, node: str, workload: str, *, leaks: bool, killed: bool) -> None:
+    def note_leak(self, node: str, workload: str, leak: Leak | None) -> None:
         """Note whether a workload is reported to leak, and whether an OOM kill has ended that leak."""
         if (record := self._records.get((node, workload))) is None:
             return
-        window = record.usage.windows[-1]
+        window, leaks = record.usage.windows[-1], leak is not None and not leak.held_back
+        killed = bool(leaks and leak and leak.killed)
         if record.leaks != leaks or killed > window.leak_killed:
             record.leaks, window.leak_killed = leaks, window.leak_killed or killed
             self._changed((node, workload))
