@@ -1,7 +1,7 @@
 """Reads the CPU counters of the watched containers, and carries out the law of `cpu_rule.py`."""
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cache, partial
 from typing import Final
 
@@ -17,7 +17,7 @@ from components.node_agent.watcher.cpu_meter import (
     Usage,
 )
 from components.node_agent.watcher.cpu_rule import Party, Rank
-from components.node_agent.watcher.idle_time import IdleTime, Ticks
+from components.node_agent.watcher.idle_time import ProcessorLoad, Ticks
 from components.node_agent.watcher.plan import CPU, Amounts, Member, Plan, Transfer
 from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
@@ -54,15 +54,11 @@ def _processors(one: Watched) -> tuple[int, ...]:
     return tuple(one.member.get("processors", ()))
 
 
-def _busy_cpu(shares: Mapping[int, float], part: Iterable[int]) -> float:
-    return THREAD * sum(shares.get(number, 0) for number in part)
-
-
 class CpuControl:
     """Its methods raise OSError if the pool cannot be used."""
 
     def __init__(self, pool: Pool, read_ticks: Callable[[], Mapping[int, Ticks]]) -> None:
-        self._pool, self._idle = pool, IdleTime(read_ticks, WINDOW_S)
+        self._pool, self._load = pool, ProcessorLoad(read_ticks)
         self._watched: Mapping[str, Watched] = {}
         self._donors: list[tuple[Rank, str]] = []
         """The containers that give to a service which waits, the lowest rank first."""
@@ -97,12 +93,14 @@ class CpuControl:
         used = sum(one.cpu.recent_usage(now) for one in self._watched.values() if CPU in one.member["most"])
         if used > BUSY_SHARE * self._pool.plan["ceiling"].get(CPU, 0):
             self._pool.note_busy(now)
+        if self._donors:
+            self._load.add({key: us for key, one in self._watched.items() if (us := one.cpu.used_us)}, now)
         self._waited = {who: one for who, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
         self._full_at = {part: at for part, at in self._full_at.items() if now - at < RETURN_AFTER_S}
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
-            least = RETURN_SHARE * THREAD * len(self._runs_on(one, now)) / len(jobs)
+            least = RETURN_SHARE * THREAD * len(self._runs_on(one)) / len(jobs)
             for change in self._pool.return_borrowed(one.key, more, least, now):
                 yield self._report(change, now)
 
@@ -116,8 +114,6 @@ class CpuControl:
         is_protected = now - meter.pressure.read_at >= PRESSURE_PERIOD_S and self._has_donor(one)
         if is_protected or (limit and ends_window and (limit > floor or meter.nearly_uses(limit))):
             meter.pressure.add(one.cgroup.waited_us(now), counters, now)
-        if is_protected or self._waited:
-            self._idle.follow(now)
         short, period_s = None, CPU_PERIOD_S if moves_cpu(one.member) else PRESSURE_PERIOD_S
         if limit and limit < most:
             period_s = meter.period_s
@@ -160,7 +156,7 @@ class CpuControl:
             allowed = max(taker.floor, rounded_down(CPU, short.limit + math.floor(room)))
             if allowed < min(wanted, cpu_rule.smallest_worthwhile_limit(short.limit)):
                 if short.has_queue:
-                    size = THREAD * len(self._parts(now, one, waiting)[0])
+                    size = THREAD * len(self._runs_on(one) | self._runs_on(waiting))
                     refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, size)
                     self._pool.refusals.add(refusal, short.limit, now)
                 return
@@ -176,23 +172,16 @@ class CpuControl:
             yield self._report(change, now) | why | {"for_workload": one.member["name"]}
 
     def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
-        """Lower the others for a service that waits or catches up.
-
-        Its waiting counts only as far as they can have caused it, with what they use above their baselines.
-        """
-        if now - self._relieved_at < PEAK_S:  # the usages do not show the last relief yet
+        """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
+        if now - self._relieved_at < PEAK_S:
             return
-        cpus, parts, (seconds, busy) = _processors(one), self._parts(now, one), self._idle.busy(now)
-        of_others = _busy_cpu(busy, parts[0]) - one.cpu.recent_usage(now, seconds)
-        extras = (other.cpu.recent_usage(now) - other.member["least"][CPU] for other in self._lower_ranks(one))
-        waiting = waiting_for_others(one.cpu.pressure.share(now), min(of_others, sum(max(0, it) for it in extras)))
+        cpus, waiting = _processors(one), self._waiting_for_lower_ranks(one, now)
         if waiting < cpu_rule.WAITING_SHARE and not one.cpu.catches_up(now):
             return
         waits_long = waiting >= self._pool.plan.get("long_waiting_share", 1)
         taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
         used = self._usages(now, PEAK_S, lambda other: other is one)
-        loads = self._loads(parts, used, now)
-        full = {part: load for part, load in loads.items() if is_full(load / THREAD / len(part))}
+        full = {part: load for part, load in self._loads(used, one).items() if is_full(load / THREAD / len(part))}
         if full or (taker.rank, cpus) in self._waited:
             self._waited[taker.rank, cpus] = (now, one.key)
         if not full:
@@ -202,7 +191,7 @@ class CpuControl:
             """The smallest full set comes first. What its members give also relieves those around it."""
             beside = [it for key, it in self._watched.items() if key in limits and overlap(cpus, _processors(it))]
             for part, load in full.items():
-                inside = (it for it in beside if self._runs_on(it, now) <= part)
+                inside = (it for it in beside if self._runs_on(it) <= part)
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
                 if lowered := cpu_rule.relief(taker, -cpu_rule.room(len(part), load), others, used):
                     return lowered
@@ -213,6 +202,18 @@ class CpuControl:
             self._relieved_at = now
             yield self._report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
 
+    def _waiting_for_lower_ranks(self, one: Watched, now: float) -> float:
+        """The share of its waiting that they can have caused, with what they use above their baselines."""
+        own, confined, elsewhere = self._runs_on(one), 0.0, 0.0
+        for other in self._lower_ranks(one):
+            extra = max(0, other.cpu.recent_usage(now) - other.member["least"][CPU])
+            if self._runs_on(other) <= own:
+                confined += extra
+            else:  # only the kernel knows whether it runs on these processors or on its other ones
+                elsewhere += extra
+        beside = confined + min(elsewhere, self._load.of_others(own, one.key))
+        return waiting_for_others(one.cpu.pressure.share(now), beside)
+
     def _room(self, one: Watched, now: float) -> tuple[float, Watched | None]:
         """How much more a container may use, and the service of a higher rank whose waiting bounds that."""
         own, cpus = _party(one.member).rank, _processors(one)
@@ -221,14 +222,14 @@ class CpuControl:
         if (waiting := self._watched.get(key)) is None:
             return math.inf, None
         if any(
-            now - full_at < RETURN_AFTER_S and self._runs_on(one, now) <= part
+            now - full_at < RETURN_AFTER_S and self._runs_on(one) <= part
             for part, full_at in self._full_at.items()
         ):
             return 0, waiting
         used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
         for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
             used[key] = min(used[key], self._watched[key].member["least"][CPU])
-        loads = self._loads(self._parts(now, one, waiting), used, now)
+        loads = self._loads(used, one, waiting)
         return min(cpu_rule.room(len(part), load, now - at) for part, load in loads.items()), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
@@ -242,25 +243,19 @@ class CpuControl:
             found[key] = max(used, unhindered)
         return found
 
-    def _runs_on(self, one: Watched, now: float) -> Part:
-        return Part(_processors(one) or self._idle.online(now))
+    def _runs_on(self, one: Watched) -> Part:
+        return Part(_processors(one) or self._load.online)
 
-    def _parts(self, now: float, *together: Watched) -> list[Part]:
-        """The processors of these containers, and their unions with those of each rival; the smallest first."""
-        sets = {self._runs_on(one, now) for one in self._watched.values()}
-        own = Part().union(*(self._runs_on(one, now) for one in together))
-        return sorted({own, *(own | its for its in sets if own & its)}, key=len)
+    def _loads(self, used: Mapping[str, float], *together: Watched) -> dict[Part, float]:
+        """How busy the processors of these containers would be at such usages, with the load outside containers.
 
-    def _loads(self, parts: list[Part], used: Mapping[str, float], now: float) -> dict[Part, float]:
-        """How busy each part would be if the containers used so much, beside the programs outside containers."""
-        seconds, busy = self._idle.busy(now)
-        measured = {key: one.cpu.recent_usage(now, seconds) for key, one in self._watched.items()}
-        outside = _busy_cpu(busy, busy) - sum(measured.values())
-        loads = {}
-        for part in parts:
-            inside = [key for key, one in self._watched.items() if self._runs_on(one, now) <= part]
-            unexplained = _busy_cpu(busy, part) - sum(measured[key] for key in inside)
-            loads[part] = sum(used[key] for key in inside) + max(0, min(outside, unexplained))
+        The same follows for their union with the processors of each rival, the smallest first.
+        """
+        sets = {key: self._runs_on(one) for key, one in self._watched.items()}
+        own, loads = Part().union(*(sets[one.key] for one in together)), {}
+        for part in sorted({own | its for its in sets.values() if own & its}, key=len):
+            confined = [key for key, its in sets.items() if its <= part]
+            loads[part] = sum(used[key] for key in confined) + self._load.outside(part, confined)
         return loads
 
     def _report(self, change: Change, now: float) -> Report:

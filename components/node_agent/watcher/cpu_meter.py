@@ -123,6 +123,11 @@ class CpuMeter:
         """The time until the next reading."""
         return SUSPECT_PERIOD_S if self._suspicion else CPU_PERIOD_S
 
+    @property
+    def used_us(self) -> int | None:
+        """Its CPU time at the last reading."""
+        return self._readings[-1].counters.used_us if self._readings else None
+
     def unchanged(self, now: float) -> None:
         """Note that the container had not run until `now`."""
         if self._readings and now > self._readings[-1].at:

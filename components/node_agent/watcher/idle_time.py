@@ -1,13 +1,16 @@
 """How busy each processor is, from the idle time that the kernel counts. Used by the agent and its watcher."""
 
+import math
 from collections import deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 from components.node_agent.watcher.kernel_text import read_text
 
-SHORTEST_SPAN_S: Final = 0.09
-"""The kernel counts in ticks of 10 ms, so a shorter time says too little."""
+SHORTEST_INTERVAL_S: Final = 0.4
+"""The containers are not read at the same moment as the processors, which would spoil a shorter one."""
+INTERVALS_KEPT: Final = 5
+"""Load outside containers counts with its median over these. A call to Podman is over before it counts."""
 
 
 class Ticks(NamedTuple):
@@ -33,27 +36,49 @@ def busy_shares(earlier: Mapping[int, Ticks], later: Mapping[int, Ticks]) -> dic
     return shares
 
 
-class IdleTime:
-    """Keeps the readings of the last `window_s`."""
+class _Interval(NamedTuple):
+    """The millicores that each processor and each container has run between two readings."""
 
-    def __init__(self, read: Callable[[], Mapping[int, Ticks]], window_s: float) -> None:
-        self._read, self._window_s = read, window_s
-        self._readings: deque[tuple[float, Mapping[int, Ticks]]] = deque()
+    busy: Mapping[int, float]
+    used: Mapping[str, float]
 
-    def follow(self, now: float, spacing_s: float = SHORTEST_SPAN_S) -> None:
-        """Take a reading, unless the last one is that recent."""
-        while self._readings and now - self._readings[0][0] > self._window_s:
-            self._readings.popleft()
-        if not self._readings or now - self._readings[-1][0] > spacing_s:
-            self._readings.append((now, self._read()))
+    def unexplained(self, processors: Iterable[int], containers: Iterable[str]) -> float:
+        busy = sum(self.busy.get(number, 0) for number in processors)
+        return max(0, busy - sum(self.used.get(key, 0) for key in containers))
 
-    def online(self, now: float) -> Collection[int]:
+
+class ProcessorLoad:
+    """Compares the processors' busy time with the containers' CPU time. Amounts are in millicores."""
+
+    def __init__(self, read: Callable[[], Mapping[int, Ticks]]) -> None:
+        self._read, self._at, self._ticks = read, -math.inf, read()
+        self._used_us: Mapping[str, int] = {}
+        self._intervals = deque([_Interval({}, {})], maxlen=INTERVALS_KEPT)
+
+    @property
+    def online(self) -> Collection[int]:
         """The numbers of the processors."""
-        self.follow(now)
-        return self._readings[-1][1].keys()
+        return self._ticks.keys()
 
-    def busy(self, now: float) -> tuple[float, dict[int, float]]:
-        """The seconds that are known up to now, and each processor's busy share in them, if they are enough."""
-        self.follow(now, spacing_s=0.0)
-        (began_at, first), (_, last) = self._readings[0], self._readings[-1]
-        return now - began_at, busy_shares(first, last) if now - began_at >= SHORTEST_SPAN_S else {}
+    def add(self, used_us: Mapping[str, int], now: float) -> None:
+        """Read the processors, unless that was done a moment ago. `used_us` is each container's CPU time."""
+        if (seconds := now - self._at) < SHORTEST_INTERVAL_S:
+            return
+        ticks = self._read()
+        if self._used_us:
+            busy = {number: 1000 * share for number, share in busy_shares(self._ticks, ticks).items()}
+            used = {key: max(0, us - self._used_us.get(key, us)) / 1000 / seconds for key, us in used_us.items()}
+            self._intervals.append(_Interval(busy, used))
+        self._at, self._ticks, self._used_us = now, ticks, used_us
+
+    def of_others(self, processors: Collection[int], container: str) -> float:
+        """What all but one container have last used of these processors."""
+        return self._intervals[-1].unexplained(processors, [container])
+
+    def outside(self, processors: Collection[int], confined: Collection[str]) -> float:
+        """What programs outside containers use of these processors, to which some containers are `confined`."""
+        loads = sorted(
+            min(one.unexplained(processors, confined), one.unexplained(one.busy, one.used))
+            for one in self._intervals
+        )
+        return loads[(len(loads) - 1) // 2]

@@ -271,12 +271,12 @@ def test_a_middle_priority_is_raised_at_the_cost_of_a_low_one_while_a_high_one_w
 
 def test_on_two_processors_a_lower_priority_gives_to_a_starved_service_and_gets_it_back_beside_a_job():
     node = Node(cpu=1800, processors=2)
-    node.terms = {"long_waiting_share": 0.5}
+    node.terms, node.cpu.host_load = {"long_waiting_share": 0.5}, 0.3
     node.add_job(cpu=1800, threads=2, permitted=False, counts_up_to={CPU: 200})
     low = serve(node, "low", 100, priority=10, load=700)
     urgent = serve(node, "urgent", 800, priority=100, threads=2)
     node.run(2)
-    urgent.load, urgent.processor, node.cpu.host_load = 750, 0.3, 0.3
+    urgent.load, urgent.processor = 750, 0.3
     node.run(1)
     assert low.limits[CPU] < 600
     urgent.load, urgent.queue_us = 0, 0
@@ -334,6 +334,16 @@ def test_a_job_gives_as_much_more_as_programs_outside_containers_use(node, has_p
     node.cpu.host_load = 0
     node.run(3)
     assert job.limits[CPU] > 2500
+
+
+@pytest.mark.parametrize(("seconds", "gives"), [(0.8, False), (3, True)], ids=["a call to Podman", "lasting"])
+def test_a_lower_priority_gives_for_load_outside_containers_only_if_that_lasts(node, seconds, gives):
+    low = serve(node, "low", 1000, priority=10, threads=4, load=3400)
+    high = serve(node, "high", 2000, priority=100, threads=2, load=1500)
+    node.run(4)
+    node.cpu.host_load, high.processor = 3.5, 0.6
+    node.run(seconds)
+    assert (low.limits[CPU] < 3400) == gives
 
 
 def test_a_little_throttling_of_many_threads_does_not_hide_their_waiting():
