@@ -11,6 +11,7 @@ from schemas.limits import Limits
 from schemas.resources import NodeCapacity
 from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.queues import QueueVehicle, Service
+from tests.integration.status import needs
 from tests.integration.test_instant import Services
 from tests.integration.vehicle import NODE
 
@@ -207,3 +208,4 @@ def test_a_service_that_has_only_got_its_weight_holds_nothing_when_it_is_stopped
         car.changed()
         car.wait(1)
         assert car.all(NodeCapacity)[-1].held is None
+        assert not [text for text in needs(car) if "urgent" in text]

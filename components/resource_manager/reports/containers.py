@@ -372,8 +372,7 @@ def _follow_node_rename(work: UnitOfWork, report: NodeSnapshot | StatusReply) ->
             _move_to(work, *left, (new, record.name), f"was on {old.node}")
         text = f"{old.node} is called {new} now. Its containers keep their baselines and their desired limits"
         presence.forget_node(work, old.node, text)
-        remedy = f"To keep a name, set node_agent.node. To drop the old one: piriscale forget-node {old.node}"
-        presence.announce(work, new, f"{text}. {remedy}")
+        presence.announce(work, new, f"{text}. To keep a name, set node_agent.node")
 
 
 def _vacate_name(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:

@@ -26,6 +26,7 @@ from components.tools.overview.words import (
     lasting,
     measure,
 )
+from schemas._capacity import holds_capacity
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, Amount, Limits, mismatches
@@ -248,7 +249,7 @@ def _absent(overview: Overview, key: Key, absence: str) -> Condition:
         told = f"it was OOM-killed: {told}"
     if _crashed(overview, key):
         return Condition(absence, Level.WARN, told + _crash_hint(overview, key, code), "crashed", in_force=False)
-    holds = state.desired is not None and code != 0
+    holds = (holds_capacity(state.desired) or (killed and state.desired is not None)) and code != 0
     if holds and not killed and code in (None, *ASKED_TO_END) and absence == ABSENCES[Reason.UNKNOWN_WORKLOAD]:
         return Condition(absence, Level.QUIET, why=REMOVED, in_force=False, note=told)
     if holds and (killed or not _only_preallocated(overview, key)):
