@@ -18,7 +18,7 @@ from schemas.units import MILLICORES_PER_CPU
 NEIGHBOURS_NAMED: Final = 3
 BUSY_MILLICORES: Final = 50
 """A neighbour that uses less CPU than this is not named as a cause."""
-RIVAL_SHARE: Final = 0.05
+RIVAL_SHARE: Final = 0.1
 """Beside a greater load, containers or the processes outside them are named only from this share of it on."""
 MEMORY_METRIC: Final = "memory_percent"
 
