@@ -59,7 +59,7 @@ def test_services_that_are_idle_after_their_peaks_are_left_alone(queues, seed, b
 
 def test_headroom_leaves_the_margin_and_a_late_service_gets_it(queues):
     car = queues()
-    add_unlimited(car, needs=400)
+    car.runtime.add("xz", Limits(), Amount(cpu=400), labels={"piriscale.enabled": "false"})
     car.wait(32)
     assert capacity(car).ceiling.cpu == 1300
     web = car.serve("web", 200, load=1.5, threads=2)
