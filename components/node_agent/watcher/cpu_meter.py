@@ -54,7 +54,7 @@ class Shortage(NamedTuple):
     reach: int
     """What its running threads could use without a limit."""
     demand: float = 0.0
-    """Its mean since it was first held back, within `WINDOW_S`. That much work has certainly arrived."""
+    """Its mean since it was first held back, within `WINDOW_S`. Waiting for a processor counts as usage."""
     is_throttled: bool = False
     """Whether this very limit has held it back. After a raise, it may only have used most of the new quota."""
     throttled_s: float = 0.0
@@ -170,13 +170,14 @@ class CpuMeter:
             self._reach = max(self._reach, _reach(limit + suspicion.throttled_ms / self._period_s))
         self._queued_at, is_throttled = now if has_queue else self._queued_at, self._throttled_at > self._raised_at
         held_s = self._throttled_at - self._throttled_since
+        queued_s = now - self._throttled_since + self._period_s  # throttling is reported when its period ends
         return Shortage(
             limit,
             min(usage, limit),
             suspicion.throttled_ms,
             has_queue,
             self._reach,
-            demand=self._mean(min(WINDOW_S, now - self._throttled_since + self._period_s)),
+            demand=self.pressure.unhindered(self._mean(min(WINDOW_S, queued_s)), now),
             is_throttled=is_throttled,
             throttled_s=held_s if is_throttled else 0.0,
             lasts=held_s >= (LASTS_S if self._bursts.recur(now) else self._period_s / 2),
