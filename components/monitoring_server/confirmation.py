@@ -74,5 +74,5 @@ class Confirmation:
             is_refuted = (has_paused and now - span_s >= due_at - AFTER_S) or now - due_at >= AFTER_S
             if now >= due_at and (near_limit or is_refuted):
                 del self._unconfirmed[window]
-                if near_limit:
-                    window.fill()
+                if near_limit:  # where bursts recur, this sample may just have met the next one
+                    window.fill(is_proved=not window.over)

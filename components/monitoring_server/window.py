@@ -131,17 +131,12 @@ class Window:
         for _ in range(self.needed):
             self.add(value, now)
 
-    def fill(self, value: float | None = None) -> None:
-        """Fill the whole window with copies of the newest sample, or of an earlier `value`."""
-        at, newest = self._samples[-1]
+    def fill(self, value: float | None = None, *, is_proved: bool = True) -> None:
+        """Fill the window with the newest sample, or an earlier `value`. Without proof, it stays `sporadic`."""
+        (at, newest), missed_bits = self._samples[-1], self._missed_bits
         for _ in range(self._mask.bit_length()):
             self.add(newest if value is None else value, at)
-
-    def presume(self, value: float) -> None:
-        """Like `fill`, for a miss that nothing has confirmed. The copies do not count for `sporadic`."""
-        missed_bits = self._missed_bits
-        self.fill(value)
-        self._missed_bits = missed_bits
+        self._missed_bits = self._missed_bits if is_proved else missed_bits
 
     @property
     def sporadic(self) -> bool:

@@ -50,3 +50,16 @@ def test_an_episode_is_no_longer_sporadic_once_enough_samples_are_late(slow, spo
     events, states = play(lambda _: 160, slow.__contains__)
     assert (states[0].sporadic, states[-1].sporadic) == (True, sporadic)
     assert [one.sporadic for one in events if isinstance(one, PerfRecovered)] == [sporadic]
+
+
+@pytest.mark.parametrize(("between", "sporadic"), [(300, True), (1000, None)])
+def test_the_usage_between_two_misses_proves_a_shortage_and_that_just_after_one_does_not(between, sporadic):
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=100))
+    throttled = {"cpu_throttled_ms": 50, "cpu_throttled_percent": 100}
+    monitor.use(0)
+    for latency_ms in (10, 10, 900, 10, 900):
+        monitor.use(between, after_s=0.05, **throttled)
+        events = monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=latency_ms))
+    monitor.answer(*events)
+    monitor.use(1000, after_s=0.2, **throttled)
+    assert [one.sporadic for one in monitor.states.values()] == [sporadic]
