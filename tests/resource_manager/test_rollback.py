@@ -312,6 +312,23 @@ def test_a_rollback_keeps_an_instant_raise_that_was_not_confirmed_yet(
     assert bench.state().desired == Limits(memory_limit=3000)
 
 
+@pytest.mark.parametrize(
+    ("manual", "instant", "verdict"),
+    [(False, 500, Verdict.SYNCHRONIZED), (True, 500, Verdict.FAILED), (False, 3000, Verdict.FAILED)],
+    ids=["automatic", "manual", "raised instead"],
+)
+def test_an_automatic_decrease_that_the_watcher_has_gone_below_is_not_rolled_back(bench, manual, instant, verdict):
+    bench.scaled("a-0", cpu_limit=2000)
+    bench.purpose = {"manual": manual}
+    assert bench.validate(cpu=1500).allowed
+    recorded = bench.record(cpu_limit=1500)
+    bench.snapshot(container("cam", instant, 1024, instant=Limits(cpu_limit=instant), busy=True))
+
+    reply = bench.report(generation=recorded.generation, actual=Limits(cpu_limit=instant, memory_limit=1024))
+
+    assert reply.verdict is verdict
+
+
 def test_a_failed_action_does_not_leave_an_instant_raise_to_the_owner(bench: ResourceManagerDriver) -> None:
     bench.snapshot(container("cam", memory=2048, instant=Limits(memory_limit=2048), busy=True))
     fail(bench, memory_limit=4000)

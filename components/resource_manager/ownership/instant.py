@@ -49,10 +49,14 @@ def unrecorded_after_update(record: WorkloadRecord, report: ActualReport) -> Lim
 
 
 def why_overtaken(row: ActionRow, record: WorkloadRecord) -> str | None:
-    """Why an instant change defeats an action; None: it does not. A raise also succeeds above its target."""
+    """Why an instant change defeats an action; None: it does not. A raise also succeeds above its target.
+
+    An automatic decrease succeeds below it. Its rollback would claim the capacity that a neighbour has just got.
+    """
     for name, value in (record.unrecorded or Limits()).numbers.items():
-        target, kind = row.target.number(name), ROOMS[name]
-        if target and not kind.same(target, value) and not (row.rollback.number(name) or 0) <= target < value:
+        target, before = row.target.number(name) or value, row.rollback.number(name) or 0
+        went_further = before <= target < value or (row.manual is False and value < target < before)
+        if not (went_further or ROOMS[name].same(target, value)):
             return _describe_change(record, name, value)
     return None
 
