@@ -12,6 +12,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import (
     CPU_LIMIT,
     UNTIL_NEXT_RAISE,
+    WEIGHT,
     Account,
     Episode,
     Record,
@@ -149,7 +150,7 @@ def overtaken(facts: Facts, action: ScalingAction, instant_cpu: int) -> Record |
 
     The episode's verdict is then about that raise, and the event needs no second action.
     """
-    is_raise = action.cause.type is CauseType.PERF and action.target.numbers.keys() == {CPU_LIMIT}
+    is_raise = action.cause.type is CauseType.PERF and action.target.numbers.keys() - {WEIGHT} == {CPU_LIMIT}
     was_made = is_raise and min(instant_cpu, action.target.cpu_limit or 0) > (action.replaced.cpu_limit or 0)
     return _with_step(facts.record, action, facts.now) if was_made else None
 
