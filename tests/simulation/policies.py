@@ -10,7 +10,7 @@ from components.common.settings import MonitoringSettings, PolicySettings, Start
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import SyncState
-from schemas.limits import ROOMS, Amount, Limits
+from schemas.limits import CPU, ROOMS, Amount, Limits
 from schemas.scaling import VehicleMode
 from tests.simulation.background import JOB
 from tests.simulation.bus import once
@@ -122,7 +122,8 @@ class Policies:
             if plan is not None and plan.preallocated is not None:
                 yield from self._unfit(plan, truth.limits)
                 cpu -= plan.preallocated.cpu
-            if cpu not in (most, least, *self._chosen(node, truth)) and not (lacks or self.forgotten):
+            chosen = (one for one in (most, least, *self._chosen(node, truth)) if one)
+            if not (any(CPU.same(one, cpu) for one in chosen) or lacks or self.forgotten):
                 yield f"22: {node}/{name} has {cpu}m, which nobody chose; its plan: {plan}"
 
     def _unfit(self, plan, limits):
