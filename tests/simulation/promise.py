@@ -39,11 +39,6 @@ class Drawn(NamedTuple):
         return self.peak if 0 <= seconds - self.peak_at < PEAK_S else self.program["load"]
 
 
-def has_promise(seed):
-    """Whether a seed has this second history. The scenes of the even seeds are short."""
-    return seed % 4 == 0
-
-
 def _draw(rng, processors):
     def cpu(low, high):
         return max(50, round(processors * rng.uniform(low, high) * 100) * 10)
@@ -103,7 +98,7 @@ class SharedNode(ModelledNode):
         for name, one in self._drawn.items():
             self._create(kernel, name, one.limit, one.program)
 
-    def check_promise(self):
+    def check(self):
         """Play the peaks. Raises Violation."""
         programs = {name: truth.program for name, truth in self.kernel.containers_by_name.items()}
         self.world.note("SCENE {}", self._drawn)
