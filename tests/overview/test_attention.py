@@ -3,16 +3,18 @@
 import pytest
 
 from components.monitoring_server.partition import Partition
-from components.tools.overview.attention import attention
+from components.tools.episodes.present import notes_on_limits
+from components.tools.overview.attention import attention, notes
 from components.tools.overview.events import Level
 from components.tools.overview.overview import Overview
 from schemas.codec import Cleared
-from schemas.enums import ActionOutcome, ConnectionState, Phase, Reason, SyncState, TaskState
+from schemas.enums import ActionOutcome, ConnectionState, Phase, Reason, SnapshotTrigger, SyncState, TaskState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.message import Message
+from schemas.node import Capability, ContainerReport, NodeInfo, NodeSnapshot, Restarts
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
-from schemas.performance import Indicator, PerfState
+from schemas.performance import Indicator, PerfState, WatchedBy, WorkloadHealth
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl, ScalingStatus
 from schemas.topics import Role
@@ -343,3 +345,25 @@ def test_nobody_uses_more_than_all_of_a_cpu_limit(metric: str, value: int, words
         seen(PerfState(node="hpc-1", workload_id="cam", episode_id="e", since=1, indicators=[over]))
     )
     assert words in need.text
+
+
+@pytest.mark.parametrize("sync_state", [SyncState.SYNCHRONIZED, SyncState.APPLYING])
+def test_a_crash_loop_stands_above_the_limits_that_it_leaves_unknown(sync_state) -> None:
+    loop = ContainerReport(workload_id="cam", restarts=Restarts(number=3, run_ms=500, exit_code=1))
+    unknown = state(sync_state).model_copy(update={"desired": Limits(cpu_limit=500)})
+    report = NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger=SnapshotTrigger.CONTAINER, containers=(loop,))
+    first, second = attention(seen(unknown, report), 60_000)
+    assert "keeps restarting" in first.text
+    assert "in force not known" in second.text
+
+
+@pytest.mark.parametrize("lacks_controller", [True, False])
+def test_limits_that_the_kernel_cannot_show_are_not_called_missing(lacks_controller) -> None:
+    capabilities = {"cpu_limit": Capability(supported=not lacks_controller, reason="add cgroup_enable=memory")}
+    info = NodeInfo(node="hpc-1", boot_id=1, total=Amount(cpu=8000, memory=8192), capabilities=capabilities)
+    service = {"actual": Limits(), "policy": OwnPolicy(workload_class="service")}
+    health = WorkloadHealth(node="hpc-1", workload_id="cam", watched_by=WatchedBy.KERNEL)
+    overview = seen(info, health, state(SyncState.SYNCHRONIZED).model_copy(update=service))
+    (in_status,), ((_, in_why),) = notes(overview), notes_on_limits(overview, ("hpc-1", "cam"))
+    for text in (in_status.text, in_why):
+        assert ("cgroup_enable=memory" in text, " has no " in text) == (lacks_controller, not lacks_controller)

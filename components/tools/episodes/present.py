@@ -15,10 +15,9 @@ from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.episode import BY_HAND, Change, Episode
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import on_usage
-from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, reached_limits
+from components.tools.overview.notes import on_limits, unsupported
+from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM
 from components.tools.overview.overview import Overview
-from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.silence import MAY_HANG
 from components.tools.overview.words import describe_misses, describe_threshold, listed
 from schemas.allocation import WorkloadDemand
@@ -92,12 +91,9 @@ def _raised_limits(demand: WorkloadDemand) -> Limits:
 
 def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
     """What no raise can cure in a running container, whether or not it is late."""
-    state, use = overview.workloads.get(key), overview.measures.uses.get(key)
+    state = None if unsupported(overview, key) else overview.workloads.get(key)
     notes = [missing_limits(state.actual) if state and overview.is_service(key) else ""]
-    notes += (one.text for one in reached_limits(use))
-    if key in overview.demands and (policy := overview.demands[key].held_for):
-        notes.append(describe_risk(policy))
-    notes += (one.text for one in on_usage(overview, key))
+    notes += (one.text for one in on_limits(overview, key))
     return [("note", text) for text in notes if text]
 
 

@@ -12,6 +12,7 @@ from components.tools.overview.conditions import (
     KILLS,
     NODE_LOST,
     REMOVED,
+    RESTARTS,
     Condition,
     condition_of,
     presence_of,
@@ -37,6 +38,9 @@ LETTERS_FRESH_MS: Final = 600_000
 
 ALONE_MAX: Final = 6
 """Up to this many needs with the same cause get a line each."""
+
+CRASHES: Final = ("crash", RESTARTS)
+"""These kinds of need count as broken, and come before a workload's condition, which may be their result."""
 
 _ON_EACH_NODE: Final[dict[str, str]] = {Role.NODE_AGENT: "agent", Role.METRICS_ADAPTER: "metrics_adapter"}
 _PART: Final = re.compile(r"([1-9][0-9]?)-of-([1-9][0-9]?)")
@@ -77,7 +81,12 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_paused(overview),
         *_dead_letters(overview, now_ms),
     ]
-    return sorted(found, key=lambda need: (need.level is not Level.BAD, not need.key.startswith(f"{KILLS} ")))
+    return sorted(found, key=_rank)
+
+
+def _rank(need: Need) -> tuple[bool, bool]:
+    kind = need.key.partition(" ")[0]
+    return need.level is not Level.BAD and kind not in CRASHES, kind != KILLS
 
 
 def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
@@ -262,6 +271,7 @@ def _of_workload(overview: Overview, key: Key, now_ms: int) -> list[Need]:
         cause = str(rising) if rising and rising.killed and first.key == KILLS else ""
         whole = replace(first, text=dotted(first.text, cause, *(need.text for need in of_memory[1:])))
         found = [whole if need is first else need for need in found if need not in of_memory[1:]]
+    found.sort(key=lambda need: need.key not in CRASHES)
     return [replace(need, text=dotted(name, node, need.text), key=f"{need.key} {node}/{name}") for need in found]
 
 

@@ -53,7 +53,7 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
     )
 
 
-def some_of(texts: Sequence[str], separator: str = ", ") -> str:
+def some_of(texts: Sequence[str], separator: str = ", ", most: int = LISTED_MAX) -> str:
     """The first few, and the number of the others."""
-    more = len(texts) - LISTED_MAX
-    return separator.join(texts[:LISTED_MAX]) + (f" and {more} more" if more > 0 else "")
+    more = len(texts) - most
+    return separator.join(texts[:most]) + (f" and {more} more" if more > 0 else "")

@@ -39,15 +39,13 @@ class Note(NamedTuple):
 
 def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     """All notes on a workload. Its container may be gone."""
-    state, health, use = overview.workloads.get(key), overview.health.get(key), overview.measures.uses.get(key)
+    state, health = overview.workloads.get(key), overview.health.get(key)
     if health is not None and health.oom_likely and health.attention:
         yield Note(f"{for_people(health.attention)}. Or the victim was another program", "a likely OOM kill")
     if state is None or overview.measures.absence_of(key):
         return
     if health is not None and health.starving:
         yield from _throttled(overview, key, state.policy or OwnPolicy())
-    if key in overview.demands and (policy := overview.demands[key].held_for):
-        yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     if (permit := overview.permit_of(key[0])) and (why := permit.unwatched.get(key[1])):
         yield Note(f"a limit of it cannot be raised instantly: {for_people(why)}", "no instant raises")
     loop = overview.measures.report_of(key).restarts
@@ -60,9 +58,9 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(f"{text}, or they are outliers (see its log)", "single samples are late")
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
-    yield from on_usage(overview, key)
-    yield from (Note(*one) for one in reached_limits(use))
-    if overview.is_service(key) and state.actual is not None and ROOMS.keys().isdisjoint(state.actual.numbers):
+    yield from on_limits(overview, key)
+    has_no_limit = state.actual is not None and state.actual.only(ROOMS).empty and not unsupported(overview, key)
+    if has_no_limit and overview.is_service(key):
         text = (
             "it is a service, but has no CPU or memory limit of its own, so there is no limit to raise. "
             "To have its limits managed, create it with --cpus and --memory"
@@ -94,9 +92,21 @@ def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:
             yield Note(text, "a duration is read, but not judged")
 
 
-def on_usage(overview: Overview, key: Key) -> Iterator[Note]:
-    """The notes on CPU usage above the limit, and on memory that is still rising or has outgrown its baseline."""
+def unsupported(overview: Overview, key: Key) -> dict[str, str]:
+    """Why its node cannot change a limit of CPU or memory. Such a limit of a container may not be seen."""
+    lacks = overview.infos[key[0]].unsupported if key[0] in overview.infos else {}
+    return {kind.noun: lacks[name] for name, kind in ROOMS.items() if name in lacks}
+
+
+def on_limits(overview: Overview, key: Key) -> Iterator[Note]:
+    """The notes on what no raise can cure. `why` has them too."""
     state, use = overview.workloads.get(key), overview.measures.uses.get(key)
+    if overview.is_service(key) and (lacks := unsupported(overview, key)):
+        text = f"its {' and '.join(lacks)} cannot be scaled on this node"
+        yield Note(f"{text}: {next(iter(lacks.values()))}", text)
+    yield from (Note(*one) for one in reached_limits(use))
+    if key in overview.demands and (policy := overview.demands[key].held_for):
+        yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     limit, real_time = state and state.actual and state.actual.cpu_limit, round((use and use.real_time_cpu) or 0)
     if use and limit and min(use.usage.cpu, limit + real_time) > CLEARLY_ABOVE * limit:
         text = (

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.messaging.presence import away
+from components.tools.overview.attention import CRASHES
 from components.tools.overview.conditions import (
     DEGRADED,
     KILLS,
@@ -218,9 +219,11 @@ def _holds(overview: Overview, key: Key, share: Share) -> str:
 
 
 def _trouble(condition: Condition, remarks: list[Remark]) -> str:
-    """OOM kills come first. A stop or a slow answer may only be their consequence."""
-    kills = (one.text for one in remarks if one.kind == KILLS)
-    return dotted(*kills, condition.trouble, *(one.text for one in remarks if one.kind != KILLS))
+    """OOM kills and crashes come first. A stop or a slow answer may only be their consequence."""
+    first = [one for one in remarks if one.kind in (KILLS, *CRASHES)]
+    return dotted(
+        *(one.text for one in first), condition.trouble, *(one.text for one in remarks if one not in first)
+    )
 
 
 def _chart(overview: Overview, key: Key) -> str:

@@ -8,6 +8,7 @@ import contextlib
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import filterfalse
 from typing import Final
 
@@ -23,13 +24,14 @@ from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wro
 from components.tools.cli.doctor.permits import NEW_RULES
 from components.tools.cli.errors import UsageError
 from components.tools.cli.identity import options_of, person
+from components.tools.overview.diagnoses import some_of
 from components.tools.overview.instant import OF_INSTANT
 from schemas.topics import Role, topic_of
 
 ANSWER_WITHIN_S: Final = 5.0
 PROBE_BODY: Final = b'{"v": 0, "note": "a question of piriscale doctor, to be ignored"}'
 """Some brokers deliver a probe although it is never released. People can read it, and no component accepts it."""
-LISTED_MAX: Final = 6
+_list: Final = partial(some_of, most=6)
 
 
 @dataclass(frozen=True)
@@ -172,8 +174,3 @@ def _judge(
 def _is_of_instant_raises(topic: str) -> bool:
     """Everything else works without these topics."""
     return any(matches(topic_of(kind).filter(), topic) for kind in OF_INSTANT)
-
-
-def _list(texts: Sequence[str]) -> str:
-    more = len(texts) - LISTED_MAX
-    return ", ".join(texts[:LISTED_MAX]) + (f" and {more} more" if more > 0 else "")
