@@ -131,6 +131,8 @@ SCENES = {
     "wide-two-jobs": Scene(WIDE, (Job("job1"), Job("job2"))),
     "wide-unlimited": Scene(WIDE, (Job(cpus=None),)),
     "job-beside-quadlets": Scene(WIDE, (Job(cpus=None, way="crun"),), way="quadlet"),
+    # Under runc, a job gets no idle mark.
+    "unmarked-beside-quadlets": Scene(WIDE, (Job(cpus=None, way="runc"),), way="quadlet"),
     "busy-host": Scene((replace(WIDE[0], peak_cpus=3.3),), (Job(),), host_cpus=3),
     "two-ranks": Scene(TWO_RANKS),
     "stranger": Scene(WIDE[:1], (Job(cpus=None, labelled=False),)),
