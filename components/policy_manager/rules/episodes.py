@@ -138,9 +138,7 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
         record = replace(record, useless_until=record.recovered_at)
     if (episode := record.episode) is None or episode.reading is None:
         return replace(record, stepped_at=facts.now)
-    if not episode.urgent and all(
-        target[name] <= replace(facts, limits=before).account(name).with_spare for name in before
-    ):
+    if not episode.urgent and all(target[name] <= earlier.account(name).with_spare for name in before):
         return record  # the job only got back a limit that it had before, so there is nothing to judge
     return _with_step(record, action, facts.now)
 

@@ -6,7 +6,7 @@ from typing import Final
 from components.resource_manager.records import ActionRow, Key, SyncEvent, WorkloadRecord, equal_part, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.enums import SyncState
-from schemas.limits import ROOMS, Limits, mismatches
+from schemas.limits import CPU, ROOMS, Limits, mismatches
 from schemas.node import ContainerReport
 from schemas.resources import ActualReport
 
@@ -15,8 +15,6 @@ SETTLES_S: Final = 0.5
 
 A peak takes several raises in a row. A call in between would write a limit that the container has just passed.
 """
-CPU_STEP: Final = 10
-"""In millicores. systemd rounds a CPU quota to whole percents."""
 
 
 def note_report(work: UnitOfWork, key: Key, container: ContainerReport) -> None:
@@ -113,7 +111,7 @@ def follow_new_run(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
 def lower_cpu(work: UnitOfWork, record: WorkloadRecord, most: int) -> WorkloadRecord:
     """Lower a new run's desired CPU to `most`, but not below its baseline. Others have taken the rest."""
     desired, baseline = record.desired_limits.cpu_limit or 0, record.baseline("cpu_limit")
-    kept = max(baseline, most - most % CPU_STEP)
+    kept = max(baseline, most - most % CPU.rounded_up_to)
     if not baseline or kept >= desired or record.borrows_above is not None or "cpu_limit" in record.unlimited:
         return record
     return _for_new_run(work, record, Limits(cpu_limit=kept))
