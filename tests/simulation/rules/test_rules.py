@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.simulation.doubt.cast import Cast
 from tests.simulation.scenes import scene_of
 from tests.simulation.services import has_services
 
@@ -33,6 +34,10 @@ class Rule(NamedTuple):
     """The scene that is likely to notice it. Its seeds are tried first."""
     needs_services: bool = False
     """Whether only the seeds with MonitoringServer can notice it."""
+    story: str = ""
+    """Only the seeds with this story in `doubt/cast.py` are tried."""
+    invariant: str = ""
+    """The number of the invariant that must notice it."""
 
 
 RULES = {
@@ -317,6 +322,77 @@ RULES = {
         "",
         needs_services=True,
     ),
+    "go-is-raised": Rule(
+        "a service whose threads follow its limit is never raised",
+        "node_agent/watcher/cpu_meter.py",
+        "guessed_shortage",
+        "is_settled and is_new",
+        "False",
+        story="go",
+        invariant="40",
+    ),
+    "unlabelled-usage-yields": Rule(
+        "the usage of an unlabelled container keeps a late service at its limit",
+        "common/_service.py",
+        "yields_to",
+        "other.is_late or self.is_greedy",
+        "self.is_greedy",
+        story="peak",
+    ),
+    "burst-is-no-evidence": Rule(
+        "a burst takes what a lower priority uses",
+        "node_agent/watcher/cpu_rule.py",
+        "transfer",
+        "(short.lasts, of_lower_ranks",
+        "(True, of_lower_ranks",
+        story="bursts",
+        invariant="41",
+    ),
+    "only-the-need-is-taken": Rule(
+        "a queue takes all that its threads could use from a lower priority",
+        "node_agent/watcher/cpu_rule.py",
+        "transfer",
+        "of_lower_ranks, step, needed)",
+        "of_lower_ranks, usable, usable)",
+        story="small peak",
+        invariant="41",
+    ),
+    "slow-mean-keeps-its-raise": Rule(
+        "a raise is taken back that has only stopped the fall of a long mean",
+        "policy_manager/rules/verdict.py",
+        "_judge",
+        "is_shown or bool(open_doubt)",
+        "reading.better_than(before)",
+        story="slow mean",
+        invariant="42",
+    ),
+    "overtaken-raise-is-judged": Rule(
+        "only the weight is judged if the watcher has made the raise of an action for both",
+        "policy_manager/rules/episodes.py",
+        "overtaken",
+        ".keys() - {WEIGHT}",
+        ".keys()",
+        story="slow mean",
+        invariant="42",
+    ),
+    "silence-ends-no-series": Rule(
+        "the series of a service without requests ends",
+        "monitoring_server/exposition.py",
+        "_workloads",
+        "if one.windows and one.measured",
+        "if one.windows and one.measured and not silent[key]",
+        story="peak",
+        invariant="43",
+    ),
+    "advice-covers-the-usage": Rule(
+        "a guess of the threads lowers the advice below the usage",
+        "policy_manager/sizing/run.py",
+        "cpu_need",
+        "ceil(used_cpus / (1 + threads.WANTED_ERROR))",
+        "1",
+        story="peak",
+        invariant="43",
+    ),
     "synced-before-said": Rule(
         "what a turn says leaves before its changes are on disk",
         "common/shell/outbox.py",
@@ -335,6 +411,8 @@ RULES = {
 
 
 def seeds_for(rule):
+    if rule.story:
+        return [seed for seed in range(2, SEEDS + 1, 4) if Cast(seed).story == rule.story]
     seeds = [seed for seed in range(1, SEEDS + 1) if has_services(seed) or not rule.needs_services]
     likely = [seed for seed in seeds if (scene := scene_of(seed)) and scene.script.__name__ == rule.scene]
     assert likely or not rule.scene, f"there is no scene {rule.scene}"
@@ -375,7 +453,8 @@ def test_the_simulation_notices_that_a_rule_is_gone(rule, tmp_path):
         check=False,
     )
 
-    assert "VIOLATED" in done.stdout, f"nothing noticed that {rule.without_it}\n{done.stderr}"
+    noticed = f"VIOLATED invariant {rule.invariant}" in done.stdout
+    assert noticed, f"nothing noticed that {rule.without_it}\n{done.stdout[-500:]}{done.stderr}"
     assert done.returncode == 1
     assert "replay: " in done.stdout, "it says how to see it again"
     for error in ("NameError", "AttributeError", "TypeError"):
