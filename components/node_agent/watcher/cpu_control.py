@@ -24,7 +24,6 @@ from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
 from components.node_agent.watcher.refusals import refusal_for_waiting
 from components.node_agent.watcher.watched import Watched
 from schemas._contention import is_full, waiting_for_others
-from schemas._room import overlap
 
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
@@ -35,8 +34,7 @@ RETURN_SHARE: Final = 0.05
 FORGOTTEN_S: Final = 30.0
 """This long after a service has waited, the lower ranks may fill the whole node again."""
 
-Part = frozenset[int]
-"""Some processors for which containers compete."""
+Processors = frozenset[int]
 
 
 def moves_cpu(member: Member) -> bool:
@@ -49,28 +47,25 @@ def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None =
     return Party(limit, floor, member["priority"], role, usage, "most_borrowed" in member)
 
 
-def _processors(one: Watched) -> tuple[int, ...]:
-    """Empty if they are not known."""
-    return tuple(one.member.get("processors", ()))
-
-
 class CpuControl:
     """Its methods raise OSError if the pool cannot be used."""
 
     def __init__(self, pool: Pool, read_ticks: Callable[[], Mapping[int, Ticks]]) -> None:
         self._pool, self._load = pool, ProcessorLoad(read_ticks)
         self._watched: Mapping[str, Watched] = {}
+        self._runs_on: Mapping[str, Processors] = {}
         self._donors: list[tuple[Rank, str]] = []
         """The containers that give to a service which waits, the lowest rank first."""
-        self._waited: dict[tuple[Rank, tuple[int, ...]], tuple[float, str]] = {}
+        self._waited: dict[tuple[Rank, Processors], tuple[float, str]] = {}
         """For each rank that has waited for full processors, when it last waited at all, and which service did."""
-        self._full_at: dict[Part, float] = {}
+        self._full_at: dict[Processors, float] = {}
         """When some processors were too full. It is forgotten after `RETURN_AFTER_S`."""
         self._relieved_at = -math.inf
 
     def follow(self, plan: Plan, watched: Mapping[str, Watched]) -> bool:
         """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
         self._watched, members = watched, plan["members"]
+        self._runs_on = {key: frozenset(it.get("processors") or self._load.online) for key, it in members.items()}
         highest = max((_party(one).rank for one in members.values() if one.get("protected")), default=None)
         ranks = ((_party(one).rank, key) for key, one in members.items() if CPU in one["least"])
         self._donors = sorted(one for one in ranks if one[0] < highest) if highest else []
@@ -100,7 +95,7 @@ class CpuControl:
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
-            least = RETURN_SHARE * THREAD * len(self._runs_on(one)) / len(jobs)
+            least = RETURN_SHARE * THREAD * len(self._runs_on[one.key]) / len(jobs)
             for change in self._pool.return_borrowed(one.key, more, least, now):
                 yield self._report(change, now)
 
@@ -128,7 +123,7 @@ class CpuControl:
         """The containers that give while this one waits."""
         own = _party(one.member).rank
         lower = (self._watched[key] for rank, key in self._donors if one.member.get("protected") and rank < own)
-        return (other for other in lower if overlap(_processors(one), _processors(other)))
+        return (other for other in lower if self._runs_on[one.key] & self._runs_on[other.key])
 
     def _raise(self, one: Watched, short: Shortage, now: float, looked_at: float) -> Iterator[Report]:
         @cache
@@ -156,7 +151,7 @@ class CpuControl:
             allowed = max(taker.floor, rounded_down(CPU, short.limit + math.floor(room)))
             if allowed < min(wanted, cpu_rule.smallest_worthwhile_limit(short.limit)):
                 if short.has_queue:
-                    size = THREAD * len(self._runs_on(one) | self._runs_on(waiting))
+                    size = THREAD * len(self._runs_on[one.key] | self._runs_on[waiting.key])
                     refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, size)
                     self._pool.refusals.add(refusal, short.limit, now)
                 return
@@ -175,7 +170,7 @@ class CpuControl:
         """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
         if now - self._relieved_at < PEAK_S:
             return
-        cpus, waiting = _processors(one), self._waiting_for_lower_ranks(one, now)
+        cpus, waiting = self._runs_on[one.key], self._waiting_for_lower_ranks(one, now)
         if waiting < cpu_rule.WAITING_SHARE and not one.cpu.catches_up(now):
             return
         waits_long = waiting >= self._pool.plan.get("long_waiting_share", 1)
@@ -189,9 +184,9 @@ class CpuControl:
 
         def decide(limits: Amounts, floors: Amounts) -> Amounts:
             """The smallest full set comes first. What its members give also relieves those around it."""
-            beside = [it for key, it in self._watched.items() if key in limits and overlap(cpus, _processors(it))]
+            beside = [it for it in self._lower_ranks(one) if it.key in limits]
             for part, load in full.items():
-                inside = (it for it in beside if self._runs_on(it) <= part)
+                inside = (it for it in beside if self._runs_on[it.key] <= part)
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
                 if lowered := cpu_rule.relief(taker, -cpu_rule.room(len(part), load), others, used):
                     return lowered
@@ -204,10 +199,10 @@ class CpuControl:
 
     def _waiting_for_lower_ranks(self, one: Watched, now: float) -> float:
         """The share of its waiting that they can have caused, with what they use above their baselines."""
-        own, confined, elsewhere = self._runs_on(one), 0.0, 0.0
+        own, confined, elsewhere = self._runs_on[one.key], 0.0, 0.0
         for other in self._lower_ranks(one):
             extra = max(0, other.cpu.recent_usage(now) - other.member["least"][CPU])
-            if self._runs_on(other) <= own:
+            if self._runs_on[other.key] <= own:
                 confined += extra
             else:  # only the kernel knows whether it runs on these processors or on its other ones
                 elsewhere += extra
@@ -216,13 +211,13 @@ class CpuControl:
 
     def _room(self, one: Watched, now: float) -> tuple[float, Watched | None]:
         """How much more a container may use, and the service of a higher rank whose waiting bounds that."""
-        own, cpus = _party(one.member).rank, _processors(one)
-        higher = (waited for (rank, its), waited in self._waited.items() if rank > own and overlap(cpus, its))
+        own, cpus = _party(one.member).rank, self._runs_on[one.key]
+        higher = (waited for (rank, its), waited in self._waited.items() if rank > own and cpus & its)
         at, key = max(higher, default=(0.0, ""))
         if (waiting := self._watched.get(key)) is None:
             return math.inf, None
         if any(
-            now - full_at < RETURN_AFTER_S and self._runs_on(one) <= part
+            now - full_at < RETURN_AFTER_S and self._runs_on[one.key] <= part
             for part, full_at in self._full_at.items()
         ):
             return 0, waiting
@@ -243,18 +238,14 @@ class CpuControl:
             found[key] = max(used, unhindered)
         return found
 
-    def _runs_on(self, one: Watched) -> Part:
-        return Part(_processors(one) or self._load.online)
-
-    def _loads(self, used: Mapping[str, float], *together: Watched) -> dict[Part, float]:
+    def _loads(self, used: Mapping[str, float], *together: Watched) -> dict[Processors, float]:
         """How busy the processors of these containers would be at such usages, with the load outside containers.
 
         The same follows for their union with the processors of each rival, the smallest first.
         """
-        sets = {key: self._runs_on(one) for key, one in self._watched.items()}
-        own, loads = Part().union(*(sets[one.key] for one in together)), {}
-        for part in sorted({own | its for its in sets.values() if own & its}, key=len):
-            confined = [key for key, its in sets.items() if its <= part]
+        own, loads = Processors().union(*(self._runs_on[one.key] for one in together)), {}
+        for part in sorted({own | its for its in self._runs_on.values() if own & its}, key=len):
+            confined = [key for key in used if self._runs_on[key] <= part]
             loads[part] = sum(used[key] for key in confined) + self._load.outside(part, confined)
         return loads
 
