@@ -238,16 +238,13 @@ class Workflow:
         if superseded and ahead and reply.fence and reply.fence.attempt > task.attempt:
             # The agent saw a later attempt before this process crashed: continue from that attempt.
             task.attempt = reply.fence.attempt
-            return self._update_again(task, now)
+            task.enter(Phase.CONFIRMING, now.monotonic)
+            return self._update(task, now)
         result = UpdateResult.PARTIAL if reply.partial else UpdateResult.FAILED
         if reply.success:
             result = UpdateResult.SUCCESS
         task.actual = reply.actual
         return self._report(task, now, result, reply.reason, reply.message, reply)
-
-    def _update_again(self, task: Task, now: Instant) -> Step:
-        task.enter(Phase.CONFIRMING, now.monotonic)
-        return self._update(task, now)
 
     def unanswered_updates(self, node: str, now: Instant) -> list[Message]:
         """The updates that an agent has not answered, to be sent again at once."""

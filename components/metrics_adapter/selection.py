@@ -85,7 +85,8 @@ def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool
     elif kind in DISTRIBUTIONS:
         counts, buckets = scrape.series(f"{name}_count", labels), scrape.series(f"{name}_bucket", labels)
     if labels and not (values or buckets) and (others := scrape.series(summed, {})):
-        _no_such_labels(name, others)
+        there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
+        raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
     return _without_unwanted(Scraped(name, kind, unit_of(name, scrape), values, counts, buckets, []), settings)
 
 
@@ -128,11 +129,6 @@ def _of_no_request(every: set[Label], name: str, settings: SourceSettings) -> It
         no_request = scraped or (known and value in known.exclude.get(key, ()))
         if no_request and key not in settings.labels:
             yield key, value
-
-
-def _no_such_labels(name: str, others: Series) -> NoReturn:
-    there = some(sorted({f"{key}={value}" for series in others for key, value in series}))
-    raise SourceError(f"no series of {name} has these labels; there are {there or 'no labels'}")
 
 
 def _missing(name: str, body: bytes, url: str) -> NoReturn:

@@ -100,8 +100,6 @@ class Fleet:
         self.nodes: dict[str, Node] = {}
         self.workloads = 0
         self.refused = counter("piriscale_samples_refused", "Samples of workloads beyond the limit")
-        self.forgotten = 0
-        """Workloads that fell silent."""
         self._full: set[str] = set()
         """Nodes for which the warning about their limit was logged."""
         self._loans: dict[str, NodeLoans] = {}
@@ -273,7 +271,6 @@ class Fleet:
             for workload in silent:
                 node.aliases.forget(workload.runtime_id, workload.name)
                 self._remove(node, workload)
-            self.forgotten += len(silent)
             for workload in node.workloads.values():
                 workload.forget_before(since)
             if not node.workloads and node.info is None and node.metrics is None:

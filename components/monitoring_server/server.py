@@ -96,7 +96,7 @@ class MonitoringServer(Component):
             NodeMetrics: self._on_node,
             NodeInfo: self._on_info,
             NodeSnapshot: self._on_snapshot,
-            NodeLoans: self._on_loans,
+            NodeLoans: lambda message, now: self._apply(self.fleet.lend(message.node, message), now),
             VehicleMode: lambda message, now: self._apply(self.fleet.in_mode(message.mode), now),
             PerfOutcome: self._on_outcome,
             PerfState: self._open.on_retained,
@@ -392,9 +392,6 @@ class MonitoringServer(Component):
             # The node has just booted, so PolicyManager may have missed the events so far.
             out += self._repeater.repeat_all(now.monotonic, lambda one: self._events[one.id].node == node.name)
         return out
-
-    def _on_loans(self, message: NodeLoans, now: Instant) -> list[Output]:
-        return self._apply(self.fleet.lend(message.node, message), now)
 
     def _apply(self, changes: Changes, now: Instant) -> list[Output]:
         """Apply changed rules. They end any open episode, and may make a pending OOM kill reportable."""

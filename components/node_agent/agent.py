@@ -116,9 +116,9 @@ class NodeAgent(Component):
         procedure = UpdateProcedure(
             runtime, intents, stamp, margin_mib=mine.memory_margin_mib, clock=clock, pool=pool
         )
-        settling = Settling(runtime, intents, mine.settle_s, pool)
+        self._settling = Settling(runtime, intents, mine.settle_s, pool)
         self._commands = Commands(
-            mine.node, boot_id, procedure, settling, changed=self._updated, settled=self._settled
+            mine.node, boot_id, procedure, self._settling, changed=self._updated, settled=self._settled
         )
         self._bursts = Bursts(observer, lambda one: self._policy(one).lend)
         self._kills = KillReports(mine.node, boot_id, kill_store, runtime.counted_kills)
@@ -207,7 +207,7 @@ class NodeAgent(Component):
     def start(self, now: Instant) -> list[Output]:
         """Start watching. Ask for the node's size first, then its containers: room is judged by the size."""
         self._may_restart_at = now.monotonic + RESTART_AFTER_S
-        self._commands.start(now)
+        self._settling.start(now.monotonic)
         self._watch()
         return [*self._info.tick(now), *self._sampler.tick(now)]
 

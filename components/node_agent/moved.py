@@ -3,6 +3,8 @@
 from typing import Final
 
 MOVED_MODULES: Final = {
+    "cgroup.dirtied": "components.node_agent.cgroup.vmstat",
+    "cgroup.huge_pages": "components.node_agent.cgroup.vmstat",
     "cgroup.runqueue": "components.node_agent.watcher.runqueue",
     "commands": "components.node_agent.updating.commands",
     "endings": "components.node_agent.observing.endings",

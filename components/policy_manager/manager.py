@@ -7,14 +7,13 @@ from typing import Any, Final
 
 from prometheus_client import Metric
 
-from broker.bus import Subscription
 from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
 from components.common.measurement._memory_peaks import MemoryPeaks
 from components.common.messaging.pauses import after
 from components.common.settings import Settings
-from components.policy_manager.handlers import events, permits, refusals, reports
+from components.policy_manager.handlers import events, permits, reports
 from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
 from components.policy_manager.output.exposition import present, rescues
 from components.policy_manager.output.messages import identity_of, outcome_of
@@ -30,7 +29,7 @@ from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMode
 from schemas.sizing import Recommendation
-from schemas.topics import Role, topic_of
+from schemas.topics import Role
 
 STATE_GRACE_S: Final = 2.0
 """How long to wait for workload states: the retained states after connecting, or the state that an event needs."""
@@ -55,7 +54,7 @@ _HANDLERS: Final[dict[type, _Handler]] = {
     ContainerMetrics: reports.on_samples,
     NodeSnapshot: reports.on_snapshot,
     StatusReply: reports.on_agent_reply,
-    PermitStatus: refusals.on_status,
+    PermitStatus: permits.on_status,
     WorkloadDemand: reports.on_demand,
     NodeLoans: reports.on_loans,
     ScalingControl: reports.on_control,
@@ -71,6 +70,8 @@ class PolicyManager(Durable):
     """
 
     role = Role.POLICY_MANAGER
+    _optional_messages = (PermitStatus,)
+    """The access rules of releases before 0.6.0 deny it."""
     prune_s = PRUNE_S
 
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:
@@ -91,13 +92,6 @@ class PolicyManager(Durable):
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
         # PolicyManager subscribes to its own recommendations only to see their deletion, which resets them.
         self.handlers[Recommendation] = lambda _own, _now: []
-
-    def subscriptions(self) -> list[Subscription]:
-        """The status of permits is optional, because the access rules of releases before 0.6.0 deny it."""
-        status = topic_of(PermitStatus).filter()
-        return [
-            Subscription(one.filter, one.qos, optional=one.filter == status) for one in super().subscriptions()
-        ]
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""

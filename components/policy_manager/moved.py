@@ -15,6 +15,7 @@ MOVED_MODULES: Final = {
     "events": "components.policy_manager.handlers.events",
     "exposition": "components.policy_manager.output.exposition",
     "facts": "components.policy_manager.inputs.facts",
+    "handlers.refusals": "components.policy_manager.handlers.permits",
     "headroom": "components.policy_manager.inputs.headroom",
     "journal": "components.policy_manager.storage.journal",
     "lacks": "components.policy_manager.allocation.unmet_demand",

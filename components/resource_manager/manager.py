@@ -8,7 +8,6 @@ from typing import Final, TypeVar
 
 from prometheus_client.core import Metric
 
-from broker.bus import Subscription
 from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
@@ -48,7 +47,7 @@ from schemas.resources import (
     ValidateRequest,
 )
 from schemas.scaling import VehicleMode
-from schemas.topics import Role, address_of, topic_of
+from schemas.topics import Role, address_of
 from schemas.units import BYTES_PER_MIB
 
 _log = logging.getLogger(__name__)
@@ -71,6 +70,8 @@ class ResourceManager(Durable):
     """Owner of the desired state and of the capacity on every node."""
 
     role = Role.RESOURCE_MANAGER
+    _optional_messages = (WorkloadDemand, PermitRequest)
+    """Older access rules deny the demand and the request for a permit. Scaling works without both."""
 
     def __init__(self, ledger: Ledger, settings: Settings, now: Instant) -> None:
         super().__init__(ledger.database)
@@ -111,13 +112,6 @@ class ResourceManager(Durable):
             return out
 
         self.handlers[kind] = handle
-
-    def subscriptions(self) -> list[Subscription]:
-        """Older access rules deny the demand and the request for a permit. Scaling works without both."""
-        optional = {topic_of(WorkloadDemand).filter(), topic_of(PermitRequest).filter()}
-        return [
-            Subscription(one.filter, one.qos, optional=one.filter in optional) for one in super().subscriptions()
-        ]
 
     def misread(self, now: Instant) -> str | None:
         """A notice of nodes with another machine or name, and of missing models; None: there are none."""

@@ -145,7 +145,6 @@ def test_a_workload_that_fell_silent_is_forgotten_with_its_episode_and_its_node(
     monitor.wait(fleet.SILENT_S + 25)
     assert monitor.server.fleet.workloads == 0
     assert monitor.server.fleet.nodes == {}
-    assert monitor.server.fleet.forgotten == 1
     assert monitor.latency(450, 450) == []
 
 

@@ -13,9 +13,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from components.node_agent.cgroup.dirtied import dirtied_pages
+from components.node_agent.cgroup import vmstat
 from components.node_agent.cgroup.formats import V2, Format, number, pressure_us, throttling
-from components.node_agent.cgroup.huge_pages import HugeFaults
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least, nearest
 from components.node_agent.cgroup.paths import Levels, Placement, read_text
 from components.node_agent.cgroup.processes import BusyThreads
@@ -84,7 +83,7 @@ class RunReader:
         self._real_time = RealTimeCounter(proc, tasks)
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
         self._working_set, self._kernel_v1 = WorkingSet(), KernelMemoryV1()
-        self._huge_faults = HugeFaults(proc) if form.version == 1 else None
+        self._lacks_huge_faults = form.version == 1 and vmstat.gives_huge_pages(proc)
         self._unit: UnitCounters | None = None
         self._throttling, self._quick_throttling = Throttling(), Throttling()
         """Quick readings have their own totals, since within one period they would add both levels' periods."""
@@ -166,8 +165,8 @@ class RunReader:
 
     def _memory_use(self) -> MemoryUse:
         use = self._form.memory_use(self._memory[-1], self._meminfo, self._kernel_v1)
-        huge_faults = self._huge_faults.count() if self._huge_faults else use.huge_faults
-        return replace(use, huge_faults=huge_faults, dirtied=dirtied_pages(self._proc))
+        huge_faults = vmstat.count(self._proc, vmstat.HUGE_FAULTS) if self._lacks_huge_faults else use.huge_faults
+        return replace(use, huge_faults=huge_faults, dirtied=vmstat.count(self._proc, vmstat.DIRTIED))
 
     def _with_use(self, seen: Enforced) -> Enforced:
         form, now, most = self._form, time.monotonic(), seen.limits.memory_limit

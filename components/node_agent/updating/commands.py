@@ -74,10 +74,6 @@ class Commands:
         self._all_seen = False
         """Whether all containers were seen at least once in this boot."""
 
-    def start(self, now: Instant) -> None:
-        """Mark the containers as busy that an earlier agent was writing to when it died."""
-        self._settling.start(now.monotonic)
-
     def fence_of(self, name: str) -> Fence | None:
         """The highest command sent for a container name."""
         fenced = self._fenced.get(name)

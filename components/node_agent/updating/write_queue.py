@@ -1,8 +1,7 @@
 """The order of writes: one at a time for each container, and none while an earlier one may still take effect."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
@@ -195,20 +194,13 @@ class Settling:
         self._poller.due_at = now.monotonic + POLL_S
 
         def answered(ended: frozenset[str], now: Instant) -> list[Output]:
-            self._end(ended, deadlines, now.monotonic)
+            """Mark ended calls as settled. The answer does not cover a call that broke after the question."""
+            for container_id in ended:
+                if self._until.get(container_id) == deadlines[container_id]:
+                    self._until[container_id] = now.monotonic
             return then(now)
 
-        return self._poller.poll(partial(self._ended, deadlines), answered)
-
-    def _ended(self, deadlines: Mapping[str, float]) -> frozenset[str]:
-        """The containers whose call is known to have ended. Blocks."""
-        return frozenset(filter(self._runtime.has_ended, deadlines))
-
-    def _end(self, ended: frozenset[str], deadlines: Mapping[str, float], now: float) -> None:
-        """Mark ended calls as settled. The answer does not cover a call that broke after the question."""
-        for container_id in ended:
-            if self._until.get(container_id) == deadlines[container_id]:
-                self._until[container_id] = now
+        return self._poller.poll(lambda: frozenset(filter(self._runtime.has_ended, deadlines)), answered)
 
     def over(self, now: float) -> list[str]:
         """The ids of containers that are no longer busy. Each is returned once."""

@@ -12,7 +12,7 @@ from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
-from components.policy_manager.rules import instant
+from components.policy_manager.rules import instant, refusals
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
 from schemas._capacity import usable
@@ -39,12 +39,23 @@ A calm one can wait a little. On few processors all busy services wait for each 
 """
 
 
-def on_status(state: State, status: PermitStatus, _work: Work) -> None:
-    """Record which limits the agent raises by itself."""
-    if node := state.node(status.node):
+def on_status(state: State, status: PermitStatus, work: Work) -> None:
+    """Record which limits the agent raises by itself.
+
+    Each workload that was just refused memory asks the chain for it: a peak cannot wait for the next event.
+    """
+    node = state.node(status.node)
+    known = (node and node.permit and node.permit.refusals) or ()
+    if node:
         node.permit = status
         node.follow_permit()
         state.changed.add(node.name)
+    for refusal in status.refusals or ():
+        workload = state.known(status.node, refusal.workload_id)
+        if workload and refusal.limit == MEMORY_LIMIT and refusal not in known:
+            facts = state.facts(workload, work.at)
+            if (record := refusals.answer(facts)) is not facts.record:
+                work.edit(workload, record)
 
 
 def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: float) -> Iterator[PermitRequest]:

@@ -208,7 +208,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
     by_container = _owners(known, found)
     peaks = {
         headroom.program: headroom
-        for workload in sorted(known, key=_last_action_at)
+        for workload in sorted(known, key=lambda one: one.record.ended_at)
         if (headroom := workload.record.headroom)
     }
     for workload, report in found:
@@ -255,10 +255,6 @@ def _owners(
     present_first = sorted(known, key=lambda workload: (workload, workload.record.container) not in named)
     # Former names come last, so their entries overwrite those of the present names.
     return {one.record.container: (one, one.record) for one in present_first if one.record.container}
-
-
-def _last_action_at(workload: Workload) -> float:
-    return workload.record.ended_at
 
 
 def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:

@@ -61,7 +61,7 @@ class Preserver:
         if version >= FIRST_THAT_MERGES:
             whole = full_set(body, own, {})
         elif spec is None:
-            whole = full_set(body, own, self._host_config(container))
+            whole = full_set(body, own, self._rest.inspect(container.id).get("HostConfig") or {})
         else:
             named = full_set(body, own, {})
             whole = {**spec.resources, **{part: spec.resources.get(part, {}) | named[part] for part in named}}
@@ -105,9 +105,6 @@ class Preserver:
 
     def _ulimits(self, container: Container) -> list[Ulimit]:
         return self._catalog.ulimits(container).stored(self._root, rootless=is_rootless(self._host()))
-
-    def _host_config(self, container: Container) -> Mapping[str, Any]:
-        return self._rest.inspect(container.id).get("HostConfig") or {}
 
     def _host(self) -> Mapping[str, Any]:
         return self._rest.host(self._timeout_s)

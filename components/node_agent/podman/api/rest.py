@@ -184,7 +184,7 @@ class PodmanRest:
 
     def containers(self, patience: int = 1) -> list[dict[str, Any]]:
         """A row for each container, stopped ones too. `patience` multiplies the time-out."""
-        return list(self._get("/containers/json", patience * self._timeout_s, all=True))
+        return list(self._get("/containers/json", {"all": True}, patience * self._timeout_s))
 
     def inspect(self, workload: str) -> dict[str, Any]:
         """All about the container with this name, or whose id begins so."""
@@ -195,7 +195,7 @@ class PodmanRest:
         self.version()  # only a service that answers at all is worth the long wait
         with self._asking_info:
             if (known := self._info) is None:
-                info = self._get("/info", timeout_s)
+                info = self._get("/info", {}, timeout_s)
                 known = self._info = str((info.get("version") or {}).get("Version", "")), info.get("host") or {}
             return known
 
@@ -261,25 +261,19 @@ class PodmanRest:
         """The container events from `since` (epoch seconds) until now."""
         filters = json.dumps({"type": ["container"], "event": list(actions)})
         params = {"since": int(since), "stream": "false", "filters": filters}
-
-        def question() -> list[dict[str, Any]]:
-            response = self._client.api.get("/events", params=params, timeout=timeout_s or self._timeout_s)
-            response.raise_for_status()
-            return [json.loads(line) for line in response.content.splitlines()]
-
-        return list(self._ask(question, timeout_s))
+        return list(self._get("/events", params, timeout_s or self._timeout_s, in_lines=True))
 
     def close(self) -> None:
         """Close all connections."""
         self._client.close()
 
-    def _get(self, path: str, timeout_s: float, **params: object) -> Any:
-        """A bare request, since podman-py's own methods take no time-out."""
+    def _get(self, path: str, params: Mapping[str, object], timeout_s: float, *, in_lines: bool = False) -> Any:
+        """A bare request, since podman-py's own methods take no time-out. `in_lines`: each line is a document."""
 
         def question() -> Any:
             response = self._client.api.get(path, params=params, timeout=timeout_s)
             response.raise_for_status()
-            return response.json()
+            return [json.loads(line) for line in response.content.splitlines()] if in_lines else response.json()
 
         return self._ask(question, timeout_s)
 

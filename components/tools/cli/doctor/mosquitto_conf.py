@@ -41,11 +41,12 @@ def check_configuration(host: str, port: int) -> list[Finding]:
 def judge(file: Path | None, options: Options) -> list[Finding]:
     """The options that would lose messages."""
     how = f"in {file or 'a configuration file (it has none)'} and restart the broker"
+    longest_s = SPARING_AUTOSAVE_S if SAVER.exists() else AUTOSAVE_S_MAX
     found = []
     if options.get("persistence") != "true":
         text = "the broker keeps nothing over a restart: what waits and what is retained is lost"
         found.append(wrong(text, f"set persistence true and autosave_interval 10 {how}"))
-    elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= _longest_autosave_s():
+    elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= longest_s:
         when = f"every {interval_s} s" if interval_s else "at its orderly end"
         found.append(
             wrong(
@@ -57,10 +58,6 @@ def judge(file: Path | None, options: Options) -> list[Finding]:
         if 0 < (value := _number(options, option, default)) < least:
             found.append(wrong(f"{option} is {value}: {means}", f"set {option} to {least} or more {how}"))
     return found or [ok(f"{file} keeps messages over a restart, and enough of them{_ageing(options)}")]
-
-
-def _longest_autosave_s() -> int:
-    return SPARING_AUTOSAVE_S if SAVER.exists() else AUTOSAVE_S_MAX
 
 
 def _ageing(options: Options) -> str:
