@@ -39,6 +39,8 @@ SAMPLES_BEHIND: Final = 2
 SLOPE_S: Final = 10.0
 """A slope is measured over at most this time, unless that has too few samples."""
 PART_SAMPLES_MIN: Final = 2
+STEP_RATIO: Final = 3
+"""A change that is this much larger than the next one is a step, and no part of a slope."""
 
 
 def _noise(values: Sequence[float]) -> float:
@@ -73,7 +75,8 @@ def _slope(newest_first: Sequence[float], interval_s: float) -> float | None:
     for part in range(size, PART_SAMPLES_MIN - 1, -max(1, size // 4)):  # shorter parts find a recent slope
         new, middle, old = (median_low(newest_first[at : at + part]) for at in (0, part, 2 * part))
         chance = CHANCE_SIGMAS * noise * math.sqrt(math.pi / part)  # the deviation of a difference of two medians
-        if min(new - middle, middle - old) > chance or max(new - middle, middle - old) < -chance:
+        moves = min(new - middle, middle - old) > chance or max(new - middle, middle - old) < -chance
+        if moves and abs(middle - old) <= STEP_RATIO * abs(new - middle):
             return max(-LARGEST_INTEGER, min(LARGEST_INTEGER, (new - old) / (2 * part * interval_s)))
     return 0.0
 

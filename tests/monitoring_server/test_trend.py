@@ -72,3 +72,11 @@ def test_only_a_workload_that_was_long_saturated_in_time_has_a_value_for_that(sa
         monitor.latency(40)
         monitor.use(1000, cpu_throttled_percent=100, after_s=0)
     assert monitor.latency(900)[0].trends[0].before_at_limit == before
+
+
+@pytest.mark.parametrize("samples_since", [19, 30])
+def test_a_step_does_not_make_the_slope_after_it_steeper(samples_since):
+    meter = TrendMeter(Threshold("queue", 100))
+    for number in range(-40, samples_since):
+        meter.add(5000 + 2 * number if number >= 0 else 0, number / 5)
+    assert meter.trend(samples_since / 5, 0.2).slope == pytest.approx(10)
