@@ -152,7 +152,7 @@ def cpu_limit(box):
 
 
 @pytest.mark.extended
-def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_keep_it_by_getting_worse(start):
+def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_regain_it_by_getting_worse(start):
     hang, client = start("hang", "latency_ms", HANG, {"latency-ms": 3000, "cpu-max": 0.3})
     worse, _ = start("worse", "latency_ms", HANG_THAT_GETS_WORSE, {"latency-ms": 300, "cpu-max": 0.3})
     assert [first(client, "perf/effect", name)["verdict"] for name in ("worse", "hang")] == ["DID_NOT_HELP"] * 2
@@ -162,9 +162,8 @@ def test_a_hang_loses_its_raise_at_its_time_out_and_does_not_keep_it_by_getting_
         "perf/outcome",
         lambda body: body["workload_id"] == "worse" and body.get("reason") == "NO_EFFECT",
         since=client.mark(),
-        timeout_s=2 * WITHIN_S,  # it gets a second trial first
+        timeout_s=WITHIN_S,
     )
-    time.sleep(5)
     assert (cpu_limit(hang), cpu_limit(worse)) == (200, 200)
 
 

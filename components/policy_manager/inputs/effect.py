@@ -18,6 +18,8 @@ A raise is triggered by a bad reading, so the next reading tends to be better by
 """
 COURSE_CHANGE: Final = 1 / 3
 """Two slopes differ clearly if they are this share of the steeper one apart."""
+TURNS_WITHIN_S: Final = 3.0
+"""A change of a limit shows in a metric within this time. A later turn may have another cause."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,6 +81,17 @@ class Reading:
         if self.course is None or other.course is None or self.metric != other.metric:
             return False
         return self.course - other.course > COURSE_CHANGE * max(abs(self.course), abs(other.course))
+
+    def turned_soon_after(self, moment: float, earlier: Self) -> bool:
+        """Whether the metric left its course in the `earlier` reading so soon that a change at `moment` did that.
+
+        The turn is where the two courses meet. A reading is a median of samples, so it lags by two of them.
+        """
+        if self.course is None or earlier.course is None or self.course == earlier.course:
+            return False
+        gained = self.gain(earlier) * abs(earlier.value)
+        turned_at = earlier.at + (gained - self.course * (self.at - earlier.at)) / (earlier.course - self.course)
+        return turned_at <= moment + TURNS_WITHIN_S + 2 * ((self.trend and self.trend.interval_s) or 0)
 
 
 def rounded(value: float) -> str:

@@ -50,17 +50,20 @@ def give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
 
-def after_event(facts: Facts, reading: Reading) -> Record:
+def after_event(facts: Facts, reading: Reading, previous: Reading | None) -> Record:
     """The record in which raises are allowed again, if the metric has become worse without them.
 
-    They may have helped after all, and get a second trial. After that, the metric has to become twice as bad.
+    If that began when they were taken back, they may have helped after all, and get a second trial. A metric that
+    gets worse later does so by itself, and has to become twice as bad.
     """
     record, episode, then = facts.record, facts.episode, facts.episode.gave_up.reading
     if then is None or then.metric != reading.metric:
         return record
-    is_worse = then.has_better_course(reading) or (then.course == 0 and then.better_than(reading))
+    is_next_reading = previous is not None and previous.at <= episode.gave_up.at
+    lost_level = is_next_reading and then.course == 0 and then.better_than(reading)
+    lost_course = then.has_better_course(reading) and reading.turned_soon_after(episode.gave_up.at, then)
     # More page cache always helps a little, so memory alone gets no second trial.
-    if is_worse and not episode.second_trial and episode.given_up != {MEMORY_LIMIT}:
+    if (lost_level or lost_course) and not episode.second_trial and episode.given_up != {MEMORY_LIMIT}:
         return _resumed(record).with_episode(second_trial=True)
     return _resumed(record) if reading.half_as_good_as(then) else record
 

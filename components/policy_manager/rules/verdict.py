@@ -18,6 +18,7 @@ from components.common.measurement._threads import all_threads_run
 from components.policy_manager.inputs.effect import (
     LEAST_CHANGE,
     NOISE_SPAN,
+    TURNS_WITHIN_S,
     Reading,
     Result,
     Step,
@@ -35,8 +36,6 @@ from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
 
-TURNS_WITHIN_S: Final = 3.0
-"""A change of a limit shows in a metric within this time. A later turn may have another cause."""
 SMALL_BURST_PERIODS: Final = 3
 """A burst that fits into the quota of this many CFS periods is delayed by at most that many periods."""
 UNTRIED_S: Final = 2 * tuning.DRAIN_S
@@ -89,7 +88,7 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     steps = episode.steps or (episode.judged.steps if episode.judged else ())
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
     if (reading := episode.reading) is None or not steps:
-        return giving_up.after_event(facts, reading) if reading else record
+        return giving_up.after_event(facts, reading, previous) if reading else record
     if reading.in_time or (
         not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous)
     ):

@@ -55,10 +55,6 @@ class Service:
         fate = "none" if since is None else "stays" if all(since) else "returns" if since[-1] else "is taken back"
         return {"raise": fate, "helped": any(one.helped for one in self.stage.heard("PerfEffect", "app"))}
 
-    def end(self):
-        """The same for a service that may get a second trial."""
-        return {"at its baseline": self.limit == BASELINE, "helped": self.outcome()["helped"]}
-
 
 class Queue:
     """The length of a deep backlog whose inflow needs so many millicores. One CPU does 100 items a second."""
@@ -88,7 +84,6 @@ HELPED = {"raise": "stays", "helped": True}
 IN_VAIN = {"raise": "is taken back", "helped": False}
 LEFT_ALONE = {"raise": "none", "helped": False}
 UNTOLD = {"raise": "stays", "helped": False}
-GIVEN_UP = {"at its baseline": True, "helped": False}
 BEFORE_0_9_0 = ("0.7.0", "0.8.0")
 
 
@@ -165,8 +160,8 @@ def a_hang_whose_latency_rises_later(start, draw):
     service, later_s = Service(start, draw, "latency_ms", 300), draw.uniform(10, 7, 40)
     worse_ms = draw.uniform(500, 450, 750)
     service.lose_the_raise(lambda _: 400)
-    service.run(later_s + 2 * VERDICT_S, ONE_THREAD, lambda seconds: 400 if seconds < later_s else worse_ms)
-    return service.end()
+    service.run(later_s + VERDICT_S, ONE_THREAD, lambda seconds: 400 if seconds < later_s else worse_ms)
+    return service.outcome()
 
 
 def a_hang_whose_inflow_rises_later(start, draw):
@@ -175,8 +170,8 @@ def a_hang_whose_inflow_rises_later(start, draw):
     service.lose_the_raise(queue)
     service.run(draw.uniform(10, 8, 40), ONE_THREAD, queue)
     queue.inflow *= draw.uniform(2, 1.6, 3)
-    service.run(2 * VERDICT_S + 20, ONE_THREAD, queue)
-    return service.end()
+    service.run(VERDICT_S + 20, ONE_THREAD, queue)
+    return service.outcome()
 
 
 def a_hang_that_gets_worse_whenever_it_loses_its_raise(start, draw):
@@ -210,12 +205,12 @@ PAIRS = [
     Pair(
         "worse-level",
         Scene(a_latency_that_is_higher_without_the_raise, HELPED, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_latency_rises_later, GIVEN_UP, wrong_in=("0.9.0",)),
+        Scene(a_hang_whose_latency_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
         Scene(a_hang_that_gets_worse_whenever_it_loses_its_raise, LEFT_ALONE, wrong_in=("0.9.0",)),
     ),
     Pair(
         "worse-course",
         Scene(a_queue_that_grows_faster_without_the_raise, {"stays in the end": True}, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_inflow_rises_later, GIVEN_UP, wrong_in=("0.9.0",)),
+        Scene(a_hang_whose_inflow_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
     ),
 ]
