@@ -352,3 +352,13 @@ def test_the_weight_of_a_stopped_container_is_left_alone(node):
     vehicle.changed()
     vehicle.wait(20)
     assert "REJECTED" not in vehicle.history()
+
+
+def test_a_service_that_the_host_starves_is_not_called_hung(queues):
+    vehicle = queues()
+    vehicle.runtime.host_load = 1.7
+    vehicle.serve("app", 1000, load=0.8)
+    vehicle.latency["app"] = 400
+    vehicle.until(lambda: verdicts(vehicle, "app"), 45)
+    vehicle.wait(2)
+    assert verdicts(vehicle, "app") == [False] and "likely hung" not in str(vehicle.plan("app"))

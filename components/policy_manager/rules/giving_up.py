@@ -45,7 +45,7 @@ def give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
         account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
         record = record.with_accounts(**{name: account})
     used = result.after.used.cpu
-    spins = takes_all(facts, result.after)
+    spins = (CPU_LIMIT in facts.episode.short or on_trial is not None) and takes_all(facts, result.after)
     gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=spins)
     return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
