@@ -99,17 +99,14 @@ def roll_back(
 
     Until then target and rollback both stay allocated, and the workload is FAILED with the action's reason.
     """
-    generation = work.ledger.next_generation(record)
+    back = work.desiring(record, row.rollback)
     _end_lease(work, row.action_id)
     ended = row.answered(failed(reason, text))
-    work.ledger.save_row(replace(ended, stage=Stage.ROLLING_BACK, rollback_generation=generation))
+    work.ledger.save_row(replace(ended, stage=Stage.ROLLING_BACK, rollback_generation=back.generation))
     taken_back = replace(
-        record,
-        desired=record.desired_limits.merged(row.rollback),
-        generation=generation,
-        unlimited=(record.unlimited - set(row.rollback.by_name)) | row.rollback_unlimited,
+        back,
+        unlimited=back.unlimited | row.rollback_unlimited,
         restoring=record.restoring | row.added | row.restoring,
-        attempt=0,
         last_failure=LastFailure(reason=reason, action_id=row.action_id, ts=work.now.epoch_ms),
     )
     return work.fail(taken_back, reason, text)

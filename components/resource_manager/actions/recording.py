@@ -146,19 +146,10 @@ def _record_granted(
 ) -> ActionRow:
     record = instant.record_changes(work, record)  # a failure must neither undo nor release them
     rollback, unlimited = rollback_of(work, record, request.target)
-    generation = work.ledger.next_generation(record)
     work.live.contests.pop(record.key, None)
     names = frozenset(request.target.by_name)
-    desired = replace(
-        record,
-        desired=record.desired_limits.merged(request.target),
-        generation=generation,
-        unlimited=record.unlimited - names,
-        restoring=record.restoring - names,
-        attempt=0,
-        withheld=False,
-        cpu_baseline=_own_cpu(record, request),
-    )
+    desired, own_cpu = work.desiring(record, request.target), _own_cpu(record, request)
+    desired = replace(desired, restoring=record.restoring - names, withheld=False, cpu_baseline=own_cpu)
     work.save(desired, SyncEvent.RECORDED)
     start_lease(work, row.action_id)
     recorded = replace(
@@ -168,7 +159,7 @@ def _record_granted(
         target=request.target,
         manual=request.manual,
         temporary=bool(request.temporary),
-        generation=generation,
+        generation=desired.generation,
         rollback=rollback,
         rollback_unlimited=unlimited,
         added=names - set(record.desired_limits.by_name),

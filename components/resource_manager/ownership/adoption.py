@@ -1,7 +1,7 @@
 """With `drift = "adopt"`, another program's change of a desired limit counts as the owner's."""
 
 from components.resource_manager.baselines import OwnerEvent, set_by_owner
-from components.resource_manager.records import SyncEvent, WorkloadRecord, replace
+from components.resource_manager.records import SyncEvent, WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import ADOPTED
 from schemas.limits import Limits
@@ -10,11 +10,5 @@ from schemas.limits import Limits
 def adopt_limits(work: UnitOfWork, record: WorkloadRecord, present: Limits) -> WorkloadRecord:
     """Make a running container's present limits its baselines and its desired limits, not yet confirmed."""
     work.count(work.live.drifts, record.node, ADOPTED)
-    adopted = replace(
-        set_by_owner(record, present, OwnerEvent.ADOPTION, work.now.epoch_ms),
-        desired=record.desired_limits.merged(present),
-        generation=work.ledger.next_generation(record),
-        unlimited=record.unlimited - set(present.by_name),
-        attempt=0,
-    )
-    return work.save(adopted, SyncEvent.RECORDED)
+    adopted = set_by_owner(record, present, OwnerEvent.ADOPTION, work.now.epoch_ms)
+    return work.save(work.desiring(adopted, present), SyncEvent.RECORDED)

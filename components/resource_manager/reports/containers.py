@@ -47,9 +47,9 @@ def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
     if presence.reject_outdated_boot(work, node, report.boot_id):
         return
     is_newest = (report.boot_id, report.seq) > work.agent(report.node).counted
-    needy = frozenset(one.workload_id for one in report.containers if one.needs_its_cpu)
-    if is_newest and needy != work.live.needy.get(report.node, frozenset()):
-        work.live.needy[report.node] = needy
+    if is_newest:
+        needy = frozenset(one.workload_id for one in report.containers if one.needs_its_cpu)
+        work.live.agents[report.node] = replace(work.agent(report.node), needy=needy)
     if is_newest and report.host_memory != node.host:
         work.ledger.nodes[report.node] = node = replace(node, host=report.host_memory)
     is_first = not node.heard

@@ -32,7 +32,7 @@ from schemas._capacity import allocatable, kept_for_host
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import Reason
-from schemas.limits import Amount, rooms
+from schemas.limits import Amount, Limits, rooms
 from schemas.message import Message
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
@@ -111,6 +111,12 @@ class UnitOfWork:
         self.ledger.save(record)
         return record
 
+    def desiring(self, record: WorkloadRecord, limits: Limits) -> WorkloadRecord:
+        """The record in which these limits are desired too, under a new generation. It is not saved yet."""
+        desired, generation = record.desired_limits.merged(limits), self.ledger.next_generation(record)
+        unlimited = record.unlimited.difference(limits.by_name)
+        return replace(record, desired=desired, generation=generation, unlimited=unlimited, attempt=0)
+
     def fail(self, record: WorkloadRecord, reason: Reason, message: str) -> WorkloadRecord:
         """Mark a workload FAILED for a reason."""
         return self.save(replace(record, reason=reason, message=message), SyncEvent.FAILED)
@@ -168,13 +174,9 @@ class UnitOfWork:
 
     def capacity_with_ceiling(self, node: NodeRecord) -> NodeCapacity:
         """The node's current capacity, with its ceiling brought up to date."""
-        known, unranked = (
-            self.live.greedy.get(node.node, frozenset()),
-            self.ledger.shares(node.node, {}, lambda _: Rank()),
-        )
+        known, unranked = self.live.greedy.get(node.node, frozenset()), self.ledger.shares(node.node, {})
         usable = (node.total or Amount()).less(self.reserved(node))
-        if (found := greedy(unranked, known, usable.cpu, self.live.needy.get(node.node, frozenset()))) != known:
-            self.live.greedy[node.node] = found
+        self.live.greedy[node.node] = greedy(unranked, known, usable.cpu, self.agent(node.node).needy)
         room, usage = with_host(self.capacity(node), node.host, self.rules), Amount()
         if by_usage := frozenset(name for name, one in unranked.items() if one.limits is not None):
             usage = room.allocated.less(limits_together(self.ledger.by_node[node.node].values()))

@@ -70,6 +70,8 @@ class Agent:
     """Whether the agent has reported its containers since this process started."""
     counted: Stamp = NEVER
     """The agent's latest complete snapshot that was counted."""
+    needy: frozenset[str] = frozenset()
+    """The containers without a CPU limit that it has seen to take only what they need."""
     heartbeat: Heartbeat | None = None
     silent: bool = False
     """The agent is connected, but neither reports nor answers."""
@@ -199,8 +201,6 @@ class Live:
     """The last published capacity of each node."""
     greedy: Table[str, frozenset[str]] = field(default_factory=Table)
     """By node, the containers without a CPU limit that take whatever is left."""
-    needy: Table[str, frozenset[str]] = field(default_factory=Table)
-    """By node, those that do not, according to its agent."""
     allowances: Table[str, Allowance] = field(default_factory=Table)
     """What is set aside on each node for the containers without a limit."""
     permit_requests: Table[str, RequestedPermit] = field(default_factory=Table)
@@ -248,7 +248,6 @@ class Live:
         self.permits.pop(node, None)
         self.allowances.pop(node, None)
         self.greedy.pop(node, None)
-        self.needy.pop(node, None)
         self.unread_models.pop(node, None)
         self.requests.answered((Query.ALL, node))
         for counted, labels in ((self.overwrites, [node]), *((self.drifts, [node, one]) for one in DRIFT_CAUSES)):
