@@ -50,8 +50,7 @@ def deployment_of(container: Container, body: Mapping[str, Any], model_file: str
 
 def _has_no_successor(container: Container, tool: str, flags: set[str]) -> bool:
     if tool == "compose":
-        is_labelled = container.labels.get(f"{_COMPOSE}oneoff") == "True"
-        return is_labelled or "--rm" in flags or bool(_ONE_OFF_NAME.fullmatch(container.name))
+        return container.labels.get(f"{_COMPOSE}oneoff") == "True" or bool(_ONE_OFF_NAME.fullmatch(container.name))
     return tool == "podman" and bool(flags and "--name" not in flags and _GENERATED_NAME.fullmatch(container.name))
 
 
