@@ -8,14 +8,15 @@ from rich.console import Console
 
 from components.tools.cli.commands import why
 from components.tools.overview.attention import attention
-from schemas.enums import ConnectionState, Phase, Reason, SyncState
+from schemas.enums import ActionOutcome, ConnectionState, Phase, Reason, SyncState
 from schemas.instant import PermitStatus
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount
-from schemas.node import ContainerReport, NodeSnapshot, Restarts
+from schemas.node import ContainerReport, NodeSnapshot, Restarts, UnitReport
 from schemas.operations import DeadLetter
 from schemas.performance import PerfState
 from schemas.scaling import ScalingControl
+from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
 from tests.cli.fleet import NOW_MS, capacity, component, picture, status, well, workload
 from tests.episodes.drive import LATE, NODE, about, demand, health
@@ -31,6 +32,11 @@ def snapshot(**report):
 
 def but(message, **fields):
     return message.model_copy(update=fields)
+
+
+def probe(**fields):
+    one = SourceStatus(workload_id="web", kind="probe", address="http://web/", metric="latency_ms", **fields)
+    return NodeSources(node=NODE, sources=(one,))
 
 
 KINDS = {
@@ -56,6 +62,24 @@ KINDS = {
     "permit": [PermitStatus(node=NODE, boot_id=1, generation=1, expired=True)],
     "overcommitted": [capacity(NODE, Amount(cpu=9000, memory=100))],
     "dead_letters": [DeadLetter(component="policy_manager", topic="a", reason="invalid")],
+    "source": [probe(error="503"), component(Role.METRICS_ADAPTER, NODE)],
+    "adapter": [probe()],
+    "flood": [but(component(Role.POLICY_MANAGER), noisy="a topic is flooded")],
+    "misread": [but(component(Role.POLICY_MANAGER), misread="a message was misread")],
+    "configurations": [
+        but(component(role), configuration=str(role)) for role in (Role.POLICY_MANAGER, Role.RESOURCE_MANAGER)
+    ],
+    "override": [
+        snapshot(
+            running=True, unit=UnitReport(name="web.service", scaled=True, overrides={"/run/a": "pids_limit"})
+        )
+    ],
+    "crowded": [but(snapshot(running=True), left_out=3)],
+    "gone": [but(workload("web"), actual=None, reason=Reason.UNKNOWN_WORKLOAD, exit_code=1)],
+    "inconsistent": [
+        but(workload("web", SyncState.PENDING), since=NOW_MS),
+        status("web", Phase.DONE, ActionOutcome.INCONSISTENT),
+    ],
 }
 
 
@@ -85,6 +109,13 @@ def test_every_kind_comes_first_and_once_whatever_else_is_explained(drive, kind)
         assert found.document()["text"][:2] == [found.headline, f"attention: {need.text}"]
         assert not any(label == "note" and text in need.text for label, text in found.lines)
         assert max(Counter(found.lines).values(), default=1) == 1
+
+
+@pytest.mark.parametrize(("kind", "gap"), [("connection", "lost_ms"), ("left_out", "left_out")])
+def test_what_the_picture_lacks_comes_first_too(kind, gap):
+    setattr(seen := seen_with(), gap, 1)
+    (need,) = attention(seen, NOW_MS)
+    assert (need.key, printed(why.answer(WEB, seen, None))[0]) == (kind, f"✗ {need.text}")
 
 
 def test_the_needs_of_other_workloads_and_nodes_are_left_out():
