@@ -6134,7 +6134,7 @@ components:
           description: 'true, with PAUSED: the workload is only observed'
         sporadic:
           type: boolean
-          description: 'true: only single samples are late, each after throttling'
+          description: 'true: only single samples are late, or a kill is likely'
       type: object
       required:
       - episode_id

@@ -197,7 +197,7 @@ class PerfState(Message):
     outcome_message: Text | None = Field(None, description="absent: there is no outcome yet, or it is not known")
     shortage: _Shortage = None
     observed: _Observed = None
-    sporadic: bool | None = Field(None, description="true: only single samples are late, each after throttling")
+    sporadic: bool | None = Field(None, description="true: only single samples are late, or a kill is likely")
 
     @staticmethod
     def message_of(indicators: tuple[Indicator, ...], outcome: "PerfOutcome | None") -> str:

@@ -61,7 +61,7 @@ class Episode:
     reported_late: bool = False
     """Whether an event has reported that a metric of the application misses its threshold."""
     sporadic: bool = False
-    """Whether every event so far has rested on single late samples; see `recurrence.py`."""
+    """Whether every event so far has rested on a guess: a likely kill, or single late samples."""
     calm_since: float | None = None
     """The time since which all metrics have met their thresholds, while the reason for that is not known yet."""
     outcome: PerfOutcome | None = None

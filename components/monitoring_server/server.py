@@ -298,8 +298,9 @@ class MonitoringServer(Component):
             return []
         ends = {"lasted_ms": now.monotonic, "relief_ms": late_until(workload, episode, now.monotonic)}
         times = {name: round((at - episode.first_bad_at) * 1000) for name, at in ends.items() if seen}
+        sporadic = (episode.sporadic and episode.reported_late) or None
         event = self._publish_event(
-            PerfRecovered, workload, episode, now, ending=ending, sporadic=episode.sporadic or None, **times
+            PerfRecovered, workload, episode, now, ending=ending, sporadic=sporadic, **times
         )
         workload.end_episode()
         return [event, *self._open.ended((workload.node, workload.name))]

@@ -126,17 +126,17 @@ class Window:
         self._over_bits, self._lacks_margin_bits = self._over_bits & kept, self._lacks_margin_bits & kept
         self.over, self.calm = self._over_bits.bit_count() >= self.needed, not self._over_bits
 
-    def add_conclusive(self, value: float, now: float) -> None:
-        """Add a sample that proves a degradation by itself, such as an OOM kill. It counts `needed` times."""
-        for _ in range(self.needed):
+    def add_conclusive(self, value: float, now: float, *, times: int = 0, is_proved: bool = True) -> None:
+        """Add a sample that counts `needed` times, such as an OOM kill. Without proof, it stays `sporadic`."""
+        missed_bits = self._missed_bits
+        for _ in range(times or self.needed):
             self.add(value, now)
+        self._missed_bits = self._missed_bits if is_proved else missed_bits
 
     def fill(self, value: float | None = None, *, is_proved: bool = True) -> None:
-        """Fill the window with the newest sample, or an earlier `value`. Without proof, it stays `sporadic`."""
-        (at, newest), missed_bits = self._samples[-1], self._missed_bits
-        for _ in range(self._mask.bit_length()):
-            self.add(newest if value is None else value, at)
-        self._missed_bits = self._missed_bits if is_proved else missed_bits
+        """Fill the window with the newest sample, or an earlier `value`."""
+        (at, newest), size = self._samples[-1], self._mask.bit_length()
+        self.add_conclusive(newest if value is None else value, at, times=size, is_proved=is_proved)
 
     @property
     def sporadic(self) -> bool:

@@ -39,6 +39,7 @@ class Kills(NamedTuple):
     number: int
     limit: int
     at: float
+    is_proved: bool
 
 
 class Workload:
@@ -225,12 +226,13 @@ class Workload:
         `proof` says whether the kills show that the container's own memory limit is too low.
         """
         self._growth = None
-        limit = use.limits.memory_limit or 0
+        limit, is_proved = use.limits.memory_limit or 0, not use.oom_likely
         if proof and limit > (self.episode.killed_at_limit_mib if self.episode else 0):
-            earlier = self.pending_kills.number if self.pending_kills else 0
-            self.pending_kills = Kills(earlier + (use.oom_kills or 0), limit, now)
+            earlier = self.pending_kills or Kills(0, limit, now, is_proved)
+            number = earlier.number + (use.oom_kills or 0)
+            self.pending_kills = Kills(number, limit, now, is_proved or earlier.is_proved)
         elif proof and limit and self.memory_window is not None:
-            self.memory_window.add_conclusive(100.0, now)
+            self.memory_window.add_conclusive(100.0, now, is_proved=is_proved)
 
     def apply_pending_kills(self, now: float) -> None:
         """Pending kills prove that memory is short, unless the limit has risen since."""
@@ -238,7 +240,7 @@ class Workload:
         if kills is None or limit is None or limit > kills.limit or now - kills.at > KILL_PENDING_S:
             self.pending_kills = None
         elif self.memory_window is not None:
-            self.memory_window.add_conclusive(100.0, now)
+            self.memory_window.add_conclusive(100.0, now, is_proved=kills.is_proved)
 
     def add_app(self, sample: AppMetrics, now: float) -> None:
         """Add one sample of the application's own measurements."""
@@ -387,7 +389,7 @@ class Workload:
         return [window for window in self.app_windows if window.over and window.fresh(now)]
 
     def is_sporadic(self, now: float) -> bool:
-        """Whether nothing but single samples violates a threshold."""
+        """Whether nothing but single samples, or a kill that is only likely, violates a threshold."""
         return all(window.sporadic for window in self.breached_windows(now))
 
     def just_became_ready(self, now: float) -> bool:

@@ -217,6 +217,28 @@ def test_a_kill_that_is_only_likely_needs_no_attention(likely, labels):
     assert ("probably killed" in str(notes(seen[-1]))) == likely
 
 
+@pytest.mark.parametrize("likely", [(True,), (False,), (True, False)], ids=["a guess", "counted", "both"])
+def test_the_raise_for_a_likely_kill_needs_no_attention(likely):
+    with closing(Play()) as play:
+        runtime, needs, noted = play.runtime, [], []
+        runtime.add("web", Limits(memory_limit=64), labels={"piriscale.class": "service"})
+        play.changed()
+        play.wait(2)
+        for one in likely:
+            runtime._oom_kills.append(OomKills(runtime.find("web"), 1, runtime.limits_of("web"), likely=one))
+            for _ in range(4):
+                play.wait(0.5)
+                seen = picture([*well(NODE), *play.retained.values()], play.now.epoch_ms)
+                needs += attention(seen, play.now.epoch_ms)
+                noted += notes(seen)
+        assert runtime.limits_of("web").memory_limit > 64
+    assert bool(needs) != all(likely)
+    assert seen.degraded[NODE, "web"].sporadic == (all(likely) or None)
+    assert "single samples" not in str(noted)
+    lines = dict(answer((NODE, "web"), seen, None).lines)
+    assert ("another program" in lines["cause"]) == ("another program" in lines.get("or", "")) == all(likely)
+
+
 def test_a_likely_kill_is_called_so_from_the_agents_sample_to_why():
     with closing(Play()) as play:
         play.add("job", 200)

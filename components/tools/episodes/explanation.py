@@ -63,6 +63,7 @@ def how_long(episode: Episode) -> str:
 def describe_cause(episode: Episode, cause: Cause) -> str:
     """The cause of an episode in a few words."""
     words = name_bottleneck(cause.diagnoses[0]) if cause.diagnoses else "not recorded"
+    words += ", or the victim was another program" if episode.oom_likely else ""
     held_back = cause.leak is not None and cause.leak.held_back
     return {
         Kind.NODE_MEMORY: "the node ran out of memory",

@@ -20,6 +20,7 @@ SOFT_LIMIT_MARGIN: Final = 1.1
 MEMORY_STEP: Final = 16
 _BUSIEST_PROCESSES: Final = "ps -eo pcpu,pid,unit,comm --sort=-pcpu | head -n 6"
 _LARGEST: Final = "ps -eo rss,pid,unit,comm --sort=-rss | head -n 6"
+_VICTIMS: Final = "journalctl -k | grep 'Killed process'"
 _POOLS: Final = {
     "dotnet": (".NET sizes", "DOTNET_PROCESSOR_COUNT"),
     "jvm": ("The JVM sizes", "-XX:ActiveProcessorCount"),
@@ -105,6 +106,8 @@ def second_remedy(episode: Episode, cause: Cause) -> Remedy | None:
         return None
     if cause.kind is Kind.LEAK and episode.killed and first.bottleneck is Bottleneck.MAXIMUM:
         return _against_bound(episode, first, doubt=LEVELS_OFF)  # data that is loaded looks like a leak
+    if episode.oom_likely:
+        return Remedy("if the victim was another program, change nothing; see who it was", _VICTIMS)
     if cause.kind is Kind.MAY_HANG and first.bottleneck not in _RAISED_FREELY:
         return _against(episode, first, in_vain=False).after("if it is only overloaded,")
     if cause.kind is Kind.BOTTLENECK and first.bottleneck is Bottleneck.OUTSIDE_LOAD and first.workloads:

@@ -306,7 +306,7 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
     line = dotted(over, change, why, found.trouble)
     if found.trouble:
         return replace(found, trouble=line)
-    if episode.sporadic:  # it may only have outliers, so it gets a note
+    if episode.sporadic:  # a guess gets a note
         return replace(found, word=DEGRADED, level=Level.WARN)
     return Condition(DEGRADED, Level.WARN, line, dotted(DEGRADED, common))
 

@@ -39,7 +39,7 @@ class Note(NamedTuple):
 
 def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     """All notes on a workload. Its container may be gone."""
-    state, health = overview.workloads.get(key), overview.health.get(key)
+    state, health, episode = overview.workloads.get(key), overview.health.get(key), overview.degraded.get(key)
     if health is not None and health.oom_likely and health.attention:
         yield Note(f"{for_people(health.attention)}. Or the victim was another program", "a likely OOM kill")
     if state is None or overview.measures.absence_of(key):
@@ -53,7 +53,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
         yield Note(describe_restarts(loop), "it keeps ending without an error")
     if crowded := crowded_bursts(overview, key):
         yield Note(str(crowded), "the limits that their bursts need do not fit together")
-    elif key in overview.degraded and overview.degraded[key].sporadic:
+    elif health and health.watched and not health.oom_likely and episode and episode.sporadic:
         text = "single samples keep missing its threshold: its bursts need more CPU (see `piriscale why`)"
         yield Note(f"{text}, or they are outliers (see its log)", "single samples are late")
     yield from _blocked(overview, key)
