@@ -131,6 +131,13 @@ def test_lateness_or_a_kill_that_the_headline_has_is_not_said_twice():
     assert "1 OOM kill" in first and "has been late" in second
 
 
+@pytest.mark.parametrize(("likely", "kind"), [(True, "restarts"), (None, "kills")])
+def test_a_kill_that_is_only_likely_hides_no_restart_loop(likely, kind):
+    killed = but(health(), oom_kills=1, killed_at=NOW_MS - 5000, oom_likely=likely, attention="killed")
+    (need,) = attention(seen_with(killed, *KINDS["restarts"]), NOW_MS)
+    assert need.key.split()[0] == kind
+
+
 def test_status_has_the_newest_value_that_why_shows(drive):
     drive.degrade()
     drive.samples(730)
