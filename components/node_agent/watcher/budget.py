@@ -55,13 +55,17 @@ class Budget:
         )
         return Capacity(holdings, self.node, self.host, self.usage, ran_out=ran_out)
 
+    @cached_property
+    def _keys(self) -> dict[str, str]:
+        return {member["name"]: key for key, member in self.members.items()}
+
     def _holding(self, key: str) -> Holding:
         member, limit = self.members[key], self.allocated[key]
         parents = [(parent, limits.get(self.name)) for parent, limits in member["parents"].items()]
         baseline = member["counts_up_to"].get(self.name)  # a loan is neither allocated nor a part of the baseline
         sets = list(member.get("sets", {}).items()) if self.name == CPU else []
         passes = member.get("passes")
-        passed = passes and [other for other, one in self.members.items() if one["name"] in passes]
+        passed = passes and [self._keys[name] for name in passes if name in self._keys]
         if limit == member.get("unlimited", {}).get(self.name):
             return Holding(0, parents, None, sets, passed)
         limit = limit if baseline is None else min(limit, baseline)

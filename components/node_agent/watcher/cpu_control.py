@@ -121,8 +121,8 @@ class CpuControl:
 
     def _lower_ranks(self, one: Watched) -> Iterator[Watched]:
         """The containers that give while this one waits."""
-        own = _party(one.member).rank
-        lower = (self._watched[key] for rank, key in self._donors if one.member.get("protected") and rank < own)
+        own, donors = _party(one.member).rank, self._donors if one.member.get("protected") else ()
+        lower = (self._watched[key] for rank, key in donors if rank < own)
         return (other for other in lower if self._runs_on[one.key] & self._runs_on[other.key])
 
     def _raise(self, one: Watched, short: Shortage, now: float, looked_at: float) -> Iterator[Report]:
