@@ -299,6 +299,17 @@ def test_a_lower_priority_gives_although_the_isolated_processors_are_idle(board,
     assert car.cpu("urgent") >= 2200 and not urgent.late_s(began + 2.5)
 
 
+@pytest.mark.parametrize(("labels", "is_raised"), [({}, True), (PROTECTED, False)], ids=["plain", "protected"])
+def test_unused_limits_that_overcommit_the_shared_processors_block_no_raise(board, labels, is_raised):
+    car = board(isolated=parse_cpuset("4-7"))
+    serve(car, "control", 500, "4-7", labels=PROTECTED), serve(car, "resting", 4000, labels=labels)
+    nav = serve(car, "nav", 300)
+    car.wait(2)
+    nav.load = 0.9
+    car.wait(1.5)
+    assert (car.cpu("nav") >= 900) == is_raised
+
+
 def test_a_manual_action_that_waits_gets_the_raises_on_the_shared_processors(board):
     car = board(isolated=parse_cpuset("4-7"))
     serve(car, "control", 500, "4-7"), serve(car, "web", 500)

@@ -292,10 +292,13 @@ class Node:
     def passes(self) -> dict[str, tuple[str, ...]]:
         """Each pinned workload that is not protected, with those whose usage does not block its raise.
 
-        A service never gives its baseline. Those that are only kept off the isolated processors are not pinned.
+        A service never gives its baseline. Those that are only kept off the isolated processors count as pinned
+        only if the baselines exceed the shared processors, because none of them could be raised otherwise.
         """
-        shared = self.capacity and shared_of(self.capacity)
-        found = [(one.name, one.rank, cpus) for one, cpus in self.pinned().items() if cpus != shared]
+        pinned, shared = self.pinned(), shared_of(self.capacity) if self.capacity else UNKNOWN
+        baselines = sum(one.baseline_cpu for one, cpus in pinned.items() if cpus <= shared)
+        is_overcommitted = any(baselines > it.allocatable for cpus, it in self.sets().items() if cpus == shared)
+        found = [(one.name, one.rank, cpus) for one, cpus in pinned.items() if cpus != shared or is_overcommitted]
         found = sorted(row for row in found if not row[1].is_protected)[:PERMITTED_MAX]
         jobs = [row for row in found if not row[1].is_service]
         return {

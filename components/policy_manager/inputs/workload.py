@@ -139,6 +139,13 @@ class Workload:
         return round(unhindered(use.usage.cpu, (use.cpu_pressure_percent or 0) / 100)) if use else 0
 
     @property
+    def baseline_cpu(self) -> int:
+        """The CPU limit that its owner gave it; 0: none."""
+        if account := self.record.accounts.get(CPU_LIMIT):
+            return account.baseline
+        return self.reported.limits.get(CPU_LIMIT, 0) if self.reported else 0
+
+    @property
     def rank(self) -> Rank:
         """What decides whose CPU usage blocks whose raise in its set of processors."""
         account, is_protected = self.record.accounts.get(CPU_LIMIT), bool(self.labels and self.labels.untouchable)
