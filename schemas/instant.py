@@ -13,6 +13,7 @@ PERMITTED_MAX: Final = 500
 REFUSALS_MAX: Final = 50
 """The most entries in each of a status's two lists of refusals."""
 PASSED_MAX: Final = 16
+"""The most neighbours that `pinned` names for one container."""
 
 
 class MemoryBounds(Frozen):
@@ -111,7 +112,7 @@ _Owed = Annotated[
 class PermitRequest(LongMessage):
     """The workloads that may be raised instantly. It is repeated, and each repetition renews the permit."""
 
-    divisible = ("workloads",)
+    divisible = ("workloads", "pinned")
 
     node: Name
     workloads: _Workloads = ()
@@ -124,7 +125,7 @@ class PermitRequest(LongMessage):
 class Permit(LongMessage):
     """The part of a request that ResourceManager grants, and the capacity within which the agent must stay."""
 
-    divisible = ("workloads",)
+    divisible = ("workloads", "pinned")
 
     node: Name
     boot_id: Count = Field(description="the boot of the agent for which it is valid")

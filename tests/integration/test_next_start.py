@@ -234,7 +234,7 @@ def test_a_permit_that_the_control_plane_does_not_renew_is_deleted(node, boot, t
 
 
 @pytest.mark.parametrize(
-    "damage", [(b"{", b"\0"), (b'"version":3', b'"version":4'), (b'"factor":2.0', b'"factor":0'), (b"}}", b"")]
+    "damage", [(b"{", b"\0"), (b'"version":4', b'"version":5'), (b'"factor":2.0', b'"factor":0'), (b"}}", b"")]
 )
 def test_a_damaged_file_means_no_permit_and_a_warning(node, boot, tmp_path, caplog, damage):
     file = tmp_path / FILE_NAME

@@ -74,7 +74,7 @@ class StandingPermit:
         if before and baselines.keys() <= before.baselines.keys():
             baselines = before.baselines | baselines
         self._stored = StoredPermit(
-            version=3,
+            version=4,
             terms=permit.model_copy(update=_OF_NO_BOOT | _NOT_STORED),
             node_memory=seen.total.memory,
             workloads=known,

@@ -36,7 +36,7 @@ class Known(Frozen):
 
 
 class LastRun(Frozen):
-    """What a run leaves to the next one, in MiB. The key `suspicion`, which 0.10.0 could write, is ignored."""
+    """What a run leaves to the next one, in MiB. The key `suspicion` of version 3 is ignored."""
 
     needed: Count = 0
     """Its highest usage, unless its limit has stepped back below that since."""
@@ -49,7 +49,7 @@ class LastRun(Frozen):
 class StoredPermit(Frozen):
     """The content of the file."""
 
-    version: Literal[1, 2, 3]
+    version: Literal[1, 2, 3, 4]
     terms: Permit
     """The last permit, without its workloads."""
     node_memory: Count
