@@ -14,7 +14,7 @@ from components.common.settings import PolicySettings, Settings
 from components.node_agent.identity import labelled_policy
 from components.node_agent.memo import Memo
 from components.node_agent.observing.observe import Observation
-from components.node_agent.permit.store import Identity, Known, LastRun, StoredPermit
+from components.node_agent.permit.store import VERSION, Identity, Known, LastRun, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import PERMITTED_MAX, InstantBounds, MemoryBounds, Permit, StartTerms
@@ -50,7 +50,7 @@ class StandingPermit:
             return None
         known = self._stored.workloads
         kept = {name: run for name, run in runs.items() if (run.raised_to or run.ran_out_at) and name in known}
-        return self._stored.model_copy(update={"version": 3, "runs": kept})
+        return self._stored.model_copy(update={"version": VERSION, "runs": kept})
 
     def learn(self, permit: Permit, seen: Observation) -> None:
         """Follow a permit from ResourceManager."""
@@ -74,7 +74,7 @@ class StandingPermit:
         if before and baselines.keys() <= before.baselines.keys():
             baselines = before.baselines | baselines
         self._stored = StoredPermit(
-            version=4,
+            version=VERSION,
             terms=permit.model_copy(update=_OF_NO_BOOT | _NOT_STORED),
             node_memory=seen.total.memory,
             workloads=known,

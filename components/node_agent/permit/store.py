@@ -17,6 +17,7 @@ from schemas.message import Count, Frozen, Name
 _log = logging.getLogger(__name__)
 
 FILE_NAME: Final = "permit.json"
+VERSION: Final = 4
 BYTES_MAX: Final = 4 << 20
 
 
