@@ -48,7 +48,7 @@ class Waiting:
         self._kernel, self._last, self._total_us = kernel, None, 0.0
 
     def total_us(self, truth):
-        """Without PSI, the sums over the threads are converted at each reading, as `RunQueue` does."""
+        """Without PSI, it is the most that `RunQueue` can find: as if its threads shared the fewest processors."""
         if self._kernel.has_psi:
             return truth.pressure_us
         reading = (self._kernel.world.now * 1e6, truth.run_queue_us, truth.cpu_time_us)

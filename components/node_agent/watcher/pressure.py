@@ -1,7 +1,7 @@
 """The share of its time in which a container has waited for a processor. Pure.
 
 It has the scale of the kernel's CPU pressure (PSI), which is a mean over the processors that the container
-occupies. Throttled time and time in the run queue are sums, which `per_processor` converts.
+occupies. Throttled time is a sum over them, which `per_processor` converts.
 """
 
 import math

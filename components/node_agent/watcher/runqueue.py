@@ -1,17 +1,17 @@
 """CPU pressure where the kernel has no PSI for a cgroup: the time that its tasks spent in the run queue.
 
 The kernel counts this for each task, in /proc/TID/schedstat. A task that begins and ends between two readings is
-missed. The sum over the tasks is converted to PSI's scale.
+missed. As in PSI, the result is a mean over the processors that the tasks occupy.
 
 The kernel adds a wait to the counter only when the task gets a CPU. A task with the lowest weight can wait for
 seconds, so for such tasks a wait that is still going on is counted too.
 """
 
+import os
 from dataclasses import dataclass
 from typing import Final
 
 from components.node_agent.watcher.kernel_text import read_text
-from components.node_agent.watcher.pressure import per_processor
 
 TASKS_MAX: Final = 64
 """The most tasks of one container that one reading looks at."""
@@ -51,10 +51,10 @@ class RunQueue:
             return None
         first, since = self._read_at is None, now if self._read_at is None else self._read_at
         self._tasks = {tid: self._tasks.get(tid) or _Task(None if first else 0, since) for tid in ids}
-        read = [self._tasks[tid] for tid in self._chosen() if self._read(tid, now, may_starve=may_starve)]
+        read = {tid: self._tasks[tid] for tid in self._chosen() if self._read(tid, now, may_starve=may_starve)}
         self._read_at = now
         if read:
-            share = per_processor(sum(task.share for task in read), sum(task.running for task in read))
+            share = min(1.0, sum(task.share for task in read.values()) / _occupied_processors(read))
             self._total_us = (self._total_us or 0) + round(share * (now - since) * 1_000_000)
         return self._total_us
 
@@ -88,3 +88,14 @@ class RunQueue:
         task.waited_us, task.ran_us, task.read_at = waited_us, ran_us, now
         task.runnable_with = fields if runnable else None
         return True
+
+
+def _occupied_processors(tasks: dict[str, _Task]) -> float:
+    """Six threads that share the work occupy six processors. One busy thread beside five timers occupies one."""
+    active = {tid: task.share + task.running for tid, task in tasks.items()}
+    threads = sum(active.values()) ** 2 / (sum(share**2 for share in active.values()) or 1)
+    try:
+        allowed = len(os.sched_getaffinity(int(max(active, key=active.__getitem__))))
+    except OSError:  # it has ended
+        allowed = os.cpu_count() or 1
+    return max(1.0, min(threads, allowed))

@@ -10,16 +10,24 @@ from tests.node_agent.updater import wait_for
 
 
 @pytest.fixture
-def waited(tmp_path):
+def processors(monkeypatch):
+    """Those on which the tasks may run."""
+    allowed = {0}
+    monkeypatch.setattr(runqueue.os, "sched_getaffinity", lambda _tid: allowed)
+    return allowed
+
+
+@pytest.fixture
+def waited(tmp_path, processors):
     """Takes the time and how long each task has waited, both in seconds. Returns the total in seconds."""
     queue = RunQueue(str(tmp_path), str(tmp_path / "tasks"))
 
-    def read(now, tasks, ran_s=0):
+    def read(now, tasks):
         (tmp_path / "tasks").write_text("".join(f"{tid}\n" for tid in tasks))
         for tid, seconds in tasks.items():
             (tmp_path / str(tid)).mkdir(exist_ok=True)
             if seconds is not None:
-                (tmp_path / f"{tid}/schedstat").write_text(f"{5 + round(ran_s * 1e9)} {round(seconds * 1e9)} 7\n")
+                (tmp_path / f"{tid}/schedstat").write_text(f"5 {round(seconds * 1e9)} 7\n")
         total = queue.waited_us(now)
         return total and total / 1e6
 
@@ -41,9 +49,15 @@ def test_many_tasks_cannot_wait_longer_than_time_passes(waited):
     assert waited(2, {1: 0.9, 2: 0.9, 3: 0.9}) == 1
 
 
-def test_waiting_on_several_processors_is_a_mean_over_them_as_with_psi(waited):
+@pytest.mark.parametrize(
+    ("waits", "count", "share"),
+    [([0.1] * 6, 8, 0.1), ([0.1] * 6, 2, 0.3), ([0.6, *[0.001] * 5], 8, 0.6)],
+    ids=["six workers", "six workers on two processors", "one worker and five timers"],
+)
+def test_waiting_is_a_mean_over_the_occupied_processors_as_with_psi(waited, processors, waits, count, share):
+    processors.update(range(count))
     waited(1, dict.fromkeys(range(1, 7), 0))
-    assert waited(2, dict.fromkeys(range(1, 7), 0.05), ran_s=0.45) == pytest.approx(0.1)
+    assert waited(2, dict(enumerate(waits, 1))) == pytest.approx(share, abs=0.01)
 
 
 def test_a_list_of_threads_is_read_beyond_its_first_page():

@@ -64,7 +64,7 @@ class FakeCgroup(Group):
         return False
 
     def waited_us(self, now):
-        """Without PSI, it converts the sums over its threads, as `RunQueue` does."""
+        """Without PSI, it is the most that `RunQueue` can find: as if its threads shared the fewest processors."""
         at, queued_us, used_us, total_us = self.sums
         span_us = 1e6 * (now - at) or 1
         total_us += span_us * per_processor(
