@@ -228,12 +228,12 @@ class CpuControl:
         return min(cpu_rule.room(len(part), load, now - at) for part, load in loads.items()), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
-        """A job that only its weight holds back fills whatever the others leave, so only its baseline counts."""
+        """A job that only its weight holds back fills whatever the others leave, so it does not count."""
         found = {}
         for key, one in self._watched.items():
             used = one.cpu.limit if one.cpu.catches_up(now) else one.cpu.recent_usage(now, seconds)
-            if "most_borrowed" not in one.member:
-                used = min(used, one.member["counts_up_to"].get(CPU, used))
+            if "most_borrowed" not in one.member and CPU in one.member["counts_up_to"]:
+                used = 0.0
             unhindered = min(one.cpu.limit, one.cpu.pressure.unhindered(used, now)) if with_waiting(one) else 0
             found[key] = max(used, unhindered)
         return found

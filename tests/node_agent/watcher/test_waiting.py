@@ -269,16 +269,19 @@ def test_a_middle_priority_is_raised_at_the_cost_of_a_low_one_while_a_high_one_w
     assert middle.limits[CPU] >= 900 and low.limits[CPU] < 2000
 
 
-def test_on_two_processors_a_lower_priority_gives_to_a_starved_service_and_gets_it_back_beside_a_job():
+@pytest.mark.parametrize(("host_load", "gives"), [(0.45, True), (0.2, False)], ids=["full", "filled by the job"])
+def test_on_two_processors_a_lower_priority_gives_to_a_starved_service_and_gets_it_back_beside_a_job(
+    host_load, gives
+):
     node = Node(cpu=1800, processors=2)
-    node.terms, node.cpu.host_load = {"long_waiting_share": 0.5}, 0.3
+    node.terms, node.cpu.host_load = {"long_waiting_share": 0.5}, host_load
     node.add_job(cpu=1800, threads=2, permitted=False, counts_up_to={CPU: 200})
     low = serve(node, "low", 100, priority=10, load=700)
     urgent = serve(node, "urgent", 800, priority=100, threads=2)
     node.run(2)
     urgent.load, urgent.processor = 750, 0.3
     node.run(1)
-    assert low.limits[CPU] < 600
+    assert (low.limits[CPU] < 600) == gives
     urgent.load, urgent.queue_us = 0, 0
     node.run(1.5)
     assert low.limits[CPU] >= 700
