@@ -202,7 +202,7 @@ def test_topics_that_fell_silent_are_forgotten() -> None:
 
     say(tap, ACTION, {"n": 1}, now=5.0)
 
-    assert len(tap._seconds) == 1
+    assert len(tap._offered) == 1
 
 
 def test_topics_of_jobs_that_have_ended_are_forgotten() -> None:
@@ -210,4 +210,4 @@ def test_topics_of_jobs_that_have_ended_are_forgotten() -> None:
     for second in range(1000):
         say(tap, f"resources/state/hpc-1/job-{second}", b"", second)
         tap.tick(at(second))
-    assert len(tap._seconds) <= 61
+    assert len(tap._offered) <= 61

@@ -1,7 +1,8 @@
 """The tap: repeats each message as JSON on `debug/<topic>`, at a limited rate."""
 
+import math
+from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from prometheus_client import Metric
@@ -19,16 +20,7 @@ PER_TOPIC_PER_S: Final = 100
 SAMPLES_PER_TOPIC_PER_S: Final = 2
 """Samples come ten times a second just when the node is short of CPU. Nobody reads that fast."""
 TOPICS_MAX: Final = 20_000
-"""Topics whose rate is watched at a time; with more, those that fell silent are forgotten at once."""
-SWEEP_S: Final = 60.0
-
-
-@dataclass
-class _Second:
-    """How many messages of one topic were offered in the second that began at `since`."""
-
-    since: float
-    offered: int = 0
+"""Topics whose messages are counted at a time; with more, the next second begins early."""
 
 
 class DebugTap(Component):
@@ -41,8 +33,9 @@ class DebugTap(Component):
 
     def __init__(self) -> None:
         self.handlers = {Delivery: self._on_delivery}
-        self._seconds: dict[str, _Second] = {}
-        self._sweep_at = 0.0
+        self._offered: Counter[str] = Counter()
+        """How many messages each topic has had in the present second."""
+        self._second_ends_at = -math.inf
         self._withheld: dict[str, bytes] = {}
         """The newest payloads of retained topics, to be shown when their second is over."""
         self._limited = counter(
@@ -62,13 +55,11 @@ class DebugTap(Component):
 
     @property
     def due_at(self) -> float | None:
-        """Without withheld values, only the sweep is due."""
-        return None if self._withheld else self._sweep_at
+        """Without withheld values, nothing is due."""
+        return None if self._withheld else math.inf
 
     def tick(self, now: Instant) -> list[Output]:
         """Show the newest values of retained topics that changed too fast."""
-        if now.monotonic >= self._sweep_at:
-            self._forget_silent(now)
         due = [topic for topic in self._withheld if self._has_room(topic, now)]
         return [frame for topic in due for frame in _repeat(topic, self._withheld.pop(topic))]
 
@@ -91,18 +82,12 @@ class DebugTap(Component):
 
     def _has_room(self, topic: str, now: Instant) -> bool:
         """Count a message of this topic. Returns whether it may be repeated in this second."""
-        second = self._seconds.get(topic)
-        if second is None or now.monotonic >= second.since + 1:
-            if len(self._seconds) >= TOPICS_MAX:
-                self._forget_silent(now)
-            second = self._seconds[topic] = _Second(now.monotonic)
-        second.offered += 1
-        return second.offered <= (SAMPLES_PER_TOPIC_PER_S if topic.startswith("metrics/") else PER_TOPIC_PER_S)
-
-    def _forget_silent(self, now: Instant) -> None:
-        """Each job with a name of its own brings new topics."""
-        self._seconds = {name: one for name, one in self._seconds.items() if now.monotonic < one.since + 1}
-        self._sweep_at = now.monotonic + SWEEP_S
+        if now.monotonic >= self._second_ends_at or len(self._offered) >= TOPICS_MAX:
+            self._offered.clear()  # each job with a name of its own brings new topics
+            self._second_ends_at = now.monotonic + 1
+        self._offered[topic] += 1
+        most = SAMPLES_PER_TOPIC_PER_S if topic.startswith("metrics/") else PER_TOPIC_PER_S
+        return self._offered[topic] <= most
 
 
 def _repeat(topic: str, payload: bytes) -> list[Output]:
