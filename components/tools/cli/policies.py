@@ -1,6 +1,6 @@
 """The thresholds and policy of each workload, and their source: the configuration, or a label of its container."""
 
-from collections.abc import Collection
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -16,9 +16,9 @@ from components.common.settings.lookup import first_match
 from components.policy_manager.measurement.tuning import HEADROOM_S
 from components.tools.cli.screen import printable, show_table
 from components.tools.overview.newest import Key
+from components.tools.overview.overview import Overview
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
-from schemas.resources import ResourceState
 
 _BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
 _UNSET: Final = {"patience": "unset"}
@@ -34,39 +34,23 @@ def model_warnings(settings: Settings) -> list[str]:
     return warnings
 
 
-def show_policies(
-    states: dict[Key, ResourceState],
-    settings: Settings,
-    screen: Console,
-    observed: Collection[Key] = (),
-    services: Collection[Key] = (),
-) -> None:
-    """Print a row for each workload that the configuration or a label names. Without rows, print nothing.
-
-    `observed` is what PolicyManager reports: no file tells of `up --observe`. `services` are those that
-    MonitoringServer watches as such.
-    """
+def show_policies(overview: Overview, screen: Console, keys: Iterable[Key], settings: Settings) -> None:
+    """Print a row for each workload that the configuration or a label names. Without rows, print nothing."""
     try:
         settings = with_models(settings)
     except ModelError as error:  # they may be on the control plane's machine only
         screen.print(f"policies are shown without Pullpiri's models: {printable(str(error))}", style="dim")
     rows = []
-    for (node, name), state in states.items():
-        own = state.policy
+    for node, name in keys:
+        own, demand = overview.workloads[node, name].policy, overview.demands.get((node, name))
         if own is not None and own.untouchable:
-            rows.append(
-                (
-                    node,
-                    name,
-                    "–",
-                    f"switched off: piriscale.enabled=false ({'model' if own.from_model else 'label'})",
-                )
-            )
+            source = "model" if own.from_model else "label"
+            rows.append((node, name, "–", f"switched off: piriscale.enabled=false ({source})"))
             continue
         watched = first_match(settings.monitoring.thresholds, settings.mode, name, stable_name(own))
         thresholds = _with_sources(thresholds_for(settings, name, own), watched, own)
-        policy = _scaled_by(settings, name, own, has_metric=(node, name) in services)
-        if (node, name) in observed and "observe true" not in policy:
+        policy = _scaled_by(settings, name, own, has_metric=overview.is_service((node, name)))
+        if demand and demand.observe and "observe true" not in policy:  # no file tells of `up --observe`
             policy = f"only observed; {policy or 'default'}"
         if watched or thresholds or policy:
             rows.append((node, name, thresholds or ("default" if watched else "–"), policy or "default"))

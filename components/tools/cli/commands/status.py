@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Final
 
@@ -25,8 +25,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.notes import notes_on
 from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.processors import describe_sets
-from components.tools.overview.rows import NodeRow, node_rows, workload_row
-from components.tools.overview.sharing import share_of
+from components.tools.overview.rows import NodeRow, WorkloadRow, node_rows, workload_row
 from components.tools.overview.words import describe_pace, describe_threshold, dotted, in_order, joined
 from schemas._capacity import left
 from schemas.limits import ROOMS
@@ -42,6 +41,8 @@ WORKLOADS_MAX: Final = 30
 MEASURED_WITHIN_S: Final = 1.2
 """Agents measure every second, by default."""
 
+_Workloads = Mapping[Key, WorkloadRow]
+
 
 @dataclass(frozen=True, kw_only=True)
 class Selection:
@@ -53,6 +54,8 @@ class Selection:
     """Only what needs attention, each thing by itself."""
     wide: bool = field(default=False, compare=False)
     """All tables, instead of one line for each node and workload."""
+    brief: bool = False
+    """Only the workloads in need, because a terminal has no room for all."""
 
     def has(self, node: str | None, workload: str | None = None) -> bool:
         """Whether this node and workload are selected."""
@@ -104,23 +107,27 @@ def _unmeasured(overview: Overview, *, nodes: bool) -> bool:
 
 def show(overview: Overview, screen: Console, settings: Settings, selection: Selection) -> bool:
     """Print what needs attention first, then nodes and workloads. Returns whether the selected part is well."""
+    if screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX:
+        selection = replace(selection, brief=True)
     wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
     _attention(wrong, _notes(overview, settings, selection), screen, selection)
-    brief = screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX
-    keys = _listed(overview, selection, wrong if selection.needs or brief else None)
-    _tables(overview, screen, selection, keys, brief=brief)
+    if not selection.needs and selection.workload is None:
+        nodes = [row for row in node_rows(overview) if selection.has(row.node)]
+        (_nodes if selection.wide else _node_lines)(overview, screen, nodes)
+    listed = {key: workload_row(overview, key, now_ms()) for key in _listed(overview, selection, wrong)}
+    if listed or not selection.brief:
+        (_workloads if selection.wide else _workload_lines)(overview, screen, listed)
+    if selection.brief:
+        left_out = len(overview.workloads) - len(listed)
+        screen.print(f"{left_out} workloads are left out; --node lists them", style="dim")
     if selection.wide and not selection.needs:
-        _details(overview, screen, settings, selection, keys, brief=brief)
-    if late := next((name for node, name in keys if _has_a_why(overview, (node, name))), None):
+        _details(overview, screen, settings, selection, listed)
+    if late := next((key[1] for key in listed if key in overview.degraded or overview.has_oom_kills(key)), None):
         screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
-    scrolled_away = screen.is_terminal and not selection.needs and (selection.wide or brief)
+    scrolled_away = screen.is_terminal and not selection.needs and (selection.wide or selection.brief)
     if wrong and scrolled_away:
         screen.print(f"{_headline(wrong)}: see above, or add --needs", style="bold red")
     return not wrong
-
-
-def _has_a_why(overview: Overview, key: Key) -> bool:
-    return key in overview.degraded or overview.has_oom_kills(key)
 
 
 def _headline(wrong: Sequence[Need]) -> str:
@@ -139,68 +146,48 @@ def _notes(overview: Overview, settings: Settings, selection: Selection) -> list
 
 
 def _attention(wrong: list[Need], noted: list[Need], screen: Console, selection: Selection) -> None:
+    """What needs attention, a line each; in a terminal broken at words."""
     colour = "red" if wrong else "yellow" if noted else "green"
     screen.print(_headline(wrong) if wrong else f"✓ {all_clear(noted, shown=True)}", style=f"bold {colour}")
-    told = wrong + noted
-    _needs(told if selection.needs else grouped(told)[:ATTENTION_MAX], len(told), screen)
+    needs = wrong + noted
+    shown = needs if selection.needs else grouped(needs)[:ATTENTION_MAX]
+    for need in shown:
+        text = Padding(Text(printable(need.text), STYLE_OF_LEVEL[need.level]), (0, 0, 0, 2), expand=False)
+        screen.print(text if screen.is_terminal else f"  {need.text}", soft_wrap=not screen.is_terminal)
+    if len(shown) < len(needs):
+        screen.print("  --needs names them all", style="dim")
 
 
-def _listed(overview: Overview, selection: Selection, only: Sequence[Need] | None) -> Sequence[Key]:
-    """The selected workloads, or `only` those among them that are in need."""
-    listed = overview.workloads if only is None else {(need.node, need.workload) for need in only}
+def _listed(overview: Overview, selection: Selection, wrong: Sequence[Need]) -> Sequence[Key]:
+    """The selected workloads, or only those among them that are in need."""
+    in_need = {(need.node, need.workload) for need in wrong}
+    listed = in_need if selection.needs or selection.brief else overview.workloads
     return in_order(key for key in overview.workloads if selection.has(*key) and key in listed)
 
 
-def _tables(
-    overview: Overview, screen: Console, selection: Selection, keys: Sequence[Key], *, brief: bool
-) -> None:
-    if not selection.needs and selection.workload is None:
-        (_nodes if selection.wide else _node_lines)(overview, screen, selection)
-    if keys or not brief:
-        (_workloads if selection.wide else _workload_lines)(overview, screen, keys)
-    if brief:
-        screen.print(
-            f"{len(overview.workloads) - len(keys)} workloads are left out; --node lists them", style="dim"
-        )
-
-
 def _details(
-    overview: Overview,
-    screen: Console,
-    settings: Settings,
-    selection: Selection,
-    keys: Sequence[Key],
-    *,
-    brief: bool,
+    overview: Overview, screen: Console, settings: Settings, selection: Selection, listed: _Workloads
 ) -> None:
     """The tables that only `--wide` has."""
-    if keys:
-        _sharing(overview, screen, keys)
-        _watched(overview, screen, keys)
-    if not brief:
-        observed = {key for key, demand in overview.demands.items() if demand.observe}
-        states = {key: overview.workloads[key] for key in keys}
-        show_policies(
-            states, settings.in_mode(overview.mode), screen, observed, set(filter(overview.is_service, keys))
-        )
+    if listed:
+        _sharing(overview, screen, listed)
+        _watched(overview, screen, listed)
+    if not selection.brief:
+        show_policies(overview, screen, listed, settings.in_mode(overview.mode))
     _actions(overview, screen, selection)
-    if selection == Selection() and not brief:
+    if selection == Selection():
         _components(overview, screen)
 
 
-def _node_lines(overview: Overview, screen: Console, selection: Selection) -> None:
+def _node_lines(overview: Overview, screen: Console, nodes: Sequence[NodeRow]) -> None:
     rows = []
-    for row in node_rows(overview):
-        if selection.has(row.node):
-            cells: list[str | Text] = [Text(row.node, STYLE_OF_LEVEL[row.level])]
-            capacity = overview.nodes.get(row.node)
-            for name, kind in ROOMS.items():
-                amounts = (capacity.allocated, left(capacity)) if capacity else (None, None)
-                cells += [
-                    row.used.get(name, "–"),
-                    *(kind.plain(kind.room(one)) if one else "–" for one in amounts),
-                ]
-            rows.append([*cells, dotted("simulated" * row.simulated, row.host, _preallocation(row))])
+    for row in nodes:
+        cells: list[str | Text] = [Text(row.node, STYLE_OF_LEVEL[row.level])]
+        capacity = overview.nodes.get(row.node)
+        amounts = (capacity.allocated, left(capacity)) if capacity else (None, None)
+        for name, kind in ROOMS.items():
+            cells += [row.used.get(name, "–"), *(kind.plain(kind.room(one)) if one else "–" for one in amounts)]
+        rows.append([*cells, dotted("simulated" * row.simulated, row.host, _preallocation(row))])
     heads = [head for room in ROOM_HEADS for head in (f"{room} USED", "ALLOCATED", "LEFT")]
     show_table(screen, "nodes", ("NODE", *heads, "NOTE"), rows)
 
@@ -210,11 +197,10 @@ def _preallocation(row: NodeRow) -> str:
     return dotted(amounts and f"reclaimable (preallocated): {amounts}", row.not_preallocated)
 
 
-def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
-    now, several = now_ms(), len({node for node, _ in overview.workloads}) > 1
+def _workload_lines(overview: Overview, screen: Console, listed: _Workloads) -> None:
+    several = len({node for node, _ in overview.workloads}) > 1
     rows: list[Sequence[str | Text]] = []
-    for key in keys:
-        row = workload_row(overview, key, now)
+    for key, row in listed.items():
         rooms, baselines = (part.text for part in row.rooms.values()), ", ".join(row.share.baselines.values())
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
         note = dotted(
@@ -224,9 +210,8 @@ def _workload_lines(overview: Overview, screen: Console, keys: Sequence[Key]) ->
             row.share.preallocated,
             note,
         )
-        rows.append(
-            (row.node * several, row.workload, Text(row.plain_state, STYLE_OF_LEVEL[row.level]), *rooms, note)
-        )
+        state = Text(row.plain_state, STYLE_OF_LEVEL[row.level])
+        rows.append((row.node * several, row.workload, state, *rooms, note))
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", *ROOM_HEADS, "NOTE"), rows)
 
 
@@ -243,86 +228,47 @@ def _unmet_need(overview: Overview, key: Key) -> str:
     return f"needs {describe(unmet)}" if unmet and not unmet.empty else ""
 
 
-def _needs(needs: Sequence[Need], count: int, screen: Console) -> None:
-    """What needs attention, a line each; in a terminal broken at words."""
-    for need in needs:
-        text = Padding(Text(printable(need.text), STYLE_OF_LEVEL[need.level]), (0, 0, 0, 2), expand=False)
-        screen.print(text if screen.is_terminal else f"  {need.text}", soft_wrap=not screen.is_terminal)
-    if len(needs) < count:
-        screen.print("  --needs names them all", style="dim")
-
-
-def _nodes(overview: Overview, screen: Console, selection: Selection) -> None:
+def _nodes(overview: Overview, screen: Console, nodes: Sequence[NodeRow]) -> None:
     rows: list[Sequence[str | Text]] = []
-    for row in node_rows(overview):
-        if selection.has(row.node):
-            free = (row.rooms[name].text if row.rooms else "–" for name in ROOMS)
-            used = (row.used.get(name, "") for name in ROOMS)
-            rows.append(
-                (
-                    row.node,
-                    Text(row.agent, STYLE_OF_LEVEL[row.level]),
-                    *free,
-                    *used,
-                    row.runtime,
-                    _preallocation(row),
-                )
-            )
-    show_table(
-        screen,
-        "nodes",
-        (
-            "NODE",
-            "AGENT",
-            *(f"{head} {word}" for word in ("FREE", "USED") for head in ROOM_HEADS),
-            "RUNTIME",
-            "NOTE",
-        ),
-        rows,
-    )
-    for node, capacity in overview.nodes.items():
-        for line in describe_sets(capacity) if selection.has(node) else ():
+    for row in nodes:
+        agent = Text(row.agent, STYLE_OF_LEVEL[row.level])
+        free = (row.rooms[name].text if row.rooms else "–" for name in ROOMS)
+        used = (row.used.get(name, "") for name in ROOMS)
+        rows.append((row.node, agent, *free, *used, row.runtime, _preallocation(row)))
+    heads = [f"{head} {word}" for word in ("FREE", "USED") for head in ROOM_HEADS]
+    show_table(screen, "nodes", ("NODE", "AGENT", *heads, "RUNTIME", "NOTE"), rows)
+    for capacity in (overview.nodes[row.node] for row in nodes if row.node in overview.nodes):
+        for line in describe_sets(capacity):
             screen.print(f"  {printable(line)}")
-        for reservation in capacity.reservations if selection.has(node) else ():
-            screen.print(f"  {node} holds capacity for {printable(for_people(reservation))}")
+        for reservation in capacity.reservations:
+            screen.print(f"  {capacity.node} holds capacity for {printable(for_people(reservation))}")
 
 
-def _workloads(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
+def _workloads(overview: Overview, screen: Console, listed: _Workloads) -> None:
     now = now_ms()
     rows: list[Sequence[str | Text]] = []
-    for key in keys:
-        row = workload_row(overview, key, now)
+    for key, row in listed.items():
         state = Text(row.plain_state, STYLE_OF_LEVEL[row.level])
         rooms = (part.text for part in row.rooms.values())
         rows.append((*key, state, ago(row.since, now), *rooms, _unsaid(overview, key, row.note)))
     show_table(screen, "workloads", ("NODE", "WORKLOAD", "STATE", "LAST CHANGE", *ROOM_HEADS, "NOTE"), rows)
 
 
-def _sharing(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
+def _sharing(overview: Overview, screen: Console, listed: _Workloads) -> None:
     rows = []
-    for key in keys:
+    for key, row in listed.items():
         if key in overview.demands:
-            one = share_of(overview.demands[key], overview.workloads[key].actual)
-            need = overview.demands[key].need
-            rows.append(
-                (
-                    *key,
-                    str(one.priority),
-                    one.own,
-                    dotted(one.extra, one.headroom and f"headroom {one.headroom}", one.cpu_note),
-                    describe(need) if need and not need.empty else "",
-                    one.demand,
-                    one.preallocation,
-                    one.why,
-                )
-            )
+            one, need = row.share, overview.demands[key].need
+            extra = dotted(one.extra, one.headroom and f"headroom {one.headroom}", one.cpu_note)
+            needs = describe(need) if need and not need.empty else ""
+            rows.append((*key, str(one.priority), one.own, extra, needs, one.demand, one.preallocation, one.why))
     heads = ("NODE", "WORKLOAD", "PRIORITY", "BASELINE", "EXTRA", "NEED", "DEMAND", "PREALLOCATED", "WHY")
     show_table(screen, "sharing", heads, rows, none="each has its baseline, and asks for no more")
-    if 0 < len(rows) < len(keys):
+    if 0 < len(rows) < len(listed):
         screen.print("  the others have their baselines", style="dim")
 
 
-def _watched(overview: Overview, screen: Console, keys: Sequence[Key]) -> None:
+def _watched(overview: Overview, screen: Console, keys: Iterable[Key]) -> None:
     rows = [
         (*key, describe_threshold(one), Text(describe_pace(one), "" if one.fresh else "yellow"))
         for key in keys

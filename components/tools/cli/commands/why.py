@@ -156,7 +156,7 @@ def _other_events(path: Path | None, wanted: Filter, *, is_copy: bool) -> tuple[
 def answer(
     key: Key,
     overview: Overview | None,
-    last: Episode | None,
+    stored: Episode | None,
     kill: Kill | None = None,
     settings: Settings | None = None,
     *,
@@ -164,22 +164,8 @@ def answer(
 ) -> Answer:
     """Explain the open episode. Without one, explain the last episode or OOM kill, or else the present state.
 
-    `last` and `kill` are from the history, and stay as they are. Without `overview`, the present is not known.
+    `stored` and `kill` are from the history, and stay as they are. Without `overview`, the present is not known.
     """
-    facts = _gather(key, overview, last, kill, settings, peak=peak)
-    return render(key, facts, find_cause(facts), overview, now_ms())
-
-
-def _gather(
-    key: Key,
-    overview: Overview | None,
-    stored: Episode | None,
-    kill: Kill | None,
-    settings: Settings | None,
-    *,
-    peak: MemoryPeak | None,
-) -> Facts:
-    """Join the history with the present, in episodes of their own."""
     last, apart = stored and stored.model_copy(deep=True), None
     health, demand = (overview.health.get(key), overview.demands.get(key)) if overview else (None, None)
     if overview is not None:
@@ -196,7 +182,7 @@ def _gather(
             apart = Episode.of_kill(kill)
     for episode in filter(None, (last, apart)):
         _note_remedies_taken(episode, overview, settings)
-    return Facts(
+    facts = Facts(
         episode=last,
         kill=apart,
         killed_at=None if kill is None else kill.report.killed_at or 0,
@@ -205,6 +191,7 @@ def _gather(
         leak=leak,
         starving=bool(health and health.starving and not health.oom_kills),
     )
+    return render(key, facts, find_cause(facts), overview, now_ms())
 
 
 def _as_of_now(key: Key, overview: Overview | None, last: Episode | None) -> Episode | None:
