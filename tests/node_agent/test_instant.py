@@ -28,7 +28,7 @@ def test_an_update_from_before_the_first_permit_keeps_its_capacity(has_ended, li
     pool = node.new_agent(in_use=False)
     pool.claim(running("other"), Limits(memory_limit=200))
     if has_ended:
-        pool.release(running("other"))
+        pool.release(running("other").id)
     pool.install(plan_of(node.size, node.members))
     node.grow("app", 99, 100)
     assert node.limits(MEMORY)["app"] == limit

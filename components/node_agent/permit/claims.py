@@ -303,23 +303,16 @@ class SharedPool:
         on_node = budget.having({key: wanted}).total - max(budget.total, most)
         return max(on_node, budget.lacks_in_sets(key, wanted) if automatic else 0)  # an owner may overcommit a set
 
-    def release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
+    def release(self, container_id: str, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
         """End an update's claim. `recorded` has the desired limits that Podman has accepted.
 
-        If the call has not `ended`, it may still take effect, and the claim stays until `settled`.
+        If the call has not `ended`, it may still take effect, and the claim stays until it is released again.
         """
         with self._lock:
             if self._in_use:
-                self._release(container.id, recorded, ended=ended)
+                self._release(container_id, recorded, ended=ended)
             elif ended:
-                self._early_claims.pop(container.id, None)
-
-    def settled(self, container_id: str) -> None:
-        """End the claim of a broken call that can no longer take effect."""
-        with self._lock:
-            self._early_claims.pop(container_id, None)
-            if self._in_use:
-                self._release(container_id, NO_LIMITS, ended=True)
+                self._early_claims.pop(container_id, None)
 
     @contextmanager
     def rewriting(self, container: Container) -> Iterator[Limits]:

@@ -51,7 +51,7 @@ class UpdateOrder:
     automatic: bool = False
     """Whether PolicyManager has decided it."""
     wrote: bool = False
-    """Whether an earlier try of this order, which was postponed, has written to the kernel."""
+    """Whether an earlier try of this order has written to the kernel, before a restart or a postponement."""
 
 
 @dataclass(frozen=True)
@@ -133,10 +133,9 @@ class UpdateProcedure:
 
     def _update_across_restarts(self, order: UpdateOrder, container: Container) -> Updated:
         """Update the container. If it restarts by itself, try again at each start until that was in time."""
-        wrote = order.wrote
         while True:
-            result = self._update_one_run(order, container, wrote=wrote)
-            wrote, ran = result.wrote, result.container or container
+            result = self._update_one_run(order, container)
+            order, ran = replace(order, wrote=result.wrote), result.container or container
             if result.success:
                 self._runtime.lift(ran, order.lifted)
             if result.success or result.broken or result.postponed:
@@ -159,28 +158,28 @@ class UpdateProcedure:
                 return result.failed(Refusal(Reason.RUNTIME_TIMEOUT, text))
             container = replace(now, state=ContainerState.RESTARTING)
 
-    def _update_one_run(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
+    def _update_one_run(self, order: UpdateOrder, container: Container) -> Updated:
         """Update one run of the container. A container that restarts by itself must survive this run."""
         try:
             if container.restarting:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
-            result = self._update(order, container, wrote=wrote)
+            result = self._update(order, container)
             if not result.success or result.broken or self._runtime.keeps_running(container):
                 return result
             text = f"{container.name} ended again right after it got its limits"
             return Updated(container=container, wrote=result.wrote).failed(Refusal(Reason.NOT_RUNNING, text))
         except ContainerRuntimeError as error:
-            return Updated(container=container, wrote=wrote).failed(error.refusal)
+            return Updated(container=container, wrote=order.wrote).failed(error.refusal)
 
-    def _update(self, order: UpdateOrder, container: Container, *, wrote: bool) -> Updated:
+    def _update(self, order: UpdateOrder, container: Container) -> Updated:
         """Raises ContainerRuntimeError when the container cannot be read; then nothing was written."""
-        seen, present = self._read(Updated(container=container, wrote=wrote), container)
+        seen, present = self._read(Updated(container=container, wrote=order.wrote), container)
         if (
             order.is_reconcile
             and self._changes(container, Claim(order.target), present).cpu_shares
             and (refusal := self._runtime.refuse_changes(container, order.target.only([WEIGHT])))
         ):
-            return self._update_without_weight(order, container, refusal, wrote=wrote)
+            return self._update_without_weight(order, container, refusal)
         # The claim comes after the reading, so it knows of each instant change that the reading shows.
         claim = Claim(order.target)
         if self._pool is not None:
@@ -227,7 +226,7 @@ class UpdateProcedure:
 
     def _release(self, container: Container, recorded: Limits = NO_LIMITS, *, ended: bool = True) -> None:
         if self._pool is not None:
-            self._pool.release(container, recorded, ended=ended)
+            self._pool.release(container.id, recorded, ended=ended)
 
     def _decline(
         self, order: UpdateOrder, container: Container, changes: Limits, present: Enforced, seen: Updated
@@ -270,12 +269,10 @@ class UpdateProcedure:
             or self._runtime.refuse_changes(container, changes)
         )
 
-    def _update_without_weight(
-        self, order: UpdateOrder, container: Container, refusal: Refusal, *, wrote: bool
-    ) -> Updated:
+    def _update_without_weight(self, order: UpdateOrder, container: Container, refusal: Refusal) -> Updated:
         """Write all limits but the CPU weight. If only the weight is missing then, fail with its refusal."""
         others = order.target.only(order.target.by_name.keys() - {WEIGHT})
-        result = self._update(replace(order, target=others), container, wrote=wrote)
+        result = self._update(replace(order, target=others), container)
         if result.success and mismatches(order.target, result.actual or Limits()):
             return replace(result, success=False).failed(refusal)
         return result

@@ -210,5 +210,5 @@ class Settling:
             self._of_other_origin.discard(container_id)
             self._intents.end(container_id)
             if self._pool is not None:
-                self._pool.settled(container_id)
+                self._pool.release(container_id)
         return over

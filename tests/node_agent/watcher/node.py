@@ -200,7 +200,7 @@ class Node:
         return self.agent.claim(running(name), Limits(**target), Limits(**replaces or {}), automatic=automatic)
 
     def release(self, name, **recorded):
-        self.agent.release(running(name), Limits(**recorded))
+        self.agent.release(running(name).id, Limits(**recorded))
 
     def unrecorded(self, name):
         part = self.agent.instant_parts({name: Limits()}).get(name)

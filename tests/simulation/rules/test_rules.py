@@ -300,9 +300,9 @@ RULES = {
     ),
     "settled-claim-ends": Rule(
         "a container gives nothing long after a broken call",
-        "node_agent/permit/claims.py",
-        "settled",
-        "if self._in_use",
+        "node_agent/updating/write_queue.py",
+        "over",
+        "if self._pool is not None",
         "if False",
         "peaks_overlap",
     ),
