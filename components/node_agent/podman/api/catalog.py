@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pydantic import ValidationError
 
@@ -189,8 +189,15 @@ def epoch_ms(text: str) -> int:
     return max(0, int(moment.timestamp() * 1000)) if moment.year > 1 else 0
 
 
-def _setup_from(body: Mapping[str, Any]) -> tuple[DeviceSetup, RunUlimits]:
-    return DeviceSetup.from_inspect(body), RunUlimits.from_inspect(body)
+class RunSetup(NamedTuple):
+    """What Podman says about the devices and the ulimits of a run."""
+
+    devices: DeviceSetup
+    ulimits: RunUlimits
+
+
+def _setup_from(body: Mapping[str, Any]) -> RunSetup:
+    return RunSetup(DeviceSetup.from_inspect(body), RunUlimits.from_inspect(body))
 
 
 class Catalog:
@@ -214,7 +221,7 @@ class Catalog:
         """By id."""
         self._starts: dict[str, Container] = {}
         """The last inspected run of each container, by id."""
-        self._setups: dict[str, tuple[DeviceSetup, RunUlimits]] = {}
+        self._setups: dict[str, RunSetup] = {}
         """By id, from the same inspections."""
         self._complete = False
         self._watchers = 0
@@ -335,15 +342,7 @@ class Catalog:
             self._complete &= changes == self._changes  # a slow answer may have replaced a newer one
         return container
 
-    def device_setup(self, container: Container) -> DeviceSetup:
-        """What Podman says about the devices of a run."""
-        return self._setup(container)[0]
-
-    def ulimits(self, container: Container) -> RunUlimits:
-        """What Podman says about the ulimits of a run."""
-        return self._setup(container)[1]
-
-    def _setup(self, container: Container) -> tuple[DeviceSetup, RunUlimits]:
+    def setup(self, container: Container) -> RunSetup:
         """Podman is asked only if the run was not inspected yet, because a raise must not wait for its answer."""
         with self._lock:
             run, known = self._starts.get(container.id), self._setups.get(container.id)

@@ -70,7 +70,7 @@ class Preserver:
 
     def _spec(self, container: Container) -> RunSpec | None:
         """The specification of the container's run. None: it cannot be read, and no device rule depends on it."""
-        setup = self._catalog.device_setup(container)
+        setup = self._catalog.setup(container).devices
         try:
             return setup.read_spec(self._root)
         except (OSError, ValueError) as error:
@@ -84,7 +84,7 @@ class Preserver:
 
     def _devices(self, container: Container, spec: RunSpec | None) -> dict[str, Any]:
         """The part of the body that keeps the device rules of the run. It never has another rule."""
-        setup = self._catalog.device_setup(container)
+        setup = self._catalog.setup(container).devices
         if spec is None or not spec.rules or not self._would_lose_rules(setup, has_unstored=bool(spec.nodes)):
             return {}
         rules = spec.rules if setup.rules_are_fixed(self._host()) else without_repeats(spec.rules)
@@ -104,7 +104,7 @@ class Preserver:
         return loses and not is_rootless(self._host())
 
     def _ulimits(self, container: Container) -> list[Ulimit]:
-        return self._catalog.ulimits(container).stored(self._root, rootless=is_rootless(self._host()))
+        return self._catalog.setup(container).ulimits.stored(self._root, rootless=is_rootless(self._host()))
 
     def _host(self) -> Mapping[str, Any]:
         return self._rest.host(self._timeout_s)
