@@ -50,7 +50,9 @@ class Watches:
         self._inotify: Any = None
         self._mask = 0
         self._starts: StartWatches | None = None
-        self._stop_reading: Callable[[], None] = lambda: None
+        self._reader: tuple[threading.Thread, int] | None = None
+        """The thread that reads the events, and the eventfd that wakes it for its end."""
+        self._closed = threading.Event()
         self._watches: dict[int, set[Watch]] = {}
         """By descriptor. Containers share the files of their parents."""
         self._warned = False
@@ -69,23 +71,20 @@ class Watches:
             self._warn(error, "install inotify-simple, or raise fs.inotify.max_user_instances")
             return
         stop = os.eventfd(0, os.EFD_CLOEXEC)
-        stopped = threading.Event()
-        arguments = (self._inotify, stop, stopped, written, begins)
-        thread = threading.Thread(target=self._read, args=arguments, name="limit-writes", daemon=True)
+        thread = threading.Thread(
+            target=self._read, args=(stop, written, begins), name="limit-writes", daemon=True
+        )
         thread.start()
-
-        def stop_reading() -> None:
-            stopped.set()
-            os.eventfd_write(stop, 1)
-            thread.join()
-            os.close(stop)
-
-        self._stop_reading = stop_reading
+        self._reader = (thread, stop)
 
     def close(self) -> None:
         """End watching. May be called twice."""
-        stop_reading, self._stop_reading = self._stop_reading, lambda: None
-        stop_reading()
+        self._closed.set()
+        if self._reader is not None:
+            (thread, stop), self._reader = self._reader, None
+            os.eventfd_write(stop, 1)
+            thread.join()
+            os.close(stop)
         with self._lock:
             for watch in set().union(*self._watches.values()):
                 watch.whole = False
@@ -127,19 +126,12 @@ class Watches:
                     with suppress(OSError):
                         self._inotify.rm_watch(descriptor)
 
-    def _read(
-        self,
-        inotify: Any,
-        stop: int,
-        stopped: threading.Event,
-        written: Callable[[], None],
-        begins: Callable[[str, str], None],
-    ) -> None:
+    def _read(self, stop: int, written: Callable[[], None], begins: Callable[[str, str], None]) -> None:
         poller = select.poll()
-        poller.register(inotify, select.POLLIN)
+        poller.register(self._inotify, select.POLLIN)
         poller.register(stop, select.POLLIN)
-        while poller.poll() and not stopped.is_set():
-            events = inotify.read(timeout=0)
+        while poller.poll() and not self._closed.is_set():
+            events = self._inotify.read(timeout=0)
             for container_id, cgroup in self._begun(events):
                 begins(container_id, cgroup)
             heard = {event.wd for event in events if event.mask & self._mask or event.wd < 0}
@@ -150,7 +142,7 @@ class Watches:
                 watch.written = True
             if not all(watch.expected for watch in watches):
                 written()
-            stopped.wait(PAUSE_S)
+            self._closed.wait(PAUSE_S)
 
     def _begun(self, events: list[Any]) -> set[Begun]:
         with self._lock:
