@@ -78,7 +78,6 @@ class MetricsAdapter(Component):
         self._aliases = Aliases()
         self._sources: dict[str, Source] = {}
         """By the text of their specs."""
-        self._probes: dict[str, list[Probe]] = {}
         self._topics: list[Topic] = []
         self._siblings: dict[str, list[Source]] = {}
         """The sources of each workload."""
@@ -173,21 +172,20 @@ class MetricsAdapter(Component):
     def _group(self) -> None:
         """Index the sources. A workload whose sources have changed is merged afresh."""
         self._topics = [source for source in self._sources.values() if isinstance(source, Topic)]
-        before, self._siblings, self._probes = self._siblings, {}, {}
+        before, self._siblings = self._siblings, {}
         for source in self._sources.values():
             self._siblings.setdefault(source.settings.workload, []).append(source)
-            if isinstance(source, Probe):
-                self._probes.setdefault(source.settings.workload, []).append(source)
         self._merged = {
             key: one for key, one in self._merged.items() if self._siblings.get(key[0]) == before[key[0]]
         }
 
     def _on_use(self, metrics: ContainerMetrics, now: Instant) -> list[Output]:
         outputs: list[Output] = []
-        for use in metrics.containers if self._probes else ():
-            for probe in self._probes.get(use.workload_id, ()):
-                probe.see(use, now)
-                outputs += self._request(probe, now)
+        for use in metrics.containers:
+            for source in self._siblings.get(use.workload_id, ()):
+                if isinstance(source, Probe):
+                    source.see(use, now)
+                    outputs += self._request(source, now)
         return outputs
 
     def _on_foreign(self, delivery: Delivery, now: Instant) -> list[Output]:
