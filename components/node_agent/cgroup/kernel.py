@@ -16,7 +16,6 @@ from components.node_agent.cgroup.enclosure import Enclosure
 from components.node_agent.cgroup.formats import V1, V2, Format, number
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources, nearest
 from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
-from components.node_agent.cgroup.places import place_of, why_not_writable
 from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundings
@@ -38,14 +37,13 @@ from components.node_agent.runtime import (
     Container,
     Enforced,
     Host,
-    MachineMemory,
     NotRunningError,
     QueryFailedError,
     QuickReading,
     RuntimeRefusedError,
 )
-from components.node_agent.watcher.memory_usage import KernelMemoryV1, available, machine_memory
-from components.node_agent.watcher.plan import Place
+from components.node_agent.watcher.memory_usage import KernelMemoryV1, machine_memory
+from components.node_agent.watcher.plan import CPU, MEMORY, Place
 from schemas.enums import Reason
 from schemas.limits import KINDS, Limits, amount_of, ranges
 from schemas.resources import Processors
@@ -125,13 +123,6 @@ class Kernel:
         with self._lock:
             self._isolated_in_use |= cpus - topology.shared
         return cpus
-
-    def memory(self) -> MachineMemory | None:
-        """The memory of the whole machine now; None: not known."""
-        try:
-            return MachineMemory(machine_memory(b"MemTotal", self._meminfo), available(self._meminfo))
-        except (OSError, ValueError):
-            return None
 
     def locate(self, containers: Iterable[Container]) -> None:
         """Learn from new runs which cgroups enclose the node, and which isolated processors belong to it."""
@@ -304,14 +295,36 @@ class Kernel:
         known = self._readers.get(run)
         period_us = (known and known.period_us) or self.read(container, exact=False).period_us
         placement = reader.placement if (reader := self._readers.get(run)) else self.cgroups.of(container)
-        return place_of(placement, period_us, with_unit=self.has_scaled_unit(container))
+        levels = {name: list(CGROUP_KINDS[name].own(placement)) for name in (CPU, MEMORY)}
+        if self.has_scaled_unit(container):
+            levels = {name: [*own, unit_directory(placement, name)] for name, own in levels.items()}
+        counting = placement.levels.get("cpuacct", placement.levels["cpu"]).own
+        return Place(
+            version=placement.version,
+            cpu=levels[CPU],
+            memory=levels[MEMORY],
+            cpu_time=counting[-1] if counting else "",
+            period_us=period_us,
+        )
 
     def why_not_writable(self, container: Container, name: str) -> str | None:
         """Why a direct write of this limit is impossible, or would have no effect."""
         placement, with_unit = self.cgroups.of(container), self.has_scaled_unit(container)
         period_us = self.read(container, exact=False).period_us
+        form, kind, memory = self._form, CGROUP_KINDS[name], placement.levels["memory"]
+        files = kind.own(placement)
         with _reading(container):
-            return why_not_writable(self._form, placement, name, period_us, with_unit=with_unit)
+            if with_unit and kind.read(form, unit := unit_directory(placement, name)) is not None:
+                files[unit] = f"{unit}/{kind.files[placement.version - 1]}"
+                if name == CPU and form.quota(unit)[1] != period_us:
+                    return "its systemd unit has another CPU period than its container"
+            if all(kind.read(form, directory) is None for directory in files):
+                return "its limit is that of its pod, unit or slice"
+            if name == MEMORY and any(form.memory_high(level) for level in (*memory.own, *memory.above[:1])):
+                return "memory.high bounds it"
+        if not all(os.access(file, os.W_OK) for file in files.values()):
+            return "the agent may not write to its cgroup; mount /sys/fs/cgroup writable for the agent"
+        return None
 
     def has_scaled_unit(self, container: Container) -> bool:
         """Whether the container has a unit whose limits count as its own."""

@@ -71,14 +71,11 @@ def processes(pid: int, placement: Placement) -> list[int]:
 
 
 def thread_names(proc: Path, pid: int, placement: Placement) -> frozenset[str]:
-    """The names of the first threads of the container's first processes; empty: they cannot be seen.
+    """The names of the first threads of the container's first processes. Raises OSError.
 
     The command line is not read, because that waits for a lock which a process holds while it is short of memory.
     """
-    try:
-        pids = processes(pid, placement)[:PROCESSES_MAX]
-    except OSError:
-        return frozenset()
+    pids = processes(pid, placement)[:PROCESSES_MAX]
     return frozenset(name for process in pids for name in _names(proc / str(process) / "task"))
 
 

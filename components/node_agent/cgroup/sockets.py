@@ -15,16 +15,13 @@ _LISTEN: Final = "0A"
 _VANISHED: Final = (FileNotFoundError, ProcessLookupError)
 
 
-def listening_ports(proc: Path, pid: int, placement: Placement) -> frozenset[int] | None:
-    """The ports of the container whose first process is `pid`; None: they cannot be seen.
+def listening_ports(proc: Path, pid: int, placement: Placement) -> frozenset[int]:
+    """The ports of the container whose first process is `pid`. Raises OSError if they cannot be seen.
 
     Reading the open files of another's process needs CAP_SYS_PTRACE.
     """
-    try:
-        files = set(islice(_open_files(proc, pid, placement), FILES_MAX))
-        return frozenset(port for port, inode in _listeners(proc / str(pid)) if f"socket:[{inode}]" in files)
-    except OSError:
-        return None
+    files = set(islice(_open_files(proc, pid, placement), FILES_MAX))
+    return frozenset(port for port, inode in _listeners(proc / str(pid)) if f"socket:[{inode}]" in files)
 
 
 def _open_files(proc: Path, pid: int, placement: Placement) -> Iterator[str]:

@@ -42,7 +42,6 @@ from components.node_agent.podman.idle import IdleMarks
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet.overrides import Overrides
 from components.node_agent.podman.quadlet.scopes import ScopeLimits
-from components.node_agent.podman.quadlet.unit_updates import UnitUpdates
 from components.node_agent.runtime import (
     NO_LIMITS,
     Container,
@@ -64,6 +63,7 @@ from components.node_agent.runtime import (
     RuntimeTimeoutError,
     UnknownContainerError,
 )
+from components.node_agent.watcher.memory_usage import available, machine_memory
 from components.node_agent.watcher.plan import Place
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits, mismatches
@@ -104,7 +104,6 @@ class PodmanRuntime(ContainerRuntime):
         self.origin = self._orphans.origin
         self._kernel = Kernel(root, capacity=capacity, scales_unit=scales_unit)
         self._overrides = Overrides(self._kernel, timeout_s, scales_unit)
-        self._units = UnitUpdates(self._kernel, self._overrides, timeout_s)
         self._scopes = ScopeLimits(self._kernel, timeout_s)
         self._machine = Machine(self._kernel.cgroups, root)
         self._other_limits = OtherLimits(root / "proc")
@@ -155,7 +154,7 @@ class PodmanRuntime(ContainerRuntime):
             refusal = None if self._idle.is_in_unit(container) else self._kernel.refuse_weight(container)
             if refusal := refusal or self._pods.refuse(container):
                 return refusal
-        return self._kernel.refuse_changes(container, changes) or self._units.refuse(container, changes)
+        return self._kernel.refuse_changes(container, changes) or self._overrides.refuse(container, changes)
 
     def place(self, container: Container) -> Place:
         """Where the watcher finds the container's files."""
@@ -185,7 +184,7 @@ class PodmanRuntime(ContainerRuntime):
             self._scopes.replaced(container),
             self._idle.following(container),
             self._pods.following(container, changes),
-            self._units.applying(container, changes) as own,
+            self._overrides.applying(container, changes) as own,
         ):
             known = own.only([name for name, kind in CGROUP_KINDS.items() if kind.oci])
             if not known.empty:
@@ -205,20 +204,15 @@ class PodmanRuntime(ContainerRuntime):
                 self.read(container)
         try:
             self._rest.update(container.id, body)
-        except RuntimeTimeoutError:
-            put_back(raised)
-            raise
-        except RuntimeRefusedError as error:
-            put_back(lowered | raised)
+        except ContainerRuntimeError as error:
+            put_back(raised if isinstance(error, RuntimeTimeoutError) else lowered | raised)
+            if not (stores and isinstance(error, RuntimeRefusedError)):
+                raise
             refused = error
-        except ContainerRuntimeError:
-            put_back(lowered | raised)
-            raise
         else:
             return
         # Outside the handler, or an error while undoing would be reported as caused by the refusal.
-        if stores:
-            self._restore_stored_limits(container, changes, own, shown, refused)
+        self._restore_stored_limits(container, changes, own, shown, refused)
         raise refused
 
     def _restore_stored_limits(
@@ -281,7 +275,7 @@ class PodmanRuntime(ContainerRuntime):
 
     def has_ended(self, container_id: str) -> bool:
         """Ask the kernel. This needs Podman's /proc: it must show the first process of some container."""
-        if container_id in self._units.unanswered:
+        if container_id in self._overrides.unanswered:
             return False
         return any(map(self._kernel.cgroups.alive, self._catalog.all())) and self._orphans.ended(container_id)
 
@@ -309,7 +303,11 @@ class PodmanRuntime(ContainerRuntime):
 
     def machine_memory(self) -> MachineMemory | None:
         """The memory of the whole machine now; None: not known."""
-        return self._kernel.memory()
+        meminfo = str(self._proc / "meminfo")
+        try:
+            return MachineMemory(machine_memory(b"MemTotal", meminfo), available(meminfo))
+        except (OSError, ValueError):
+            return None
 
     def containers(self, *, fresh: bool) -> Sequence[Container]:
         """All containers, stopped ones too."""
@@ -321,7 +319,7 @@ class PodmanRuntime(ContainerRuntime):
         if fresh:
             self._kernel.watch_starts()
             self._scopes.keep_only({one.id for one in containers})
-            self._units.keep_only({one.id for one in containers})
+            self._overrides.keep_only({one.id for one in containers})
         return [self._deaths.without_stale_flag(one) for one in containers]
 
     def cached(self) -> Sequence[Container]:
@@ -371,14 +369,14 @@ class PodmanRuntime(ContainerRuntime):
         """The TCP ports on which the container's processes listen; None: they cannot be seen."""
         try:
             return listening_ports(self._proc, container.pid, self._kernel.cgroups.of(container))
-        except ContainerRuntimeError as error:
+        except (OSError, ContainerRuntimeError) as error:
             return frozenset() if isinstance(error, NotRunningError) else None
 
     def thread_names(self, container: Container) -> frozenset[str]:
         """The names of the first threads of the container's processes; empty: they cannot be seen."""
         try:
             return thread_names(self._proc, container.pid, self._kernel.cgroups.of(container))
-        except ContainerRuntimeError:
+        except (OSError, ContainerRuntimeError):
             return frozenset()
 
     def ended_with_full_shm(self) -> tuple[str, ...]:

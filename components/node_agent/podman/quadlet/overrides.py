@@ -1,4 +1,4 @@
-"""Keeps our overrides of a unit from hiding what its owner wrote.
+"""Overrides the limits of a unit, and keeps those overrides from hiding what its owner wrote.
 
 An override ends when the limit is back at the owner's value, when the owner states another value, and when the
 unit starts a container that is set up in another way.
@@ -7,11 +7,12 @@ unit starts a container that is set up in another way.
 import logging
 import threading
 import time
-from collections.abc import Callable, Collection, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.units import Properties, Unit
 from components.node_agent.cgroup.weights import WEIGHT_MIN
@@ -20,7 +21,8 @@ from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.drop_ins import DropIn, Mark, read
 from components.node_agent.podman.quadlet.systemd import Loaded
 from components.node_agent.podman.quadlet.unit_files import CPU_WEIGHT, SETTINGS, UNSET, as_line, by_limit, parse
-from components.node_agent.runtime import Container, ContainerRuntimeError
+from components.node_agent.runtime import Container, ContainerRuntimeError, RuntimeTimeoutError
+from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.node import UnitReport
 
@@ -42,6 +44,8 @@ class Overrides:
 
     def __init__(self, kernel: Kernel, timeout_s: float, scales_unit: Callable[[Container], bool]) -> None:
         self._kernel, self._timeout_s, self._scales_unit = kernel, timeout_s, scales_unit
+        self.unanswered: set[str] = set()
+        """The ids of containers whose unit may still change, because systemd did not answer during an update."""
         self._reviews: dict[str, _Review] = {}
         """By container id."""
         self._warned: set[str] = set()
@@ -50,9 +54,36 @@ class Overrides:
 
     def keep_only(self, container_ids: Collection[str]) -> None:
         """Forget all other containers."""
+        self.unanswered.intersection_update(container_ids)
         self._warned.intersection_update(container_ids)
         for key in set(self._reviews).difference(container_ids):
             self._reviews.pop(key, None)
+
+    def refuse(self, container: Container, changes: Limits) -> Refusal | None:
+        """Refuse changes that need systemd, if it is out of reach. Raises the errors of `Kernel`."""
+        unit = self._kernel.plan_update(container, changes).unit
+        if why := unit and systemd.why_unreachable(unit, self._timeout_s):
+            text = f"{changes} takes effect only through the container's unit, and the agent {why}"
+            return Refusal(Reason.UNSUPPORTED, text)
+        return None
+
+    @contextmanager
+    def applying(self, container: Container, changes: Limits) -> Iterator[Limits]:
+        """Change the unit around the block, which gets the changes of the container itself."""
+        plan = self._kernel.plan_update(container, changes)
+        self._set(container, plan.unit, plan.before)
+        yield plan.container
+        self._set(container, plan.unit, plan.after)
+
+    def _set(self, container: Container, unit: Unit | None, properties: Properties) -> None:
+        if unit is None or not properties:
+            return
+        try:
+            self.write(container, unit, properties)
+        except RuntimeTimeoutError:
+            self.unanswered.add(container.id)
+            raise
+        self.unanswered.discard(container.id)
 
     def write(self, container: Container, unit: Unit, properties: Properties) -> None:
         """Change a unit, and mark the drop-ins as ours. Raises the errors of `ContainerRuntime.update`."""
