@@ -6,6 +6,7 @@ A label that protects a container still does so when its name or value cannot be
 import math
 import re
 from collections.abc import Callable, Mapping
+from enum import StrEnum
 from functools import lru_cache, partial
 from typing import Final
 
@@ -143,16 +144,11 @@ def _preallocate(text: str) -> Preallocate:
     return values[text.lower()]
 
 
-def _workload_class(text: str) -> WorkloadClass:
-    if text.lower() not in tuple(WorkloadClass):
-        raise ValueError(f'{text!r} is neither "service" nor "background"')
-    return WorkloadClass(text.lower())
-
-
-def _raise_on(text: str) -> RaiseOn:
-    if text.lower() not in tuple(RaiseOn):
-        raise ValueError(f'{text!r} is neither "lateness" nor "throttling"')
-    return RaiseOn(text.lower())
+def _either(choices: type[StrEnum], text: str) -> StrEnum:
+    if text.lower() not in tuple(choices):
+        named = " nor ".join(f'"{choice}"' for choice in choices)
+        raise ValueError(f"{text!r} is neither {named}")
+    return choices(text.lower())
 
 
 def _priority(text: str) -> int:
@@ -223,10 +219,10 @@ _READ: Final[Mapping[str, Callable[[str], object]]] = {
     "container": _name,
     "depends-on": _patterns,
     "scale-unit": _switch,
-    "class": _workload_class,
+    "class": partial(_either, WorkloadClass),
     "preallocate": _preallocate,
     "instant": _switch,
-    "raise-on": _raise_on,
+    "raise-on": partial(_either, RaiseOn),
 }
 """Each label without its prefix, with the function that reads its value."""
 _FIELDS: Final = {name: name.replace("-", "_") for name in _READ} | {"class": "workload_class"}

@@ -4,10 +4,10 @@ import logging
 import math
 from typing import TYPE_CHECKING
 
+from components.common.labels.merging import _bounds
 from components.common.pullpiri._thresholds import with_thresholds
 from components.common.pullpiri.labels import labels_by_name
 from components.common.settings import PolicySettings, Settings
-from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits
 
 if TYPE_CHECKING:
@@ -70,9 +70,5 @@ def _unlabelled(bounds: Limits, one: "Described", end: str) -> Limits:
 
     A misplaced label may only lower a bound.
     """
-
-    def labelled(labels: OwnPolicy) -> Limits:
-        return Limits(**{name: getattr(labels, f"{key}_{end}", None) for name, (key, _) in SETTINGS.items()})
-
-    unnamed = SETTINGS.keys() - labelled(one.placed or one.labels).numbers.keys()
-    return bounds.only(unnamed).at_most(labelled(one.labels))
+    unnamed = SETTINGS.keys() - _bounds(one.placed or one.labels, end).numbers.keys()
+    return bounds.only(unnamed).at_most(_bounds(one.labels, end))

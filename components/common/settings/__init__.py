@@ -5,7 +5,7 @@ import re
 import socket
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal
 
 from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
@@ -15,7 +15,7 @@ from components.common.settings.file import keys_of as keys_of
 from components.common.settings.fingerprint import fingerprint
 from components.common.settings.history import HistorySettings, doubts_about_keep
 from components.common.settings.http import DashboardSettings, FormUse, MetricsSettings
-from components.common.settings.lookup import first_match, in_force
+from components.common.settings.lookup import Entry, first_match, in_force
 from components.common.settings.monitoring import MonitoringSettings as MonitoringSettings
 from components.common.settings.monitoring import ThresholdSettings as ThresholdSettings
 from components.common.settings.policy import PolicySettings as PolicySettings
@@ -72,9 +72,6 @@ class NodeAgentSettings(Section):
         if self.node in RESERVED:
             raise ValueError(f"node {self.node!r} would be mistaken: {reserved_text()}")
         return self
-
-
-_Moded = TypeVar("_Moded", PolicySettings, ThresholdSettings)
 
 
 class PolicyManagerSettings(Section):
@@ -235,7 +232,7 @@ class Settings(Section):
         """The settings for another vehicle mode; None: for the configured mode."""
         return self if mode is None else self.model_copy(update={"mode": mode})
 
-    def present(self, entries: Iterable[_Moded]) -> list[_Moded]:
+    def present(self, entries: Iterable[Entry]) -> list[Entry]:
         """The entries that apply in the current mode. Entries that name the mode come first."""
         return in_force(entries, self.mode)
 
