@@ -13,7 +13,6 @@ from components.metrics_adapter.source import (
     DAMAGED,
     TOO_LARGE,
     Answer,
-    HangUpError,
     OtherProtocolError,
     SourceError,
     TooLargeError,
@@ -74,7 +73,10 @@ class Exchange:
         )
 
     def receive(self, data: bytes) -> bool:
-        """Take the next bytes; none mean the end. Returns whether the answer is whole. Raises SourceError."""
+        """Take the next bytes; none mean the end. Returns whether the answer is whole.
+
+        Raises SourceError, or ConnectionResetError if the end comes first.
+        """
         self._received += len(data)
         if self._received > RECEIVED_MAX:
             raise TooLargeError(TOO_LARGE)
@@ -102,7 +104,7 @@ class Exchange:
     def _check_protocol(self) -> None:
         """Another protocol is recognised by its first bytes, because it may never send a line end."""
         if not self._received:
-            raise HangUpError
+            raise ConnectionResetError("closed before the first byte")
         if not _FIRST_BYTES.startswith(first := self._head.lstrip()[: len(_FIRST_BYTES)]):
             raise OtherProtocolError(f"the port does not speak HTTP{_OTHER_PROTOCOLS.get(first[:2], '')}")
 

@@ -14,7 +14,6 @@ from components.common.settings.sources import DEFAULT_PORTS
 from components.metrics_adapter.exchange import Exchange
 from components.metrics_adapter.source import (
     Answer,
-    HangUpError,
     NoAnswerError,
     OtherProtocolError,
     SourceError,
@@ -53,7 +52,7 @@ def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool
     except TimeoutError as error:
         kind = UnfinishedError if exchange.is_open_ended else NoAnswerError
         raise kind(f"no whole answer within {timeout_s:g} s") from error
-    except (HangUpError, *_HANG_UPS) as error:
+    except _HANG_UPS as error:
         raise _hung_up(over_tls=context is not None) from error
     except (OSError, UnicodeError) as error:
         raise _in_words(error, parts.netloc) from error

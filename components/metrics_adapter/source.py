@@ -63,10 +63,6 @@ class NothingToChooseError(SourceError):
     """An endpoint has no single metric that suits a source which names none."""
 
 
-class HangUpError(SourceError):
-    """A port took the connection, and closed it without sending a byte."""
-
-
 class OtherProtocolError(SourceError):
     """A port took the connection, and did not answer in the protocol that was spoken."""
 
