@@ -1,9 +1,9 @@
 """Which components there are, and how each is built: the one place that knows them all."""
 
 import importlib
-from functools import cache, partial
+from collections.abc import Callable
 from pathlib import Path
-from typing import Final
+from typing import Final, cast
 
 from components.common.component import Component
 from components.common.settings import Settings, state_directory
@@ -43,24 +43,21 @@ def roles_of(settings: Settings) -> tuple[Role, ...]:
 
 
 def builder_of(role: Role, settings: Settings) -> Build:
-    """What makes this component; its package is imported now. Raises CliError if it lacks a library."""
-    folder = "components.tools" if role in TOOLS else "components"
-    try:
-        package = importlib.import_module(f"{folder}.{role}")
-    except ModuleNotFoundError as error:
-        raise CliError(missing_package(error)) from error
-    build = partial(package.build, settings)
+    """What makes this component. It imports the package, and raises CliError if that lacks a library."""
+
+    def build(post: Callable[[object], None]) -> Component:
+        folder = "components.tools" if role in TOOLS else "components"
+        try:
+            package = importlib.import_module(f"{folder}.{role}")
+        except ModuleNotFoundError as error:
+            raise CliError(missing_package(error)) from error
+        return cast("Component", package.build(settings, post))
+
     if role not in WITH_DATABASE:
         return build
     from components.common.shell.standby import patiently  # loads SQLite
 
     return patiently(role, build)
-
-
-def lazy_builder_of(role: Role, settings: Settings) -> Build:
-    """Like `builder_of`, but the package is imported at the first build, so that a missing library fails there."""
-    builder = cache(partial(builder_of, role, settings))
-    return lambda post: builder()(post)  # noqa: PLW0108 - `builder` must not be called yet
 
 
 def places_of(component: Component, settings: Settings) -> list[tuple[str, str]]:

@@ -26,16 +26,7 @@ from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.status import client_id_of, version
-from components.tools.cli.assembly import (
-    OPTIONAL,
-    ROLES,
-    builder_of,
-    lazy_builder_of,
-    places_of,
-    role_of,
-    roles_of,
-    temporary_name,
-)
+from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
@@ -237,7 +228,7 @@ def _keep_components(process: Process, roles: Sequence[Role], settings: Settings
     """Add components that are started again if they fail. Raises CliError if none of them can start."""
     for role in roles:
         if role in roles_of(settings):
-            process.keep(role, lazy_builder_of(role, settings))
+            process.keep(role, builder_of(role, settings))
         elif _may_record(settings):  # the page is switched off
             from components.tools.episodes import recorder
 
