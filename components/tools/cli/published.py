@@ -1,9 +1,9 @@
 """The metrics that applications publish themselves, as a command sees them while it listens. Pure."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from components.common.messaging.aliases import Aliases
+from components.tools.overview.overview import Overview
 from schemas.codec import Malformed
 from schemas.metrics import AppMetrics, AppValue
 from schemas.performance import WorkloadHealth
@@ -25,14 +25,11 @@ class Published:
 
     def __init__(self) -> None:
         self._heard: dict[Key, SourceStatus] = {}
-        self._health: list[WorkloadHealth] = []
         self.left_out = 0
         """The samples of further metrics, for which there was no room."""
 
     def hear(self, message: object, topic: str, at_ms: int, *, retained: bool) -> None:
         """Take any message. The samples of metrics_adapter are left out, since it reports its sources itself."""
-        if isinstance(message, WorkloadHealth):
-            self._health.append(message)
         if (
             isinstance(message, Malformed)
             and (found := lookup(topic))
@@ -56,21 +53,22 @@ class Published:
         else:
             self.left_out += 1
 
-    def statuses(self, aliases: Mapping[str, Aliases], sourced: Collection[Key]) -> list[tuple[str, SourceStatus]]:
-        """Each metric with its node. `aliases` are by node, and `sourced` has the metrics that sources give."""
+    def statuses(self, overview: Overview) -> list[tuple[str, SourceStatus]]:
+        """Each metric that an application publishes, or that a threshold without a source waits for, by node."""
+        sourced = {(node, s.workload_id, s.metric) for node, one in overview.sources.items() for s in one.sources}
         found = {}
         for (node, given, metric), status in self._heard.items():
-            name = aliases[node].name_of(given) if node in aliases else given
+            name = overview.measures.name_of(node, given)
             found[node, name, metric] = status.model_copy(update={"workload_id": name})
-        for key, remark in dict(self._remarks()).items():
+        for key, remark in dict(self._remarks(overview.health.values())).items():
             if key in found:
                 found[key] = found[key].model_copy(update={"note": remark["note"]})
             elif key not in sourced:
                 found[key] = _status(key, f"metrics/{key[0]}/app/{key[1]}", **remark)
         return [(node, status) for (node, _, _), status in sorted(found.items())]
 
-    def _remarks(self) -> Iterator[tuple[Key, dict[str, str]]]:
-        for health in self._health:
+    def _remarks(self, reports: Iterable[WorkloadHealth]) -> Iterator[tuple[Key, dict[str, str]]]:
+        for health in reports:
             for one in health.watched:
                 sides = (other for other in health.watched if other.metric == one.metric)
                 note = "late " + " or ".join(f"{'below' if x.below else 'above'} {x.threshold:g}" for x in sides)

@@ -15,7 +15,7 @@ _NO_REPORT: Final = ContainerReport(workload_id="unknown", running=False)
 
 
 @dataclass
-class _Node:
+class ReportedNode:
     """A node's last snapshot."""
 
     snapshot: NodeSnapshot
@@ -35,7 +35,7 @@ class Measures:
         """What applications measure of themselves."""
         self.loads: ExpiringMap[str, NodeMetrics] = ExpiringMap()
         """What whole nodes use."""
-        self._nodes: dict[str, _Node] = {}
+        self.nodes: dict[str, ReportedNode] = {}
 
     def update(self, message: NodeSnapshot | NodeMetrics | ContainerMetrics | AppMetrics, now_ms: int) -> bool:
         """Take one message in. Whether there was room for all of it."""
@@ -60,11 +60,11 @@ class Measures:
 
     def name_of(self, node: str, given: str) -> str:
         """The name of a container that is known by its full id, or by its model of Pullpiri; else as it is."""
-        return self._nodes[node].aliases.name_of(given) if node in self._nodes else given
+        return self.nodes[node].aliases.name_of(given) if node in self.nodes else given
 
     def report_of(self, key: Key) -> ContainerReport:
         """What its node's last snapshot says of a container. The report of an unknown one has no facts."""
-        return self._nodes[key[0]].reports.get(key[1], _NO_REPORT) if key[0] in self._nodes else _NO_REPORT
+        return self.nodes[key[0]].reports.get(key[1], _NO_REPORT) if key[0] in self.nodes else _NO_REPORT
 
     def stable_name_of(self, key: Key) -> str | None:
         """A container's name across deployments, if it has one."""
@@ -79,11 +79,11 @@ class Measures:
 
     def unrecorded_on(self, node: str) -> dict[str, Limits]:
         """The instant changes of a node that the chain has yet to record, by workload."""
-        return self._nodes[node].unrecorded if node in self._nodes else {}
+        return self.nodes[node].unrecorded if node in self.nodes else {}
 
     def add_unrecorded(self, change: InstantChange) -> None:
         """Note an instant change until the node's next snapshot, which shows whether it is recorded."""
-        node, name = self._nodes.get(change.node), change.workload_id
+        node, name = self.nodes.get(change.node), change.workload_id
         if node is not None and name in node.reports:
             node.unrecorded[name] = node.unrecorded.get(name, Limits()).merged(change.after)
 
@@ -94,26 +94,26 @@ class Measures:
 
     def absence_of(self, key: Key) -> str:
         """The word "stopped" or "gone". Empty: the container runs, or nothing is known."""
-        node = self._nodes.get(key[0])
+        node = self.nodes.get(key[0])
         if node is None or node.snapshot.truncated or self.report_of(key).running:
             return ""
         return "stopped" if key[1] in node.reports else "gone"
 
     def left_out_on(self, node: str) -> int:
         """How many containers did not fit into a node's snapshot."""
-        return (self._nodes[node].snapshot.left_out or 0) if node in self._nodes else 0
+        return (self.nodes[node].snapshot.left_out or 0) if node in self.nodes else 0
 
     def ended_with_full_shm(self, key: Key) -> bool:
         """Whether the agent saw a workload's last ended run leave its /dev/shm full."""
-        return key[0] in self._nodes and key[1] in (self._nodes[key[0]].snapshot.ended_with_full_shm or ())
+        return key[0] in self.nodes and key[1] in (self.nodes[key[0]].snapshot.ended_with_full_shm or ())
 
     def _take_snapshot(self, snapshot: NodeSnapshot) -> None:
         node, reports = snapshot.node, {one.workload_id: one for one in snapshot.containers}
-        if node in self._nodes or len(self._nodes) < NODES_MAX:
-            aliases = self._nodes[node].aliases if node in self._nodes else Aliases()
+        if node in self.nodes or len(self.nodes) < NODES_MAX:
+            aliases = self.nodes[node].aliases if node in self.nodes else Aliases()
             aliases.learn(snapshot)
             unrecorded = {name: one.instant for name, one in reports.items() if one.instant}
-            self._nodes[node] = _Node(snapshot, reports, aliases, unrecorded)
+            self.nodes[node] = ReportedNode(snapshot, reports, aliases, unrecorded)
         for name in {*reports, *(name for on, name in self.uses if on == node and not snapshot.truncated)}:
             if not reports.get(name, _NO_REPORT).running:  # no measure outlives its container
                 self.forget((node, name))
@@ -125,7 +125,7 @@ class Measures:
 
     def forget_node(self, node: str) -> None:
         """The node is gone."""
-        self._nodes.pop(node, None)
+        self.nodes.pop(node, None)
 
     def _use(self, node: str, containers: Iterable[ContainerUse | ContainerReport], now_ms: int) -> bool:
         kept = [self.uses.put((node, one.workload_id), one, now_ms) for one in containers]

@@ -12,7 +12,6 @@ import typer
 from rich.text import Text
 
 from broker.bus import Subscription
-from components.common.messaging.aliases import Aliases
 from components.common.messaging.presence import away
 from components.common.settings import Settings
 from components.common.settings.sources import SourceSettings, check_url
@@ -25,6 +24,7 @@ from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Json, Scope
 from components.tools.cli.published import LISTEN_S, Published
 from components.tools.cli.screen import ago, console, printable, show_table
+from components.tools.overview.overview import Overview
 from schemas.message import is_name
 from schemas.metrics import AppMetrics, AppValue
 from schemas.node import ContainerReport, NodeSnapshot
@@ -58,7 +58,7 @@ def sources(
     if url is not None and nodes is None:
         _show_offers(url, workload or "CONTAINER", ca_file, as_json=as_json)
         return
-    nodes, workload = nodes or _read_nodes(settings), workload or url
+    nodes, workload = nodes or _Nodes(settings), workload or url
     rows, published = (
         [(name, one) for name, one in found if node in (None, name) and workload in (None, one.workload_id)]
         for found in (nodes.sources(settings), nodes.published())
@@ -81,16 +81,18 @@ def _listed(rows: list[tuple[str, SourceStatus]]) -> list[dict[str, Any]]:
 class _Nodes:
     """What the retained messages say about the nodes' sources, and what applications have published."""
 
-    def __init__(self, messages: list[object], published: Published) -> None:
-        self._published = published
-        self._reports = {one.node: one for one in messages if isinstance(one, NodeSources)}
-        self._snapshots = {one.node: one for one in messages if isinstance(one, NodeSnapshot)}
-        statuses = {
-            (one.component, one.instance): one for one in messages if isinstance(one, ComponentStatus)
-        }.values()
-        servers = (one for one in statuses if one.component == Role.MONITORING_SERVER and not away(one))
-        self._misread = [one.misread for one in servers if one.misread]
-        adapters = {one.instance: one for one in statuses if one.component == Role.METRICS_ADAPTER}
+    def __init__(self, settings: Settings) -> None:
+        """Listen for a moment. Raises CliError."""
+        self._overview, self._published = Overview(), Published()
+        states, own = (NodeSources, NodeSnapshot, ComponentStatus), (AppMetrics, AppValue, WorkloadHealth)
+        optional = (Subscription(topic_of(one).filter(), 0, optional=True) for one in own)
+        with Session(settings.broker, (*subscriptions_to(*states), *optional)) as session:
+            for delivery in chain(session.retained(), session.until(time.monotonic() + LISTEN_S)):
+                self._published.hear(delivery.decoded, delivery.topic, now_ms(), retained=delivery.retained)
+                if isinstance(delivery.decoded, (*states, WorkloadHealth)):
+                    self._overview.update(delivery.decoded, now_ms(), retained=delivery.retained)
+        self._reports, self._snapshots = self._overview.sources, self._overview.measures.nodes
+        adapters = self._overview.instances(Role.METRICS_ADAPTER)
         self._running = {node: status for node, status in adapters.items() if not away(status)}
 
     def sources(self, settings: Settings) -> Iterator[tuple[str, SourceStatus]]:
@@ -115,20 +117,19 @@ class _Nodes:
 
     def published(self) -> list[tuple[str, SourceStatus]]:
         """Each metric that an application publishes, or that a threshold without a source waits for."""
-        sourced = {(node, s.workload_id, s.metric) for node, one in self._reports.items() for s in one.sources}
-        aliases = {node: _aliases_in(snapshot) for node, snapshot in self._snapshots.items()}
-        return self._published.statuses(aliases, sourced)
+        return self._published.statuses(self._overview)
 
     def knows(self, workload: str) -> bool:
         """Whether a container, a source or a publishing application has this name."""
-        containers = (one for snapshot in self._snapshots.values() for one in snapshot.containers)
+        containers = (one for node in self._snapshots.values() for one in node.reports.values())
         sourced = (one for report in self._reports.values() for one in report.sources)
         published = (one for _, one in self.published())
         return any(one.workload_id == workload for each in (containers, sourced, published) for one in each)
 
     def warnings(self, only: str | None) -> Iterator[str]:
         """Why the list may not be whole."""
-        yield from self._misread
+        servers = self._overview.instances(Role.MONITORING_SERVER).values()
+        yield from (one.misread for one in servers if one.misread and not away(one))
         if more := self._published.left_out:
             yield f"{more} samples of further metrics are not listed"
         for node in sorted(self._snapshots.keys() | self._reports.keys()):
@@ -142,29 +143,10 @@ class _Nodes:
                 yield f"{node}: {more} more sources are not listed"
 
     def _containers(self, entry: SourceSettings) -> Iterator[tuple[str, ContainerReport]]:
-        for snapshot in self._snapshots.values():
-            running = {one.workload_id: one for one in snapshot.containers if one.running}
-            names = workloads_of(entry, snapshot.node, running, _aliases_in(snapshot))
+        for node, reported in self._snapshots.items():
+            running = {name: one for name, one in reported.reports.items() if one.running}
+            names = workloads_of(entry, node, running, reported.aliases)
             yield from ((name, running[name]) for name in names if name in running)
-
-
-def _aliases_in(snapshot: NodeSnapshot) -> Aliases:
-    aliases = Aliases()
-    aliases.learn(snapshot)
-    return aliases
-
-
-def _read_nodes(settings: Settings) -> _Nodes:
-    states, messages, published = (NodeSources, NodeSnapshot, ComponentStatus), list[object](), Published()
-    own = (
-        Subscription(topic_of(one).filter(), 0, optional=True) for one in (AppMetrics, AppValue, WorkloadHealth)
-    )
-    with Session(settings.broker, (*subscriptions_to(*states), *own)) as session:
-        for delivery in chain(session.retained(), session.until(time.monotonic() + LISTEN_S)):
-            published.hear(delivery.decoded, delivery.topic, now_ms(), retained=delivery.retained)
-            if isinstance(delivery.decoded, states):
-                messages.append(delivery.decoded)
-    return _Nodes(messages, published)
 
 
 def _nodes_with(name: str, settings: Settings) -> _Nodes | None:
@@ -172,7 +154,7 @@ def _nodes_with(name: str, settings: Settings) -> _Nodes | None:
     if not is_name(name):
         return None
     try:
-        nodes = _read_nodes(settings)
+        nodes = _Nodes(settings)
     except CliError:
         return None
     return nodes if nodes.knows(name) or any(entry.workload == name for entry in settings.source) else None
