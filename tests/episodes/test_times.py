@@ -13,7 +13,7 @@ from components.common.settings import load_settings
 from components.resource_manager.reports.notes import Notes
 from components.tools.cli.commands.why import answer
 from components.tools.cli.moments import read_moment
-from components.tools.cli.past import Decision, merged, read_kills
+from components.tools.cli.past import Decision, HistoryFile, merged
 from components.tools.episodes.explanation import utc
 from components.tools.episodes.store import Filter
 from components.tools.overview.instant import as_status, is_listed, marks_of
@@ -127,7 +127,7 @@ def test_why_has_the_dates_of_the_history_although_the_broker_retains_the_old_on
     drive.advance(31)
     path, true_ms = load_settings(drive.configuration.path).history_file, at + 1000 * MONTHS_S
     seen = picture([*well(NODE), workload("web"), workload("late"), killed, drive.state])
-    (kill,), (episode,) = read_kills(path, Filter(limit=9)), drive.episodes
+    (kill,), (episode,) = HistoryFile(path).kills(Filter(limit=9)), drive.episodes
     assert drive.json("history")["kills"][0]["at"] == true_ms
     assert utc(true_ms) in answer((NODE, "web"), seen, None, kill).headline
     assert utc(true_ms + 2000) in answer((NODE, "late"), seen, episode).headline

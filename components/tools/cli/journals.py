@@ -2,7 +2,7 @@
 
 import json
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from stat import S_ISDIR
@@ -17,24 +17,14 @@ from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.cli.errors import CliError
-from components.tools.cli.past import (
-    Decision,
-    Notice,
-    merged,
-    read_episodes,
-    read_file,
-    read_kills,
-    read_silences,
-    remark,
-    stored_endings,
-)
-from components.tools.episodes.store import Filter, Kind, read_bodies, read_entries
+from components.tools.cli.past import Decision, HistoryFile, Notice, by_action, merged, read_file, remark
+from components.tools.episodes.store import Filter
 from components.tools.overview.actions import Action
 from components.tools.overview.instant import is_listed, marks_of
 from components.tools.overview.overview import Overview
 from schemas.enums import CauseType
 from schemas.limits import Limits
-from schemas.performance import PerfEffect, PerfOutcome
+from schemas.performance import PerfEffect
 from schemas.scaling import OURS, Cause, read_action
 from schemas.topics import Role
 
@@ -101,7 +91,7 @@ def add_journals(overview: Overview, settings: Settings) -> None:
     settings = as_kept(settings)
     if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
         with suppress(CliError):
-            _add_history(overview, settings.history_file)
+            _add_history(overview, HistoryFile(settings.history_file))
     with suppress(StorageError, ValueError, PermissionError):  # `history` says why
         path = database_of(Role.ACTION_CONTROLLER, settings)
         if belongs_to_broker(settings, settings.action_controller.database) and path.exists():
@@ -113,13 +103,13 @@ def add_journals(overview: Overview, settings: Settings) -> None:
         overview.pauses_are(pauses)
 
 
-def _add_history(overview: Overview, path: Path) -> None:
+def _add_history(overview: Overview, history: HistoryFile) -> None:
     since_ms = min((one.since for one in overview.degraded.values()), default=None)
-    stored = None if since_ms is None else read_episodes(path, Filter(limit=_ROWS_MAX, since_ms=since_ms))
+    stored = None if since_ms is None else history.episodes(Filter(limit=_ROWS_MAX, since_ms=since_ms))
     episodes = {(one.node, one.workload_id): one for one in reversed(stored or ())}
     for key in {*overview.degraded, *overview.record.kills.newest}:
         has_kill = key in overview.record.kills.newest
-        kills = read_kills(path, Filter(limit=1, node=key[0], workload=key[1])) if has_kill else []
+        kills = history.kills(Filter(limit=1, node=key[0], workload=key[1])) if has_kill else []
         overview.recall(key, episodes.get(key), kills[0] if kills else None)
 
 
@@ -148,16 +138,18 @@ def read_past(settings: Settings, wanted: Filter, rows: int) -> Past:
     Raises CliError.
     """
     controller, manager = database_of(Role.ACTION_CONTROLLER, settings), database_of(Role.POLICY_MANAGER, settings)
-    endings = read_file(controller, lambda: read_endings(controller, rows, wanted.node, wanted.workload))
-    decisions = read_file(manager, lambda: _decisions(manager, wanted, rows))
+    endings = read_file(controller, lambda path: read_endings(path, rows, wanted.node, wanted.workload))
+    decisions = read_file(manager, lambda path: _decisions(path, wanted, rows))
     causes = {one.final.action_id: one.final.cause for one in endings or ()}
-    effects = read_file(manager, lambda: _effects(manager)) or {}
-    is_event_known = read_file(manager, lambda: _known_events(manager, causes)) or {}
+    effects = read_file(manager, _effects) or {}
+    is_event_known = read_file(manager, lambda path: _known_events(path, causes)) or {}
+    history = HistoryFile(settings.history_file)
     try:
-        if kept := read_file(settings.history_file, lambda: _read_kept(settings.history_file, wanted, causes)):
-            endings = merged(endings or [], kept[0], lambda one: one.final.action_id)
-            decisions = merged(decisions or [], kept[1], lambda one: one.outcome.event_id)
-            effects |= kept[2]
+        if (kept_endings := history.scalings(wanted)) is not None:
+            kept_decisions = history.decisions(wanted)
+            effects |= history.effects({*causes, *(one.final.action_id for one in kept_endings)})
+            endings = merged(endings or [], kept_endings, lambda one: one.final.action_id)
+            decisions = merged(decisions or [], kept_decisions, lambda one: one.outcome.event_id)
     except CliError as error:
         remark(f"older entries are left out: {error}")
     if endings is None and decisions is None:
@@ -166,16 +158,6 @@ def read_past(settings: Settings, wanted: Filter, rows: int) -> Past:
             "run this on their machine as their user (sudo), or name their `database` in the configuration"
         )
     return Past(None if endings is None else _as_actions(endings)[::-1], decisions, effects, is_event_known)
-
-
-def _read_kept(
-    path: Path, wanted: Filter, action_ids: Iterable[str]
-) -> tuple[list[Ending], list[Decision], dict[str, PerfEffect]]:
-    """The history's scalings and decisions, with their effects and those of further actions."""
-    endings, entries = stored_endings(path, wanted), read_entries(path, Kind.DECISION, wanted)
-    decisions = [Decision(at_ms, PerfOutcome.model_validate_json(body)) for at_ms, body in entries]
-    bodies = read_bodies(path, Kind.EFFECT, {*action_ids, *(one.final.action_id for one in endings)})
-    return endings, decisions, {one.action_id: one for one in map(PerfEffect.model_validate_json, bodies)}
 
 
 def _as_actions(endings: Sequence[Ending]) -> list[Action]:
@@ -196,8 +178,7 @@ def _as_actions(endings: Sequence[Ending]) -> list[Action]:
 def _effects(manager: Path) -> dict[str, PerfEffect]:
     if not read_rows(manager, _HAS_COLUMN, "event", "effect"):
         return {}  # the first release's journal, which PolicyManager has not opened since
-    rows = (PerfEffect.model_validate_json(str(row[0])) for row in read_rows(manager, _EFFECTS, _ROWS_MAX))
-    return {effect.action_id: effect for effect in rows}
+    return by_action(str(body) for (body,) in read_rows(manager, _EFFECTS, _ROWS_MAX))
 
 
 def _known_events(manager: Path, causes: Mapping[str, Cause]) -> dict[str, bool]:
@@ -208,14 +189,14 @@ def _known_events(manager: Path, causes: Mapping[str, Cause]) -> dict[str, bool]
 
 def _decisions(manager: Path, wanted: Filter, rows: int) -> list[Decision]:
     found: Sequence[Any] = read_rows(manager, _DECISIONS, wanted.node, wanted.workload, rows)
-    return [Decision(at_ms, PerfOutcome.model_validate_json(body)) for at_ms, body in found]
+    return [Decision.of_stored(at_ms, body) for at_ms, body in found]
 
 
 def read_notices(settings: Settings, wanted: Filter, rows: int) -> list[Notice]:
     """The latest notices of all databases. One that cannot be read hides no scaling, and is told in one line."""
     found: list[Notice] = []
     with suppress(CliError):  # `read_past` reports it
-        found += read_silences(settings.history_file, wanted)
+        found += HistoryFile(settings.history_file).silences(wanted)
     for role in (Role.ACTION_CONTROLLER, Role.POLICY_MANAGER, Role.RESOURCE_MANAGER):
         try:
             if (path := database_of(role, settings)).exists() and read_rows(

@@ -4,9 +4,9 @@ import heapq
 import json
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Final, NamedTuple, TypeVar
@@ -22,12 +22,18 @@ from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.cli.screen import console
 from components.tools.episodes import unwritten
-from components.tools.episodes.store import Filter, Kind, missing_log, read_entries
+from components.tools.episodes.store import (
+    Filter,
+    Kind,
+    missing_log,
+    read_bodies,
+    read_entries,
+)
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
 from components.tools.overview.kills import Kill
 from schemas.limits import Limits
-from schemas.performance import OomKill, PerfOutcome
+from schemas.performance import OomKill, PerfEffect, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
@@ -41,15 +47,22 @@ class Decision(NamedTuple):
     at_ms: int
     outcome: PerfOutcome
 
+    @classmethod
+    def of_stored(cls, at_ms: int, body: str) -> "Decision":
+        """A row of the history or of PolicyManager's journal. Raises ValueError."""
+        return cls(at_ms, PerfOutcome.model_validate_json(body))
+
 
 class _Scaling(BaseModel):
     current: Limits | None = None
     target: Limits
     final: ScalingStatus
 
-    def ending(self, at_ms: int) -> Ending:
-        about = self.final.model_dump(include={"action_id", "node", "workload_id", "dry_run", "cause"})
-        return Ending(at_ms, self.final, ScalingAction(**about, current=self.current, target=self.target))
+    @classmethod
+    def ending(cls, at_ms: int, body: str) -> Ending:
+        one = cls.model_validate_json(body)
+        about = one.final.model_dump(include={"action_id", "node", "workload_id", "dry_run", "cause"})
+        return Ending(at_ms, one.final, ScalingAction(**about, current=one.current, target=one.target))
 
 
 class Notice(BaseModel):
@@ -85,10 +98,10 @@ Since = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", 
 Until = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", help=f"Nothing later: {_WRITE}")]
 
 
-def read_file(path: Path, read: Callable[[], T]) -> T | None:
+def read_file(path: Path | None, read: Callable[[Path], T]) -> T | None:
     """What `read` gives; None when there is no such file here. Raises CliError when it cannot be read."""
     try:
-        return read() if path.exists() else None
+        return read(path) if path and path.exists() else None
     except (StorageError, PermissionError) as error:
         raise CliError(str(error)) from error
     except ValueError as error:
@@ -96,75 +109,88 @@ def read_file(path: Path, read: Callable[[], T]) -> T | None:
         raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error
 
 
-def _read(path: Path, kind: Kind, wanted: Filter, parse: Callable[[str], T]) -> list[T] | None:
-    return read_file(path, lambda: [parse(body) for _, body in read_entries(path, kind, wanted)])
+@dataclass(frozen=True)
+class HistoryFile:
+    """Reads the newest entries of a history. Raises CliError if the file is there, but cannot be read."""
+
+    path: Path | None
+    """None: this machine has no history of the system."""
+    is_copy: bool = False
+    """In a copy, no episode is open and no peak goes on."""
+
+    def episodes(self, wanted: Filter) -> list[Episode] | None:
+        """The newest episodes; None: no history is kept here."""
+        stored = self._read(Kind.EPISODE, wanted, lambda _, body: Episode.model_validate_json(body))
+        newer = unwritten.shared(self.path) if self.path else {}
+
+        def newest(one: Episode) -> Episode:
+            if one.state is EpisodeState.OPEN and one.episode_id in newer:
+                with suppress(ValueError):
+                    one = Episode.model_validate_json(newer[one.episode_id])
+            if self.is_copy and one.state is EpisodeState.OPEN:
+                one.state = EpisodeState.INTERRUPTED
+            return one
+
+        return stored and [newest(one) for one in stored]
+
+    def peaks(self, wanted: Filter) -> list[MemoryPeak]:
+        """The newest memory peaks."""
+        found = self._read(Kind.PEAK, wanted, lambda _, body: MemoryPeak.model_validate_json(body)) or []
+        for one in found:
+            one.interrupted |= self.is_copy and one.lasted_ms is None
+        return found
+
+    def kills(self, wanted: Filter) -> list[Kill]:
+        """The newest reports of OOM kills."""
+        return self._read(Kind.KILL, wanted, lambda _, body: Kill.of_stored(body)) or []
+
+    def each_kill(self, wanted: Filter) -> list[ListedKill]:
+        """The newest OOM kills, each once. A report repeats the kills of the last minutes."""
+        found: dict[tuple[str, str, int], ListedKill] = {}
+        for report in (kill.report for kill in self.kills(wanted)):
+            # If the clock was set, only `killed_at` was corrected in the file.
+            step_ms = (report.killed_at or 0) - report.each_kill[-1].at if report.each_kill else 0
+            for one in reversed(report.each_kill):
+                about = {"node": report.node, "workload_id": report.workload_id, "at": max(0, one.at + step_ms)}
+                kill = ListedKill(**one.model_dump() | about)
+                found.setdefault((kill.node, kill.workload_id, one.at), kill)
+        return [one for one in found.values() if wanted.has(one.at)][: wanted.limit]
+
+    def silences(self, wanted: Filter) -> list[Notice]:
+        """The newest notices that samples have stopped, or have come again."""
+        return self._read(Kind.SILENCE, wanted, lambda at_ms, body: Notice(at_ms=at_ms, **json.loads(body))) or []
+
+    def scalings(self, wanted: Filter) -> list[Ending] | None:
+        """The newest scalings; None: no history is kept here."""
+        return self._read(Kind.SCALING, wanted, _Scaling.ending)
+
+    def last_instant(self, wanted: Filter) -> Ending | None:
+        """The newest instant change, unless many scalings have followed it."""
+        endings = self.scalings(replace(wanted, limit=LATEST_SCALINGS))
+        return next((one for one in endings or () if is_instant(one.final)), None)
+
+    def decisions(self, wanted: Filter) -> list[Decision]:
+        """The newest decisions about performance events."""
+        return self._read(Kind.DECISION, wanted, Decision.of_stored) or []
+
+    def effects(self, action_ids: Iterable[str]) -> dict[str, PerfEffect]:
+        """The effects of these actions, by action."""
+        return read_file(self.path, lambda path: by_action(read_bodies(path, Kind.EFFECT, action_ids))) or {}
+
+    def incomplete(self) -> str:
+        """What a copy of the history lacks; empty: nothing. An unreadable file is reported by the others."""
+        with suppress(CliError):
+            if log := read_file(self.path, missing_log):
+                return f"{log} is missing, which holds the newest entries: copy the whole folder"
+        return ""
+
+    def _read(self, kind: Kind, wanted: Filter, parse: Callable[[int, str], T]) -> list[T] | None:
+        return read_file(self.path, lambda path: [parse(*row) for row in read_entries(path, kind, wanted)])
 
 
-def read_episodes(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[Episode] | None:
-    """The newest episodes; None: no history is kept here. No episode of a copy is open. Raises CliError."""
-    stored = _read(path, Kind.EPISODE, wanted, Episode.model_validate_json)
-    newer = unwritten.shared(path)
-
-    def newest(one: Episode) -> Episode:
-        if one.state is EpisodeState.OPEN and one.episode_id in newer:
-            with suppress(ValueError):
-                one = Episode.model_validate_json(newer[one.episode_id])
-        if is_copy and one.state is EpisodeState.OPEN:
-            one.state = EpisodeState.INTERRUPTED
-        return one
-
-    return stored and [newest(one) for one in stored]
-
-
-def read_peaks(path: Path, wanted: Filter, *, is_copy: bool = False) -> list[MemoryPeak]:
-    """The newest memory peaks. No peak of a copy goes on. Raises CliError."""
-    found = _read(path, Kind.PEAK, wanted, MemoryPeak.model_validate_json) or []
-    for one in found:
-        one.interrupted |= is_copy and one.lasted_ms is None
-    return found
-
-
-def read_kills(path: Path, wanted: Filter) -> list[Kill]:
-    """The newest reports of OOM kills. Raises CliError."""
-    return _read(path, Kind.KILL, wanted, Kill.of_stored) or []
-
-
-def read_each_kill(path: Path, wanted: Filter) -> list[ListedKill]:
-    """The newest OOM kills, each once. A report repeats the kills of the last minutes. Raises CliError."""
-    found: dict[tuple[str, str, int], ListedKill] = {}
-    for report in (kill.report for kill in read_kills(path, wanted)):
-        # If the clock was set, only `killed_at` was corrected in the file.
-        step_ms = (report.killed_at or 0) - report.each_kill[-1].at if report.each_kill else 0
-        for one in reversed(report.each_kill):
-            about = {"node": report.node, "workload_id": report.workload_id, "at": max(0, one.at + step_ms)}
-            kill = ListedKill(**one.model_dump() | about)
-            found.setdefault((kill.node, kill.workload_id, one.at), kill)
-    return [one for one in found.values() if wanted.has(one.at)][: wanted.limit]
-
-
-def read_silences(path: Path, wanted: Filter) -> list[Notice]:
-    """The newest notices that samples have stopped, or have come again. Raises CliError."""
-    entries = read_file(path, lambda: read_entries(path, Kind.SILENCE, wanted)) or ()
-    return read_file(path, lambda: [Notice(at_ms=at_ms, **json.loads(body)) for at_ms, body in entries]) or []
-
-
-def read_last_instant(path: Path, wanted: Filter) -> Ending | None:
-    """The newest instant change, unless many scalings have followed it. Raises CliError."""
-    endings = read_file(path, lambda: stored_endings(path, replace(wanted, limit=LATEST_SCALINGS)))
-    return next((one for one in endings or () if is_instant(one.final)), None)
-
-
-def stored_endings(path: Path, wanted: Filter) -> list[Ending]:
-    """The newest scalings in the history's file. Raises StorageError, ValueError."""
-    return [_Scaling.model_validate_json(body).ending(at) for at, body in read_entries(path, Kind.SCALING, wanted)]
-
-
-def incomplete(path: Path) -> str:
-    """What a copy of the history lacks; empty: nothing. An unreadable file is reported by its readers."""
-    with suppress(CliError):
-        if log := read_file(path, lambda: missing_log(path)):
-            return f"{log} is missing, which holds the newest entries: copy the whole folder"
-    return ""
+def by_action(bodies: Iterable[str]) -> dict[str, PerfEffect]:
+    """Stored effects, by their actions. Raises ValueError."""
+    return {one.action_id: one for one in map(PerfEffect.model_validate_json, bodies)}
 
 
 def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str]) -> list[Dated]:

@@ -9,15 +9,7 @@ from components.tools.dashboard import first_release
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.codes import refusal_in
 from components.tools.overview.conditions import presence_of
-from components.tools.overview.decisions import (
-    changed,
-    for_whom,
-    is_observed,
-    proposal_of,
-    result_of,
-    why_of,
-    would,
-)
+from components.tools.overview.decisions import changed, for_whom, proposal_of, result_of, why_of
 from components.tools.overview.events import Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
@@ -136,8 +128,8 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
     cause, dry_run = status.cause if status else None, bool(status and status.dry_run)
     reason = refusal_in(end).root_reason if end else None
     proposal = proposal_of(end) if isinstance(end, PerfOutcome) else ""
-    if action and is_observed(action.status):
-        proposal = would(action.before, action.target, action.status.cause)
+    if action and action.proposal:
+        proposal = action.proposal
     return {
         "key": line.key,
         "node": line.node,

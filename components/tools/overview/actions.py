@@ -4,7 +4,7 @@ from collections import deque
 from dataclasses import dataclass, replace
 from typing import Final, Self
 
-from components.tools.overview.decisions import changed, for_whom
+from components.tools.overview.decisions import changed, for_whom, is_observed, would
 from components.tools.overview.instant import is_instant, is_listed, marks_of
 from components.tools.overview.newest import Key, RecentIds
 from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
@@ -92,6 +92,11 @@ class Action:
     def change(self) -> str:
         """What it has changed, and for whom: "CPU 1.6 → 1, for camera"; empty: nothing."""
         return for_whom(changed(self.before, self.after, self.target), self.status.cause)
+
+    @property
+    def proposal(self) -> str:
+        """What an observed decision would do; empty: it is none."""
+        return would(self.before, self.target, self.status.cause) if is_observed(self.status) else ""
 
 
 class Actions:

@@ -15,19 +15,7 @@ from components.common.settings import Settings
 from components.tools.cli.errors import CliError
 from components.tools.cli.journals import Past, as_kept, read_notices, read_past
 from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
-from components.tools.cli.past import (
-    ListedKill,
-    Notice,
-    Since,
-    Until,
-    incomplete,
-    no_history,
-    read_each_kill,
-    read_episodes,
-    read_file,
-    read_peaks,
-    remark,
-)
+from components.tools.cli.past import HistoryFile, ListedKill, Notice, Since, Until, no_history, read_file, remark
 from components.tools.cli.screen import console, show_table, styled
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.explanation import (
@@ -42,16 +30,7 @@ from components.tools.episodes.explanation import (
 from components.tools.episodes.peaks import beside_peaks, describe_peak, duration_of
 from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.actions import Action
-from components.tools.overview.decisions import (
-    for_whom,
-    is_observed,
-    name_of_cause,
-    proposal_of,
-    refusal_of,
-    result_of,
-    why_of,
-    would,
-)
+from components.tools.overview.decisions import for_whom, name_of_cause, proposal_of, refusal_of, result_of, why_of
 from components.tools.overview.episode import Episode
 from components.tools.overview.kills import describe_kills
 from components.tools.overview.steps import name_of_outcome
@@ -166,23 +145,25 @@ def history(
         limit=limit, node=node, workload=workload, needs=needs, since_ms=since or 0, until_ms=until
     )
     settings = as_kept(settings, data)
-    path = settings.history_file
-    if lack := incomplete(path):
+    file = HistoryFile(settings.history_file, is_copy=data is not None)
+    if lack := file.incomplete():
         remark(lack)
     parts: dict[str, Any] = {} if episodes else _entries(settings, selection)
     with suppress(CliError):  # the other readers of this file report it
-        if peaks := read_peaks(path, selection, is_copy=data is not None):
+        if peaks := file.peaks(selection):
             parts["peaks"] = peaks
-        if not episodes and (kills := read_each_kill(path, selection)):
+        if not episodes and (kills := file.each_kill(selection)):
             parts["kills"] = kills
     if episodes or since is not None or until is not None:
-        found = read_episodes(path, selection, is_copy=data is not None)
+        found = file.episodes(selection)
         if found is None and episodes:
-            raise CliError(no_history(path))
+            raise CliError(no_history(settings.history_file))
         parts["episodes"] = found
         if any(len(part or ()) == limit for part in parts.values()):
             remark(f"these are the latest {limit}; --limit, --until or --workload show others")
-        for kind, number, until_ms in read_file(path, lambda: read_dropped(path, selection.since_ms)) or ():
+        for kind, number, until_ms in (
+            read_file(file.path, lambda path: read_dropped(path, selection.since_ms)) or ()
+        ):
             remark(f"{number} {kind}s up to {utc(until_ms)} UTC were dropped to keep within [history] max_size")
     if as_json:  # null where the file is not here
         print(json.dumps(parts, default=_document))
@@ -273,7 +254,7 @@ def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role) -> 
 
 
 def _entry_of(action: Action, past: Past) -> Entry:
-    final, observed = action.status, is_observed(action.status)
+    final = action.status
     is_event_known = past.is_event_known.get(final.action_id)
     has_limits = final.actual is not None and not final.dry_run
     unchanged = f"stays {describe(action.after)}" if has_limits else f"asked {describe(action.target)}"
@@ -284,9 +265,9 @@ def _entry_of(action: Action, past: Past) -> Entry:
         final,
         None if final.dry_run else past.effects.get(final.action_id),
         limits=action.change or for_whom(unchanged, final.cause),
-        why=would(action.before, action.target, final.cause) if observed else why_of(final.cause),
+        why=action.proposal or why_of(final.cause),
         asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),
-        observed=observed,
+        observed=bool(action.proposal),
         more={name: value for name, value in more.items() if value is not None},
     )
 

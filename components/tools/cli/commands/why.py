@@ -6,7 +6,6 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from difflib import get_close_matches
-from pathlib import Path
 from textwrap import wrap
 from typing import Final
 
@@ -22,18 +21,7 @@ from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
-from components.tools.cli.past import (
-    Until,
-    incomplete,
-    no_history,
-    read_episodes,
-    read_file,
-    read_kills,
-    read_last_instant,
-    read_peaks,
-    read_silences,
-    remark,
-)
+from components.tools.cli.past import HistoryFile, Until, no_history, read_file, remark
 from components.tools.cli.screen import console, printable
 from components.tools.episodes.answers import render
 from components.tools.episodes.causes import Facts, find_cause
@@ -74,13 +62,13 @@ def why(
     Without a broker it reads the data folder alone. --until chooses an earlier episode.
     """
     settings = as_kept(settings, data)
-    path: Path | None = settings.history_file
+    history = HistoryFile(settings.history_file, is_copy=data is not None)
     overview = _present(settings) if data is None and until is None else None
     if overview and not belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
-        path = None
-    key = _find(workload, node, overview, path, settings)
+        history = HistoryFile(None)
+    key = _find(workload, node, overview, history, settings)
     wanted = Filter(limit=1, node=key[0], workload=key[1], until_ms=until)
-    kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
+    kept, kill = _recorded(history, wanted, workload, optional=overview is not None)
     if kept and kept[0].state is EpisodeState.OPEN and data is None and until is not None:
         overview = _present(settings)
     for waits in range(WAITS_MAX if kept is not None and until is None else 0):
@@ -88,15 +76,15 @@ def why(
             break
         time.sleep(RECORDED_WITHIN_S)
         overview = _present(settings)
-        kept, kill = _recorded(path, wanted, workload, optional=overview is not None)
-    peak, others = _other_events(path, wanted, is_copy=data is not None)
+        kept, kill = _recorded(history, wanted, workload, optional=overview is not None)
+    peak, others = _other_events(history, wanted)
     found = answer(key, overview, kept[0] if kept else None, kill, settings, peak=peak)
     if peak is not None and found.peak is None:
         found.peak = peak
         found.add_line("peak", f"from {utc(peak.since)} UTC it {describe_peak(peak)}")
     for label, text in others:
         found.add_line(label, text)
-    if path and (lack := incomplete(path)):
+    if lack := history.incomplete():
         remark(lack)
     if kept is None:
         remark(no_history(settings.history_file))
@@ -123,17 +111,15 @@ def _history_lags(overview: Overview, key: Key, last: Episode | None, kill: Kill
 
 
 def _recorded(
-    path: Path | None, wanted: Filter, given_name: str, *, optional: bool
+    history: HistoryFile, wanted: Filter, given_name: str, *, optional: bool
 ) -> tuple[list[Episode] | None, Kill | None]:
     """The last episode in a list, which is None without a history, and the last OOM kill.
 
     Raises CliError if the history cannot be read, unless it is `optional`.
     """
-    if path is None:
-        return None, None
     try:
-        kept = read_episodes(path, wanted) or read_episodes(path, replace(wanted, workload=given_name))
-        return kept, next(iter(read_kills(path, wanted)), None)
+        kept = history.episodes(wanted) or history.episodes(replace(wanted, workload=given_name))
+        return kept, next(iter(history.kills(wanted)), None)
     except CliError as error:
         if not optional:
             raise
@@ -141,15 +127,14 @@ def _recorded(
         return None, None
 
 
-def _other_events(path: Path | None, wanted: Filter, *, is_copy: bool) -> tuple[MemoryPeak | None, list[Line]]:
+def _other_events(history: HistoryFile, wanted: Filter) -> tuple[MemoryPeak | None, list[Line]]:
     """The last peak, and a line each for the last silence and the last instant change."""
     with suppress(CliError):  # `_recorded` has reported a history that cannot be read
-        if path is not None:
-            lines = [("silence", f"at {utc(one.at_ms)} UTC: {one.message}") for one in read_silences(path, wanted)]
-            if instant := read_last_instant(path, wanted):
-                verb, text = describe_instant(instant.final)
-                lines.append(("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
-            return next(iter(read_peaks(path, wanted, is_copy=is_copy)), None), lines
+        lines = [("silence", f"at {utc(one.at_ms)} UTC: {one.message}") for one in history.silences(wanted)]
+        if instant := history.last_instant(wanted):
+            verb, text = describe_instant(instant.final)
+            lines.append(("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
+        return next(iter(history.peaks(wanted)), None), lines
     return None, []
 
 
@@ -251,26 +236,26 @@ def _present(settings: Settings) -> Overview | None:
     try:
         return read_system(settings)
     except CliError as error:
-        if not read_file(settings.history_file, lambda: True):
+        if not read_file(settings.history_file, lambda _: True):
             raise CliError(f"{error}. And {no_history(settings.history_file)}", error.code) from error
         remark(f"the broker is not reached, so this is from {settings.history_file} alone")
         return None
 
 
-def _find(name: str, node: str | None, overview: Overview | None, path: Path | None, settings: Settings) -> Key:
+def _find(name: str, node: str | None, overview: Overview | None, history: HistoryFile, settings: Settings) -> Key:
     """The workload that a name means: a present one, else one of the history. Raises CliError."""
     known: set[Key] = set()
     if overview is not None:
         known = {*overview.workloads, *overview.degraded}
         if found := _on_node([key for key in known if key[1] == overview.measures.name_of(key[0], name)], node):
             return found
-    past = read_file(path, lambda: read_workloads(path)) if path else None
+    past = read_file(history.path, read_workloads)
     if past is None and overview is None:
         raise CliError(no_history(settings.history_file))
     known.update(past or ())
     if found := _on_node([key for key in known if key[1] == name], node):
         return found
-    if overview is None and path and (lack := incomplete(path)):
+    if overview is None and (lack := history.incomplete()):
         raise CliError(lack)
     raise _not_found(name, node, known, has_broker=overview is not None)
 
