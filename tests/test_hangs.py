@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 HANGING = """
 import subprocess, time, pytest, tests.hangs
 tests.hangs.HANG_S = 0.5
@@ -39,6 +41,7 @@ def test_clean_up_after_a_time_out():
 """
 
 
+@pytest.mark.thorough
 def test_each_kind_of_hang_becomes_a_failure_with_the_log(tmp_path):
     (file := tmp_path / "test_hanging.py").write_text(HANGING)
     command = [sys.executable, "-m", "pytest", "-p", "tests.hangs", "--timeout=100", "--tb=short", "-rN", file]

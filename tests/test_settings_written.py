@@ -163,7 +163,7 @@ def test_a_lookup_takes_as_many_steps_with_many_policies_as_with_two():
     assert calls(2000) <= 1.2 * calls(2)
 
 
-def test_a_warning_is_in_the_log_and_needs_attention_in_status(tmp_path):
+def test_a_warning_is_in_the_log_and_needs_attention_in_status(tmp_path, real_processes):
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
     settings = configuration(tmp_path)
     settings.path.write_text(settings.path.read_text() + "[[policy]]\nmode = 'parked'\nmax = { cpu = 16 }\n")

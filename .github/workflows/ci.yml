@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: [lint types layers simulation, everyday, system, stack]
+        stages: [lint types layers simulation, everyday, thorough, system, stack]
     container:
       image: debian:12
       # The tests start Podman containers with limits, and read their cgroups.

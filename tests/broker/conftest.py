@@ -26,7 +26,7 @@ LACKS = {
 
 
 @pytest.fixture
-def broker() -> Iterator[RunningBroker]:
+def broker(real_processes: None) -> Iterator[RunningBroker]:
     with running_broker() as running:
         yield running
 
@@ -39,15 +39,22 @@ def real_world(broker: RunningBroker) -> Iterator[RealWorld]:
 
 
 @pytest.fixture
-def ejabberd_world() -> Iterator[RealWorld]:
+def ejabberd_world(real_processes: None) -> Iterator[RealWorld]:
     with running_ejabberd() as broker:
         world = RealWorld(broker)
         yield world
         world.close()
 
 
-@pytest.fixture(params=["mosquitto", "memory", pytest.param("ejabberd", marks=pytest.mark.slow)])
+@pytest.fixture(
+    params=[
+        pytest.param("mosquitto", marks=pytest.mark.thorough),
+        "memory",
+        pytest.param("ejabberd", marks=pytest.mark.slow),
+    ]
+)
 def world(request: pytest.FixtureRequest) -> World:
+    """The fixture behind a parameter is known only when the test runs, so the parameters have marks."""
     if request.param == "ejabberd" and (why := LACKS.get(request.node.originalname)):
         pytest.xfail(why)
     found: World = MemoryWorld() if request.param == "memory" else request.getfixturevalue(REAL[request.param])

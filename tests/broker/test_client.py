@@ -32,6 +32,7 @@ class TestLatency:
         client.wait_connected()
         assert has_no_delay(client)
 
+    @pytest.mark.alone
     def test_a_ping_pong_is_not_slowed_by_nagle_or_by_polling(
         self, broker: RunningBroker, started: Started
     ) -> None:

@@ -24,7 +24,7 @@ RIGHT: Final = BrokerOptions(username="unit", password="right")  # noqa: S106 - 
 
 class TestAccess:
     @pytest.fixture
-    def guarded(self, tmp_path: Path) -> Iterator[RunningBroker]:
+    def guarded(self, tmp_path: Path, real_processes: None) -> Iterator[RunningBroker]:
         """A broker with one user, who may write on `t` only."""
         require(shutil.which("mosquitto_passwd") is not None, "mosquitto_passwd")
         # Not in tmp_path, into which Mosquitto's user cannot look.
@@ -61,7 +61,9 @@ class TestAccess:
         client.wait_messages(b"allowed")
         client.wait(lambda: client.bus.counts.negative_acks == 1)
 
-    def test_a_subscription_against_the_rules_ends_the_client(self, started: Started) -> None:
+    def test_a_subscription_against_the_rules_ends_the_client(
+        self, started: Started, real_processes: None
+    ) -> None:
         plugin = next(Path("/usr/lib").glob("*/mosquitto_dynamic_security.so"), None)
         require(plugin is not None, "mosquitto's dynamic security plugin")
         with running_broker() as place:
@@ -79,7 +81,7 @@ class TestAccess:
 
 class TestTls:
     @pytest.fixture
-    def certificates(self) -> Iterator[Path]:
+    def certificates(self, real_processes: None) -> Iterator[Path]:
         require(shutil.which("openssl") is not None, "openssl")
         with running_broker() as place:
             new = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"

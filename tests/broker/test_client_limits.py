@@ -11,7 +11,7 @@ from tests.broker.started import UNIT
 from tests.fixtures.broker import running_broker
 
 
-def test_a_message_above_message_size_limit_is_named_and_costs_no_connection(started, caplog):
+def test_a_message_above_message_size_limit_is_named_and_costs_no_connection(started, caplog, real_processes):
     with running_broker(MosquittoConfiguration(extra=("message_size_limit 100",))) as broker:
         client = started.client(broker, UNIT)
         for topic, payload in (("t", b"before"), ("large", bytes(200)), ("t", b"after")):

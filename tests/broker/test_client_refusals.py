@@ -18,6 +18,8 @@ from tests.broker.scripted import ScriptedBroker
 from tests.broker.started import bus_of, ended
 from tests.broker.worlds import Client
 
+pytestmark = pytest.mark.thorough  # they wait for real time-outs
+
 UNIT = Identity("unit", (Subscription("t"),))
 
 

@@ -82,7 +82,7 @@ def fill(disk: Path) -> None:
 
 
 @pytest.fixture
-def managed(tmp_path: Path) -> Iterator[WatchedBroker]:
+def managed(tmp_path: Path, real_processes: None) -> Iterator[WatchedBroker]:
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
     with WatchedBroker(tmp_path / "broker", MosquittoConfiguration(port=free_port())) as broker:
         yield broker
@@ -134,7 +134,7 @@ class TestQueues:
 
 
 class TestStarting:
-    def test_a_port_in_use_is_named_with_what_to_do(self, tmp_path: Path) -> None:
+    def test_a_port_in_use_is_named_with_what_to_do(self, tmp_path: Path, real_processes: None) -> None:
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         with socket.create_server(("127.0.0.1", 0)) as other:
             port = other.getsockname()[1]
@@ -153,7 +153,9 @@ class TestStarting:
         with pytest.raises(BrokerError, match="apt-get install mosquitto"):
             find_mosquitto()
 
-    def test_what_mosquitto_says_against_its_configuration_is_passed_on(self, tmp_path: Path) -> None:
+    def test_what_mosquitto_says_against_its_configuration_is_passed_on(
+        self, tmp_path: Path, real_processes: None
+    ) -> None:
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         configuration = MosquittoConfiguration(port=free_port(), extra=("no_such_option 1",))
         broker = WatchedBroker(tmp_path / "broker", configuration)
@@ -174,7 +176,7 @@ class TestStarting:
         assert managed.pid is not None
         assert user_of(managed.pid) == "root"
 
-    def test_it_runs_for_a_user_without_rights_as_well(self) -> None:
+    def test_it_runs_for_a_user_without_rights_as_well(self, real_processes: None) -> None:
         require(has_mosquitto() and os.geteuid() == 0, "mosquitto and root, to become somebody else")
         with running_broker() as place:
             home = place.directory / "home"
@@ -224,7 +226,7 @@ class TestLiving:
         wait(lambda: managed.log_file.read_bytes().startswith(b"20"))  # the year: no hole at its start
 
     def test_a_full_disk_ends_neither_the_broker_nor_the_watch_over_it(
-        self, tiny_disk: Path, monkeypatch: pytest.MonkeyPatch
+        self, tiny_disk: Path, monkeypatch: pytest.MonkeyPatch, real_processes: None
     ) -> None:
         monkeypatch.setattr(mosquitto, "LOG_CHECK_S", 0.05)
         with WatchedBroker(tiny_disk / "broker", MosquittoConfiguration(port=free_port())) as managed:
@@ -238,7 +240,7 @@ class TestLiving:
             wait(lambda: managed.pid not in (None, first))
             wait(lambda: managed.problem is None)
 
-    def test_what_it_saved_and_cannot_read_again_is_set_aside(self, tmp_path: Path) -> None:
+    def test_what_it_saved_and_cannot_read_again_is_set_aside(self, tmp_path: Path, real_processes: None) -> None:
         """As after it was filled up to its memory_limit: it never started again."""
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         saved = tmp_path / "data" / "mosquitto.db"
@@ -248,7 +250,9 @@ class TestLiving:
             assert managed.problem is None
         assert saved.with_suffix(".unusable").read_bytes() == b"no store of messages"
 
-    def test_a_damaged_database_is_kept_although_mosquitto_2_1_replaces_it(self, tmp_path, monkeypatch) -> None:
+    def test_a_damaged_database_is_kept_although_mosquitto_2_1_replaces_it(
+        self, tmp_path, monkeypatch, real_processes
+    ) -> None:
         """The script does what 2.1.2 does when it cannot read the file: it saves an empty one, and logs on."""
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         saved, program = tmp_path / "data" / "mosquitto.db", tmp_path / "mosquitto"
@@ -276,7 +280,9 @@ class TestLiving:
         assert managed.pid not in (None, pid)
 
     @pytest.mark.parametrize("death", [signal.SIGKILL, signal.SIGTERM])
-    def test_it_goes_when_the_process_that_started_it_goes(self, death: signal.Signals) -> None:
+    def test_it_goes_when_the_process_that_started_it_goes(
+        self, death: signal.Signals, real_processes: None
+    ) -> None:
         require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
         with running_broker() as place:
             script = f"import time\n{START}print(broker._process.pid, flush=True)\ntime.sleep(60)"

@@ -36,7 +36,7 @@ def test_what_is_asked_about_is_heard_by_nobody_and_not_kept(broker: RunningBrok
 
 
 @pytest.fixture
-def strict() -> Iterator[RunningBroker]:
+def strict(real_processes: None) -> Iterator[RunningBroker]:
     """A broker that allows little, of everything."""
     with running_broker() as place:
         rights = place.directory / "rights"

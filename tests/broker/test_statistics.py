@@ -31,7 +31,7 @@ def leave_a_session(broker: RunningBroker) -> None:
     disconnect(client)
 
 
-def test_messages_that_the_broker_drops_are_counted() -> None:
+def test_messages_that_the_broker_drops_are_counted(real_processes: None) -> None:
     with running_broker(MosquittoConfiguration(extra=TELLS_EACH_SECOND)) as broker:
         leave_a_session(broker)
         with BrokerStatistics(options(broker), "statistics") as statistics:
@@ -42,7 +42,7 @@ def test_messages_that_the_broker_drops_are_counted() -> None:
                 eventually(lambda: (statistics.figures.get(BROKER_DROPPED, 0)) > 100, "nothing was dropped")
 
 
-def test_a_broker_that_goes_away_and_comes_back_is_found_again() -> None:
+def test_a_broker_that_goes_away_and_comes_back_is_found_again(real_processes: None) -> None:
     with (
         running_broker(MosquittoConfiguration(extra=TELLS_EACH_SECOND)) as broker,
         BrokerStatistics(options(broker), "statistics") as statistics,
@@ -54,7 +54,7 @@ def test_a_broker_that_goes_away_and_comes_back_is_found_again() -> None:
         eventually(lambda: statistics.figures.get(BROKER_DROPPED) is not None, "not connected again")
 
 
-def test_a_broker_that_is_not_there_or_does_not_tell_is_no_trouble() -> None:
+def test_a_broker_that_is_not_there_or_does_not_tell_is_no_trouble(real_processes: None) -> None:
     with BrokerStatistics(BrokerOptions(port=free_port()), "statistics") as statistics:
         assert statistics.figures.get(BROKER_DROPPED) is None
     with (

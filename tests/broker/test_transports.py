@@ -108,7 +108,7 @@ class TestUnixSocket:
 
 
 @pytest.fixture
-def recipe():
+def recipe(real_processes):
     """An authority and a broker's certificate as Mosquitto's manual makes them: without any key usage."""
     with running_broker() as place:
         new = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"

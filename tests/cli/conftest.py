@@ -13,14 +13,14 @@ __all__ = ["alone", "broker", "own_podman", "private_podman", "system"]
 
 
 @pytest.fixture(scope="session")
-def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Configuration]:
+def system(tmp_path_factory: pytest.TempPathFactory, real_processes: None) -> Iterator[Configuration]:
     """The whole of piriscale, with three simulated containers on one node; shared, so put back what you change."""
     with running_system(tmp_path_factory.mktemp("system")) as settings:
         yield settings
 
 
 @pytest.fixture(scope="session")
-def broker() -> Iterator[RunningBroker]:
+def broker(real_processes: None) -> Iterator[RunningBroker]:
     """A broker without components; shared, so leave nothing retained."""
     with running_broker() as running:
         yield running

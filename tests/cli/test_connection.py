@@ -139,6 +139,7 @@ def test_a_connection_that_is_there_again_gives_the_whole() -> None:
         assert {heard.topic for heard in session.retained()} == {"control/scaling", "node/hpc-1/info"}
 
 
+@pytest.mark.thorough
 def test_on_a_slow_line_a_pause_between_two_windows_is_no_end() -> None:
     # Else `scale` said that no node is known, and `status` showed the first hundred of all.
     with Session(BrokerSettings(), (), FarBus) as session:

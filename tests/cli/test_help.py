@@ -23,7 +23,7 @@ def nowhere(tmp_path: Path) -> Configuration:
     return Configuration(path, 1)
 
 
-def test_help_is_quick_since_it_loads_nothing_that_a_command_needs() -> None:
+def test_help_is_quick_since_it_loads_nothing_that_a_command_needs(real_processes: None) -> None:
     look = f"import sys; sys.argv = ['piriscale', '--help']\ntry:\n    {PROGRAM.replace('; ', chr(10) + '    ')}\n"
     look += f"except SystemExit:\n    print([name for name in {HEAVY} if name in sys.modules], file=sys.stderr)"
     best_s = 60.0
@@ -143,7 +143,7 @@ def test_a_password_file_that_cannot_be_read_is_a_mistake(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("closed", [">&-", "2>&-", ">&- 2>&-"])
-def test_a_script_may_close_the_output_it_does_not_want(closed: str, tmp_path: Path) -> None:
+def test_a_script_may_close_the_output_it_does_not_want(closed: str, tmp_path: Path, real_processes: None) -> None:
     command = ["/bin/sh", "-c", f'exec "$0" -c "$1" certs "$2" {closed}', sys.executable, PROGRAM, str(tmp_path)]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
 
@@ -151,7 +151,7 @@ def test_a_script_may_close_the_output_it_does_not_want(closed: str, tmp_path: P
     assert (tmp_path / "broker" / "cert.pem").is_file()
 
 
-def test_an_agent_loads_nothing_of_other_components_or_of_screens(tmp_path: Path) -> None:
+def test_an_agent_loads_nothing_of_other_components_or_of_screens(tmp_path: Path, real_processes: None) -> None:
     """It runs on every node, and each of these would stay in its memory."""
     file = tmp_path / "agent.toml"
     own = f'state_dir = "{tmp_path}"\npodman_url = "unix://{tmp_path}/none.sock"'

@@ -45,7 +45,7 @@ def test_the_manual_has_the_lowest_versions_that_pip_accepts():
     assert ALL.keys() - LEAST.keys() == {"cryptography", "starlette", "textual", "uvicorn"}
 
 
-def test_all_components_but_the_page_run_and_scale(tmp_path, small):
+def test_all_components_but_the_page_run_and_scale(tmp_path, small, real_processes):
     settings = configuration(tmp_path)
     settings.path.write_text(settings.path.read_text().replace("port = 0", f"port = {free_port()}"))
     with settings.child("up", "--log-level", "warning", within=small) as up:
@@ -61,7 +61,7 @@ def test_all_components_but_the_page_run_and_scale(tmp_path, small):
     assert re.search("dashboard cannot start.*package (starlette|uvicorn) is not installed", failed)
 
 
-def test_an_agent_for_podman_connects_with_its_certificate(tmp_path, small):
+def test_an_agent_for_podman_connects_with_its_certificate(tmp_path, small, real_processes):
     authority = BenchAuthority(tmp_path / "certs")
     own = authority.issue(Principal.parse(f"node_agent/{NODE}")).folder
     with broker_with_tls(authority.issue_broker(["127.0.0.1"]).folder) as broker:
@@ -81,7 +81,7 @@ def test_an_agent_for_podman_connects_with_its_certificate(tmp_path, small):
     ("command", "package"),
     [(("certs", "--help"), "cryptography"), (("run", "dashboard"), "starlette|uvicorn")],
 )
-def test_a_command_names_the_package_that_it_lacks(tmp_path, small, command, package):
+def test_a_command_names_the_package_that_it_lacks(tmp_path, small, command, package, real_processes):
     with configuration(tmp_path).child(*command, within=small) as child:
         assert child.finish() == 1
     assert re.fullmatch(f"piriscale: .*the Python package ({package}) is not installed.*\n", child.err)

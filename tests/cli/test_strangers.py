@@ -17,7 +17,9 @@ def _scales(settings: Configuration, cpu: str) -> bool:
     return settings.cli("scale", "sim-1", "--node", NODE, "--cpu", cpu).exit_code == 0
 
 
-def test_a_second_debug_tap_costs_up_its_own_and_the_chain_goes_on_and_says_so(tmp_path: Path) -> None:
+def test_a_second_debug_tap_costs_up_its_own_and_the_chain_goes_on_and_says_so(
+    tmp_path: Path, real_processes: None
+) -> None:
     with running_system(tmp_path) as settings:
         with settings.child("run", "debug_tap") as second:
             until(lambda: "debug_tap" in str(_component(settings, "resource_manager").get("problem")), "told")
@@ -28,7 +30,9 @@ def test_a_second_debug_tap_costs_up_its_own_and_the_chain_goes_on_and_says_so(t
         assert _scales(settings, "800m")
 
 
-def test_an_agent_of_another_machine_is_refused_while_the_one_of_its_name_lives(tmp_path: Path) -> None:
+def test_an_agent_of_another_machine_is_refused_while_the_one_of_its_name_lives(
+    tmp_path: Path, real_processes: None
+) -> None:
     require(os.geteuid() == 0, "to be root, for a machine-id of one's own in a mount namespace")
     elsewhere = tmp_path / "elsewhere"
     elsewhere.mkdir()

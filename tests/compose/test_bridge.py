@@ -67,7 +67,7 @@ def await_bridge(lower: Listener, upper: Listener) -> None:
 
 
 @pytest.fixture
-def fleet() -> Iterator[RunningBroker]:
+def fleet(real_processes: None) -> Iterator[RunningBroker]:
     with running_broker() as upper:
         yield upper
 
@@ -81,7 +81,7 @@ def road(fleet: RunningBroker) -> Iterator[Proxy]:
 
 
 @pytest.fixture
-def vehicle(road: Proxy) -> Iterator[RunningBroker]:
+def vehicle(road: Proxy, real_processes: None) -> Iterator[RunningBroker]:
     with running_broker(MosquittoConfiguration(extra=bridge_to(road.port))) as lower:
         yield lower
 

@@ -62,7 +62,9 @@ def await_entry(options: BrokerOptions) -> None:
             time.sleep(0.05)
 
 
-def test_a_real_mosquitto_takes_the_locked_one_and_a_piece_of_ones_own(tmp_path: Path) -> None:
+def test_a_real_mosquitto_takes_the_locked_one_and_a_piece_of_ones_own(
+    tmp_path: Path, real_processes: None
+) -> None:
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
     authority, own, port = BenchAuthority(tmp_path / "certs"), tmp_path / "conf.d", free_port()
     authority.issue_broker(["localhost"])
@@ -116,7 +118,9 @@ def shipped(folder: Path, main: str, piece: str | None, port: int) -> list[str]:
 
 
 @pytest.mark.parametrize(("main", "piece"), [("local.conf", None), ("mosquitto.conf", "open/listener.conf")])
-def test_the_shipped_configuration_listens_on_a_port_and_on_a_socket(main: str, piece: str | None) -> None:
+def test_the_shipped_configuration_listens_on_a_port_and_on_a_socket(
+    main: str, piece: str | None, real_processes: None
+) -> None:
     port = free_port()
     with (
         tempfile.TemporaryDirectory() as name,

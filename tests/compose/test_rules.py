@@ -3,6 +3,7 @@
 import re
 import shutil
 import subprocess
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +18,13 @@ RULES = PROMETHEUS / "rules.yml"
 RULE_TESTS = Path(__file__).parent / "prometheus" / "rules_test.yml"
 
 
+@cache
+def read(file: Path) -> dict[str, Any]:
+    return yaml.safe_load(file.read_text(encoding="utf-8"))
+
+
 def alerts() -> list[dict[str, Any]]:
-    groups = yaml.safe_load(RULES.read_text(encoding="utf-8"))["groups"]
+    groups = read(RULES)["groups"]
     return [rule for group in groups for rule in group["rules"]]
 
 
@@ -35,7 +41,7 @@ def promtool(*arguments: str | Path) -> str:
 
 def tried(name: str) -> list[bool]:
     """Whether each trial of an alert expects it to fire."""
-    tests = yaml.safe_load(RULE_TESTS.read_text(encoding="utf-8"))["tests"]
+    tests = read(RULE_TESTS)["tests"]
     trials = [trial for test in tests for trial in test["alert_rule_test"] if trial["alertname"] == name]
     return [bool(trial.get("exp_alerts")) for trial in trials]
 
@@ -45,6 +51,7 @@ def test_the_rules_and_the_configuration_are_valid() -> None:
     promtool("check", "config", "--lint=all", "--lint-fatal", PROMETHEUS / "prometheus.yml")
 
 
+@pytest.mark.thorough
 def test_every_alert_fires_when_it_should_and_not_when_it_should_not() -> None:
     assert "SUCCESS" in promtool("test", "rules", RULE_TESTS)
 

@@ -30,7 +30,7 @@ def until(condition: Callable[[], bool], what: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def tapped() -> Iterator[RunningBroker]:
+def tapped(real_processes: None) -> Iterator[RunningBroker]:
     """A broker with a tap on it."""
     with running_broker() as broker:
         process = Process(partial(MqttBus, BrokerOptions(port=broker.port)))

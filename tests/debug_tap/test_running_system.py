@@ -67,7 +67,7 @@ def explorer(port: int) -> Iterator[Explorer]:
 
 
 @pytest.fixture(scope="module")
-def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Configuration]:
+def system(tmp_path_factory: pytest.TempPathFactory, real_processes: None) -> Iterator[Configuration]:
     """`piriscale up`, with many containers."""
     settings = configuration(tmp_path_factory.mktemp("tapped"), containers=CONTAINERS)
     with settings.child("up", "--log-level", "warning") as child:

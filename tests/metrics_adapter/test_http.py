@@ -94,6 +94,7 @@ FLOODS = [
 ]
 
 
+@pytest.mark.thorough
 def test_an_endless_answer_is_refused_within_a_cap_on_memory_and_cpu_time():
     def flood():
         head, piece, _ = FLOODS[len(requests) - 1]

@@ -91,6 +91,7 @@ def slow_login():
     yield status(401)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("page", "why", "asked"),
     [

@@ -12,7 +12,7 @@ from tests.security.secured import OBSERVER, secured, until
 from tests.security.test_denials import change_rules
 
 
-def test_resource_manager_works_where_mosquitto_withholds_the_demand(tmp_path: Path) -> None:
+def test_resource_manager_works_where_mosquitto_withholds_the_demand(tmp_path: Path, real_processes: None) -> None:
     with secured(["resource_manager", "node_agent/a"]) as broker, broker.client(OBSERVER) as observer:
         change_rules(broker, "topic read scaling/demand/+/+")
         observer.subscribe("resources/capacity/a")

@@ -9,7 +9,7 @@ from tests.security.test_certs import piriscale
 SOURCE = '[[source]]\nworkload = "nav"\ntopic = "{}"\nas = "latency_ms"\n'
 
 
-def test_a_sources_topic_is_written_by_its_application_and_read_by_its_nodes_adapter() -> None:
+def test_a_sources_topic_is_written_by_its_application_and_read_by_its_nodes_adapter(real_processes: None) -> None:
     named = ApplicationTopics(("queue",), (SourceTopic("collectd/+/load", "nav", "a"),))
     names = ("application/a/nav", "application/a/cam", "metrics_adapter/a", "metrics_adapter/b")
     numbers = {f"car/metrics/a/app/nav/{metric}" for metric in ("fps", "queue", "unknown")}

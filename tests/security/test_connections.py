@@ -28,7 +28,7 @@ from tests.security.secured import Secured, secured, until
 
 
 @pytest.fixture(scope="module")
-def broker() -> Iterator[Secured]:
+def broker(real_processes: None) -> Iterator[Secured]:
     with secured(
         ["node_agent/a", "node_agent/b", "debug_tap", "cli/alice"], hosts=("127.0.0.1",)
     ) as running_broker:

@@ -26,7 +26,7 @@ from tests.security.secured import OBSERVER, Foreign, Secured, secured, until
 
 
 @pytest.fixture
-def broker() -> Iterator[Secured]:
+def broker(real_processes: None) -> Iterator[Secured]:
     components = ["monitoring_server", "policy_manager", "resource_manager"]
     with secured(["node_agent/a", "node_agent/b", "cli/alice", "admin/bob", *components]) as started:
         yield started

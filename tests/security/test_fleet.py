@@ -16,7 +16,7 @@ BRIDGE = Path(__file__).parents[2] / "compose" / "mosquitto" / "bridge.conf"
 
 
 @pytest.fixture(scope="module")
-def fleet() -> Iterator[Secured]:
+def fleet(real_processes: None) -> Iterator[Secured]:
     people = ("cli/alice", "debug_tap")
     with secured(
         (*people, "bridge/vehicle-7", "bridge/vehicle-8"), topic_prefixes=("vehicle-7", "vehicle-8")

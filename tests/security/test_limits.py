@@ -28,7 +28,7 @@ ECU = "application/a/nav"
 
 
 @pytest.fixture(scope="module")
-def broker() -> Iterator[Secured]:
+def broker(real_processes: None) -> Iterator[Secured]:
     with secured([ECU, "monitoring_server", "cli/alice", "admin/bob"]) as running:
         yield running
 
@@ -99,7 +99,9 @@ def test_silent_connections_to_the_listener_of_guests_keep_nobody_from_ours(brok
         assert time.monotonic() - began < 5
 
 
-def test_silent_connections_do_not_use_up_the_files_of_the_managed_broker(usual_files: None) -> None:
+def test_silent_connections_do_not_use_up_the_files_of_the_managed_broker(
+    usual_files: None, real_processes: None
+) -> None:
     received = []
     with (
         running_broker(MosquittoConfiguration()) as open_one,

@@ -19,7 +19,7 @@ MARK = "marker"
 
 
 @pytest.fixture(scope="module")
-def broker() -> Iterator[Secured]:
+def broker(real_processes: None) -> Iterator[Secured]:
     known = [name for short, name in IDENTITIES.items() if short != "XX"]
     with secured(known, [IDENTITIES["XX"]]) as running:
         yield running

@@ -20,7 +20,7 @@ IDENTITIES = ("node_agent/a", "resource_manager")
 
 
 @pytest.fixture
-def broker() -> Iterator[RunningBroker]:
+def broker(real_processes: None) -> Iterator[RunningBroker]:
     require(shutil.which("mosquitto_passwd") is not None, "mosquitto_passwd (apt-get install mosquitto)")
     with running_broker() as place:
         passwords, acl = place.directory / "passwords", place.directory / "acl"

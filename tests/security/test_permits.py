@@ -25,7 +25,7 @@ print(acl_text(map(Principal.parse, sys.argv[1:])))
 """
 
 
-def test_a_node_has_only_its_own_permit():
+def test_a_node_has_only_its_own_permit(real_processes):
     with (
         secured(["resource_manager", "node_agent/a", "node_agent/b"]) as broker,
         broker.client("resource_manager") as manager,

@@ -23,7 +23,7 @@ WRONG = "wrong-horse-battery-staple"
 
 
 @pytest.fixture(scope="module")
-def broker() -> Iterator[tuple[RunningBroker, Path]]:
+def broker(real_processes: None) -> Iterator[tuple[RunningBroker, Path]]:
     """TLS with passwords, one user for all identities' rights; and its certificates."""
     require(shutil.which("mosquitto_passwd") is not None, "mosquitto_passwd (apt-get install mosquitto)")
     with secured([]) as place:

@@ -17,7 +17,7 @@ EXPIRES = "piriscale_certificate_expires_timestamp_seconds"
 
 
 @pytest.fixture
-def broker() -> Iterator[Secured]:
+def broker(real_processes: None) -> Iterator[Secured]:
     with secured(
         [*map(str, COMPONENTS), f"node_agent/{NODE}", f"application/{NODE}/sim-2", "cli/alice", "cli/mallory"]
     ) as running:

@@ -184,6 +184,7 @@ def test_health_is_told_while_scrapes_wait_for_each_other() -> None:
             held.set()
 
 
+@pytest.mark.thorough
 def test_a_request_has_its_time_as_a_whole_however_slowly_it_trickles(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("components.common.shell.http.REQUEST_WITHIN_S", 0.5)
     with serving() as url:

@@ -51,6 +51,7 @@ class Preparing(Probe):
         return "prepared" not in self.handled
 
 
+@pytest.mark.thorough
 def test_a_component_works_and_gets_ready_although_the_broker_was_never_there(systemd, monkeypatch):
     monkeypatch.setattr(readiness, "START_MAX_S", 600)
     probe, prepared = Preparing(), threading.Event()
@@ -73,6 +74,6 @@ def test_a_component_works_and_gets_ready_although_the_broker_was_never_there(sy
             assert process.stop()
 
 
-def test_the_real_program_tells(systemd, tmp_path):
+def test_the_real_program_tells(systemd, tmp_path, real_processes):
     with configuration(tmp_path).child("up"):
         assert systemd.recv(64) == b"READY=1"

@@ -72,7 +72,7 @@ def one_system_for_each_podman(request: pytest.FixtureRequest) -> None:
 
 
 @pytest.fixture(autouse=True)
-def claims(request: pytest.FixtureRequest) -> Iterator[None]:
+def claims(request: pytest.FixtureRequest, real_processes: None) -> Iterator[None]:
     """Report how long what is claimed was not enforced, and fail when no viewer was told of it meanwhile.
 
     A test that deliberately goes around it says `@pytest.mark.unequal("why")`.

@@ -187,7 +187,7 @@ def test_strict_does_not_pass_labels_that_it_could_not_read(tmp_path):
     assert (result.exit_code, "the labels could not be checked" in result.stdout) == (1, True)
 
 
-def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_path):
+def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_path, real_processes):
     settings = configuration(tmp_path)
     settings.path.write_text(settings.path.read_text(encoding="utf-8") + SHADOWED, encoding="utf-8")
 

@@ -247,7 +247,9 @@ def test_where_there_is_no_journal_it_says_where_it_looked_and_what_to_do(tmp_pa
 
 
 @pytest.mark.parametrize("option", [(), ("--json",)], ids=["table", "json"])
-def test_a_full_disk_below_the_output_is_told_in_one_line(tmp_path: Path, option: tuple[str, ...]) -> None:
+def test_a_full_disk_below_the_output_is_told_in_one_line(
+    tmp_path: Path, option: tuple[str, ...], real_processes: None
+) -> None:
     settings, journal = decided(tmp_path)
 
     with Path("/dev/full").open("w") as full:

@@ -48,7 +48,7 @@ def system_with(folder, *messages):
 @pytest.mark.parametrize(
     ("before", "after"), [((permit("web"),), permit()), ((permit(), snapshot(RAISED)), snapshot())]
 )
-def test_pause_returns_only_when_the_agent_has_confirmed_it(tmp_path, monkeypatch, before, after):
+def test_pause_returns_only_when_the_agent_has_confirmed_it(tmp_path, monkeypatch, before, after, real_processes):
     monkeypatch.setattr(pausing, "PERMITS_END_WITHIN_S", 30)
     confirmed = threading.Event()
     with system_with(tmp_path, *before) as settings:
@@ -72,14 +72,16 @@ def test_pause_returns_only_when_the_agent_has_confirmed_it(tmp_path, monkeypatc
         ((permit("web"), agent(ConnectionState.LOST)), ("pause",), True),
     ],
 )
-def test_pause_does_not_wait_where_no_confirmation_can_come(tmp_path, monkeypatch, messages, words, warns):
+def test_pause_does_not_wait_where_no_confirmation_can_come(
+    tmp_path, monkeypatch, messages, words, warns, real_processes
+):
     monkeypatch.setattr(pausing, "PERMITS_END_WITHIN_S", 3600)
     with system_with(tmp_path, *messages) as settings:
         result = settings.cli(*words)
     assert (result.exit_code, UNCONFIRMED in result.stderr) == (0, warns)
 
 
-def test_pause_and_restore_say_that_the_agent_has_not_confirmed(tmp_path, monkeypatch):
+def test_pause_and_restore_say_that_the_agent_has_not_confirmed(tmp_path, monkeypatch, real_processes):
     monkeypatch.setattr(pausing, "PERMITS_END_WITHIN_S", 0.2)
     with system_with(tmp_path, permit("web")) as settings:
         paused, restored = settings.cli("pause"), settings.cli("restore", "--all", "--json")
@@ -88,7 +90,7 @@ def test_pause_and_restore_say_that_the_agent_has_not_confirmed(tmp_path, monkey
     assert UNCONFIRMED in json.loads(restored.stdout)["notes"][0]
 
 
-def test_forget_node_deletes_the_status_of_the_permit(tmp_path):
+def test_forget_node_deletes_the_status_of_the_permit(tmp_path, real_processes):
     with system_with(tmp_path, permit("web"), agent(ConnectionState.LOST)) as settings:
         assert settings.cli("forget-node", NODE).exit_code == 0
         assert "nothing is known" in settings.cli("forget-node", NODE).stderr

@@ -29,7 +29,7 @@ NAMES = ("-2-3", "1e5", "MAR1", "gone", "nav")
 
 
 @pytest.fixture(scope="module")
-def advised(tmp_path_factory):
+def advised(tmp_path_factory, real_processes):
     """A broker with recommendations for five workloads, four of which run on a node of 4 CPUs."""
     about = {"observed_s": 7200, "current": CURRENT, "recommended": ADVISED, "message": "=why\nnot"}
     none, total = Amount(), Amount(cpu=4000, memory=4096)

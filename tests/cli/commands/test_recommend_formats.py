@@ -82,7 +82,9 @@ SPELLINGS = {
 }
 
 
-def test_podman_compose_applies_the_override_file_whatever_spelling_the_project_has(printed, tmp_path):
+def test_podman_compose_applies_the_override_file_whatever_spelling_the_project_has(
+    printed, tmp_path, real_processes
+):
     services = "".join(f"  '{name}': {{image: localhost/app, {keys}}}\n" for name, keys in SPELLINGS.items())
     (tmp_path / "a.yaml").write_text(f"x-shared: &shared {{cpus: 2.0}}\nservices:\n{services}")
     advised = [advice(name, tool="compose", file=str(tmp_path / "a.yaml")) for name in (*SPELLINGS, "removed")]

@@ -44,7 +44,7 @@ def running(folder, policies, agent=""):
         assert child.end() == 0
 
 
-def test_restore_undoes_a_weight_and_a_raise_and_the_job_yields_again_after_resume(tmp_path):
+def test_restore_undoes_a_weight_and_a_raise_and_the_job_yields_again_after_resume(tmp_path, real_processes):
     with running(tmp_path, POLICIES) as system:
         until(lambda: limits(system)["sim-1"][1] == 2 and limits(system)["sim-2"][0] == 2000, "scaled")
         before = limits(system)

@@ -14,7 +14,7 @@ def ready(settings):
     return {one["component"] for one in status(settings)["components"] if one["state"] == "ready"}
 
 
-def test_a_component_that_cannot_start_is_reported_and_joins_the_others_later(tmp_path):
+def test_a_component_that_cannot_start_is_reported_and_joins_the_others_later(tmp_path, real_processes):
     (tmp_path / "blocked").touch()
     with running_broker() as broker:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{broker.port}")
@@ -39,7 +39,9 @@ def test_a_component_that_cannot_start_is_reported_and_joins_the_others_later(tm
             assert child.end() == 0
 
 
-def test_on_a_locked_broker_each_has_its_own_identity_and_a_missing_key_stops_no_other(tmp_path, monkeypatch):
+def test_on_a_locked_broker_each_has_its_own_identity_and_a_missing_key_stops_no_other(
+    tmp_path, monkeypatch, real_processes
+):
     monkeypatch.setenv("PIRISCALE_IDENTITY", "cli/alice")
     late = {"resource_manager", "monitoring_server", "dashboard"}
     names = {*CONTROL, "debug_tap", "dashboard"}
@@ -59,7 +61,7 @@ def test_on_a_locked_broker_each_has_its_own_identity_and_a_missing_key_stops_no
         assert [name for name in names if f"u'{name}" not in broker.log] == []
 
 
-def test_it_ends_with_every_cause_if_no_component_can_start(tmp_path):
+def test_it_ends_with_every_cause_if_no_component_can_start(tmp_path, real_processes):
     settings = configuration(tmp_path)
     settings.path.write_text(settings.path.read_text().replace(f'database = "{tmp_path}', 'database = "/dev/null'))
     with settings.child("run", "policy-manager", "resource-manager") as child:

@@ -214,7 +214,7 @@ def test_without_an_answer_it_gives_up_and_says_who_is_missing(alone: Configurat
     assert 0.6 < time.monotonic() - began < bound_s(5)
 
 
-def test_a_lost_connection_is_not_blamed_on_action_controller(tmp_path: Path) -> None:
+def test_a_lost_connection_is_not_blamed_on_action_controller(tmp_path: Path, real_processes: None) -> None:
     with running_broker() as own:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{own.port}")
         with settings.child("scale", "cam", "--node", "n", "--cpu", "1", "--wait", "3s") as child:

@@ -52,7 +52,7 @@ def test_a_url_that_cannot_be_read_says_why(tmp_path):
     assert "HTTP 404" in missing.stderr
 
 
-def test_each_source_shows_its_value_or_its_error(tmp_path):
+def test_each_source_shows_its_value_or_its_error(tmp_path, real_processes):
     settings = configuration(tmp_path)
 
     def listed():
@@ -85,7 +85,9 @@ def test_each_source_shows_its_value_or_its_error(tmp_path):
     assert "no metric go_routines" in named and "sim-1" not in named
 
 
-def test_what_applications_publish_is_shown_with_its_threshold_and_so_is_a_threshold_without_samples(tmp_path):
+def test_what_applications_publish_is_shown_with_its_threshold_and_so_is_a_threshold_without_samples(
+    tmp_path, real_processes
+):
     def health(name, metric, **how):
         return WorkloadHealth(node=NODE, workload_id=name, watched=[Watched(metric=metric, threshold=25, **how)])
 

@@ -55,7 +55,7 @@ def test_the_models_of_this_machine_are_checked(tmp_path):
     assert "Pullpiri drops the whole model" in text and "all is well" not in text
 
 
-def test_the_notes_of_the_control_plane_reach_a_status_without_its_files(tmp_path):
+def test_the_notes_of_the_control_plane_reach_a_status_without_its_files(tmp_path, real_processes):
     (tmp_path / "m.yaml").write_text(model("{cpu: 1}"))
     with running_vehicle(tmp_path) as vehicle:
         (plain := tmp_path / "plain.toml").write_text(vehicle.file.read_text())

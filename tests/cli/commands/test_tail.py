@@ -98,7 +98,7 @@ def test_what_is_no_filter_is_a_mistake(alone: Configuration, pattern: str) -> N
     assert "topic filter" in result.stderr
 
 
-def test_a_broker_that_goes_and_comes_is_told(tmp_path: Path) -> None:
+def test_a_broker_that_goes_and_comes_is_told(tmp_path: Path, real_processes: None) -> None:
     with running_broker() as own:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{own.port}")
         with settings.child("tail", "--json") as child:
@@ -114,7 +114,9 @@ def test_a_broker_that_goes_and_comes_is_told(tmp_path: Path) -> None:
     assert back == "piriscale: connected again\n"
 
 
-def test_a_broker_that_goes_and_comes_ends_nothing_though_nobody_reads_of_it(tmp_path: Path) -> None:
+def test_a_broker_that_goes_and_comes_ends_nothing_though_nobody_reads_of_it(
+    tmp_path: Path, real_processes: None
+) -> None:
     said = ("scaling/action", pack(ACTION, Wire.MSGPACK))
     with running_broker() as own:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{own.port}")

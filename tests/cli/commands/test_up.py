@@ -44,7 +44,7 @@ def test_up_serves_health_and_metrics_of_all_components(system: Configuration) -
     assert len(names) == len(set(names)), "a family told twice fails the whole scrape"
 
 
-def test_an_agent_that_cannot_reach_its_podman_is_well_to_nobody(tmp_path: Path) -> None:
+def test_an_agent_that_cannot_reach_its_podman_is_well_to_nobody(tmp_path: Path, real_processes: None) -> None:
     settings = configuration(tmp_path)
     text = settings.path.read_text(encoding="utf-8").replace("simulated_containers = 3\n", "")
     deaf = f'runtime = "podman"\npodman_url = "unix://{tmp_path}/none.sock"'
@@ -68,7 +68,7 @@ def test_an_agent_that_cannot_reach_its_podman_is_well_to_nobody(tmp_path: Path)
     assert f"the agent of {NODE} is not well: Podman cannot be reached" in found.stdout
 
 
-def test_reload_checks_the_file_and_brings_it_into_force(tmp_path: Path) -> None:
+def test_reload_checks_the_file_and_brings_it_into_force(tmp_path: Path, real_processes: None) -> None:
     settings = configuration(tmp_path)
     right = settings.path.read_text(encoding="utf-8")
     other = free_port()
@@ -220,7 +220,7 @@ def test_a_second_instance_ends_the_first_which_says_why(alone: Configuration, b
     _forget(broker)
 
 
-def test_a_wrong_password_ends_a_component_with_the_reason(tmp_path: Path) -> None:
+def test_a_wrong_password_ends_a_component_with_the_reason(tmp_path: Path, real_processes: None) -> None:
     with guarded_broker() as guarded:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{guarded.port}", broker='username = "nobody"')
 
@@ -231,7 +231,7 @@ def test_a_wrong_password_ends_a_component_with_the_reason(tmp_path: Path) -> No
     assert "Not authorized" in child.err.splitlines()[-1]
 
 
-def test_a_broker_that_goes_and_comes_is_no_reason_to_end(tmp_path: Path) -> None:
+def test_a_broker_that_goes_and_comes_is_no_reason_to_end(tmp_path: Path, real_processes: None) -> None:
     port = free_port()
     with running_broker() as broker:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{broker.port}")
@@ -258,7 +258,9 @@ def _forget(broker: RunningBroker) -> None:
     bus.stop()
 
 
-def test_a_temporary_one_remembers_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_temporary_one_remembers_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, real_processes: None
+) -> None:
     settings = configuration(tmp_path)
     (scratch := tmp_path / "scratch").mkdir()
     monkeypatch.setenv("TMPDIR", str(scratch))
@@ -285,7 +287,7 @@ def test_where_another_broker_remembers_nothing_is_temporary(alone: Configuratio
     assert "leave broker.url out" in refused.stderr
 
 
-def test_observing_survives_a_reload(tmp_path: Path) -> None:
+def test_observing_survives_a_reload(tmp_path: Path, real_processes: None) -> None:
     with configuration(tmp_path).child("up", "--observe") as child:
         for number in (signal.SIGHUP, signal.SIGTERM):
             table = list(iter(lambda: child.read_line().strip(), "Ctrl-C ends it."))
@@ -294,7 +296,7 @@ def test_observing_survives_a_reload(tmp_path: Path) -> None:
         assert child.finish() == 0
 
 
-def test_run_reaches_the_broker_that_its_flag_names(tmp_path: Path) -> None:
+def test_run_reaches_the_broker_that_its_flag_names(tmp_path: Path, real_processes: None) -> None:
     settings = configuration(tmp_path)
     assert settings.cli("run", "metrics-adapter", "--broker-url", "broker:1883").exit_code == 2
     with running_broker() as broker:

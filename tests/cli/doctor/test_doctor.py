@@ -49,7 +49,7 @@ def test_no_mosquitto_for_a_managed_broker(monkeypatch: pytest.MonkeyPatch, tmp_
     assert "apt-get install mosquitto" in only_wrong(check_connection(BrokerSettings())).remedy
 
 
-def test_a_wrong_password_and_a_missing_one(tmp_path: Path) -> None:
+def test_a_wrong_password_and_a_missing_one(tmp_path: Path, real_processes: None) -> None:
     password = tmp_path / "password"
     password.write_text("wrong\n")
     with guarded_broker() as guarded:

@@ -88,7 +88,7 @@ def test_without_certificates_there_is_nothing_to_tell() -> None:
 
 
 @pytest.fixture
-def port(folder: Path) -> Iterator[int]:
+def port(folder: Path, real_processes: None) -> Iterator[int]:
     """A broker whose own certificate ends in 20 days."""
     BenchAuthority(folder, NOW).issue_broker(["127.0.0.1"], days=20)
     with running_broker() as place:

@@ -40,7 +40,7 @@ def test_the_broker_as_we_configure_it_loses_nothing(broker: RunningBroker) -> N
     assert all_ok(check_configuration(broker.host, broker.port))
 
 
-def test_packets_that_are_too_small_for_a_snapshot() -> None:
+def test_packets_that_are_too_small_for_a_snapshot(real_processes: None) -> None:
     with told("max_packet_size 100000") as broker:
         found = only_wrong(check_promises(settings_of(broker)))
 
@@ -48,7 +48,7 @@ def test_packets_that_are_too_small_for_a_snapshot() -> None:
     assert "max_packet_size" in found.remedy
 
 
-def test_no_retained_messages() -> None:
+def test_no_retained_messages(real_processes: None) -> None:
     with told("retain_available false") as broker:
         assert "retain_available true" in only_wrong(check_promises(settings_of(broker))).remedy
 
@@ -66,7 +66,7 @@ def by_hand(port: int, *arguments: str, folder: Path | None = None) -> Iterator[
         process.wait()
 
 
-def test_mosquitto_without_a_configuration_loses_what_is_above_its_default() -> None:
+def test_mosquitto_without_a_configuration_loses_what_is_above_its_default(real_processes: None) -> None:
     """As `mosquitto -p 1883` starts it, and as a package does without further files."""
     port = free_port()
     with by_hand(port, "-p", str(port)):
@@ -88,7 +88,9 @@ def test_mosquitto_without_a_configuration_loses_what_is_above_its_default() -> 
     ],
     ids=["nothing stored", "stored seldom", "stored at its end", "few bytes", "small messages"],
 )
-def test_what_the_file_of_the_running_broker_tells(lines: tuple[str, ...], says: str, remedy: str) -> None:
+def test_what_the_file_of_the_running_broker_tells(
+    lines: tuple[str, ...], says: str, remedy: str, real_processes: None
+) -> None:
     with told(*lines) as broker:
         found = only_wrong(check_configuration(broker.host, broker.port))
 
@@ -97,7 +99,7 @@ def test_what_the_file_of_the_running_broker_tells(lines: tuple[str, ...], says:
     assert "mosquitto.conf" in found.remedy
 
 
-def test_a_folder_of_further_files_counts(tmp_path: Path) -> None:
+def test_a_folder_of_further_files_counts(tmp_path: Path, real_processes: None) -> None:
     with running_broker() as place:
         folder = place.directory / "conf.d"
         folder.mkdir()
@@ -119,12 +121,12 @@ def including(*files: tuple[str, str]) -> Iterator[RunningBroker]:
             yield broker
 
 
-def test_several_folders_count() -> None:
+def test_several_folders_count(real_processes: None) -> None:
     with including(("first/piece.conf", "persistence false\n"), ("second/piece.conf", "# ours\n")) as broker:
         assert "keeps nothing" in only_wrong(check_configuration(broker.host, broker.port)).text
 
 
-def test_of_folders_and_files_the_last_counts_as_it_does_for_mosquitto() -> None:
+def test_of_folders_and_files_the_last_counts_as_it_does_for_mosquitto(real_processes: None) -> None:
     """In the order of names whatever their case; and what an included file includes counts for neither."""
     sizes = [
         ("first/piece.conf", "max_packet_size 200001\n"),
@@ -141,7 +143,7 @@ def test_of_folders_and_files_the_last_counts_as_it_does_for_mosquitto() -> None
     assert configured[1]["max_packet_size"] == str(packet_max) == "200003"
 
 
-def test_a_folder_is_sought_from_where_mosquitto_was_started(tmp_path: Path) -> None:
+def test_a_folder_is_sought_from_where_mosquitto_was_started(tmp_path: Path, real_processes: None) -> None:
     port = free_port()
     (tmp_path / "own.conf").write_text(f"listener {port} 127.0.0.1\ninclude_dir conf.d\n")
     (tmp_path / "conf.d").mkdir()
@@ -187,14 +189,16 @@ def test_the_configuration_is_found_behind_a_unix_socket(broker: RunningBroker) 
     assert all_ok(check_configuration(str(broker.directory / SOCKET), 0))
 
 
-def test_options_that_mosquitto_3_drops_are_named() -> None:
+def test_options_that_mosquitto_3_drops_are_named(real_processes: None) -> None:
     with told("acl_file /dev/null") as broker:
         (found,) = check_configuration(broker.host, broker.port)
     assert "3.0 drops acl_file" in found.text
 
 
 @pytest.mark.parametrize("saver_runs", [False, True])
-def test_seldom_saves_are_right_only_beside_the_unit_that_saves_pauses(tmp_path, monkeypatch, saver_runs):
+def test_seldom_saves_are_right_only_beside_the_unit_that_saves_pauses(
+    tmp_path, monkeypatch, saver_runs, real_processes
+):
     monkeypatch.setattr(mosquitto_conf, "SAVER", tmp_path if saver_runs else tmp_path / "absent")
     with told((Path(__file__).parents[3] / "compose/mosquitto/spare-flash.conf").read_text()) as broker:
         (found,) = check_configuration(broker.host, broker.port)

@@ -24,7 +24,7 @@ class LikeRabbitMq(Proxy):
 
 
 @pytest.fixture(params=["a status", "statistics", "nothing"])
-def broker(request):
+def broker(request, real_processes):
     """A broker, by what it retains."""
     lines = () if request.param == "statistics" else ("sys_interval 0",)
     with running_broker(MosquittoConfiguration(extra=lines)) as running:

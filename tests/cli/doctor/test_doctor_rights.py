@@ -77,7 +77,7 @@ topic write scaling/recommendation/+/+
 """
 
 
-def test_what_a_component_may_not_publish_is_named_with_the_line_that_allows_it() -> None:
+def test_what_a_component_may_not_publish_is_named_with_the_line_that_allows_it(real_processes: None) -> None:
     with broker_with(RIGHTS_OF_POLICY_MANAGER) as broker:
         found = only_wrong(check(settings_of(broker, "policy_manager")))
 
@@ -86,7 +86,7 @@ def test_what_a_component_may_not_publish_is_named_with_the_line_that_allows_it(
     assert "\n" not in found.remedy
 
 
-def test_nobody_hears_that_rights_are_looked_at() -> None:
+def test_nobody_hears_that_rights_are_looked_at(real_processes: None) -> None:
     """Else a look would release workloads, or send commands to agents."""
     with broker_with("topic readwrite #\n") as broker, watching(broker) as watch:
         assert all_ok(check(settings_of(broker)))
@@ -102,7 +102,7 @@ def test_where_they_are_heard_after_all_they_are_no_message_to_anybody() -> None
         assert isinstance(decode(topic.address(names), PROBE_BODY), Malformed), topic.template
 
 
-def test_an_agent_needs_the_topics_of_its_own_node_only() -> None:
+def test_an_agent_needs_the_topics_of_its_own_node_only(real_processes: None) -> None:
     rights = (
         "user node_agent_hpc-1\n"
         "topic readwrite node/hpc-1/#\n"
@@ -121,7 +121,7 @@ def test_an_agent_needs_the_topics_of_its_own_node_only() -> None:
     assert "publish metrics/hpc-2/node" in denied.text
 
 
-def test_one_user_for_everything_is_told_what_each_component_lacks() -> None:
+def test_one_user_for_everything_is_told_what_each_component_lacks(real_processes: None) -> None:
     rights = "".join(f"topic write {topic.filter()}\n" for topic in TOPICS if topic.template != "scaling/status")
     with broker_with(rights + "topic write debug/#\ntopic write debug2/#\n") as broker:
         found = only_wrong(check(settings_of(broker)))
@@ -129,7 +129,7 @@ def test_one_user_for_everything_is_told_what_each_component_lacks() -> None:
     assert found.text == "an anonymous client lacks rights of action_controller: it may not publish scaling/status"
 
 
-def test_many_lacks_make_one_short_line() -> None:
+def test_many_lacks_make_one_short_line(real_processes: None) -> None:
     with broker_with("user nobody\ntopic read #\n") as broker:
         findings = check(settings_of(broker, "control-plane"))
 
@@ -139,7 +139,7 @@ def test_many_lacks_make_one_short_line() -> None:
     assert len(agent.remedy) < 500
 
 
-def test_the_remedy_has_the_topics_as_the_broker_knows_them() -> None:
+def test_the_remedy_has_the_topics_as_the_broker_knows_them(real_processes: None) -> None:
     with broker_with("user policy_manager\ntopic write fleet/v7/scaling/action\n") as broker:
         found = only_wrong(check(settings_of(broker, "policy_manager", prefix="fleet/v7")))
 
@@ -147,7 +147,7 @@ def test_the_remedy_has_the_topics_as_the_broker_knows_them() -> None:
     assert "scaling/action" not in found.text
 
 
-def test_a_subscription_that_is_refused_is_named() -> None:
+def test_a_subscription_that_is_refused_is_named(real_processes: None) -> None:
     plugin = next(Path("/usr/lib").glob("*/mosquitto_dynamic_security.so"), None)
     require(plugin is not None, "mosquitto's dynamic security plugin")
     with running_broker() as place:
@@ -165,7 +165,7 @@ def test_a_subscription_that_is_refused_is_named() -> None:
     assert "topic read metrics/+/node" in found.remedy
 
 
-def test_a_broker_without_qos_2_cannot_be_asked_and_that_is_said() -> None:
+def test_a_broker_without_qos_2_cannot_be_asked_and_that_is_said(real_processes: None) -> None:
     with running_broker(MosquittoConfiguration(extra=("max_qos 1",))) as broker:
         (found,) = check(settings_of(broker))
 
@@ -195,7 +195,7 @@ def test_no_identity_is_reproached_under_the_rights_that_we_give_it(rules: Runni
 
 
 @pytest.fixture(scope="module")
-def rules() -> Iterator[RunningBroker]:
+def rules(real_processes: None) -> Iterator[RunningBroker]:
     """A broker with the ACL of `piriscale broker-config`, for every kind of identity."""
     with broker_with(acl_text(Principal.parse(identity) for identity in IDENTITIES)) as running:
         yield running
@@ -220,7 +220,7 @@ node = "hpc-1"
 
 
 @pytest.fixture
-def secured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Settings]:
+def secured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, real_processes: None) -> Iterator[Settings]:
     """A broker that knows certificates only, whose ACL forgot what policy_manager must be able to say."""
     folder = tmp_path / "certificates"
     authority = BenchAuthority(folder)

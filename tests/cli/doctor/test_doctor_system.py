@@ -72,7 +72,7 @@ def look(broker: RunningBroker, username: str | None = None) -> list[Finding]:
 
 
 @pytest.fixture
-def broker() -> Iterator[RunningBroker]:
+def broker(real_processes: None) -> Iterator[RunningBroker]:
     """One of its own: agents leave retained topics."""
     with running_broker() as running:
         yield running

@@ -21,6 +21,7 @@ def check(look: Callable[[], list[Finding]], area: str = "disk") -> Check:
     return Check(area, look, "see whether it hangs")
 
 
+@pytest.mark.thorough
 def test_what_hangs_is_a_finding_and_holds_up_nobody_else() -> None:
     """The quick check needs only a moment of its time. The rest is for a busy machine to start its thread."""
     release = threading.Event()

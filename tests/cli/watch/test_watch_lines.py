@@ -65,7 +65,7 @@ def test_what_strangers_wrote_commands_no_terminal_as_json_either(capsys: pytest
     assert json.loads(line)["text"] == said
 
 
-def test_a_lost_connection_is_told_and_its_return(tmp_path: Path) -> None:
+def test_a_lost_connection_is_told_and_its_return(tmp_path: Path, real_processes: None) -> None:
     with running_broker() as broker:
         settings = configuration(tmp_path, url=f"mqtt://127.0.0.1:{broker.port}")
         publish(broker.port, *(encode(message) for message in well("hpc-1")))

@@ -21,12 +21,14 @@ def processors(monkeypatch):
 def waited(tmp_path, processors):
     """Takes the time and how long each task has waited, both in seconds. Returns the total in seconds."""
     queue = RunQueue(str(tmp_path), str(tmp_path / "tasks"))
+    written = {}
 
     def read(now, tasks):
         (tmp_path / "tasks").write_text("".join(f"{tid}\n" for tid in tasks))
         for tid, seconds in tasks.items():
             (tmp_path / str(tid)).mkdir(exist_ok=True)
-            if seconds is not None:
+            if seconds is not None and written.get(tid) != seconds:
+                written[tid] = seconds
                 (tmp_path / f"{tid}/schedstat").write_text(f"5 {round(seconds * 1e9)} 7\n")
         total = queue.waited_us(now)
         return total and total / 1e6

@@ -11,6 +11,8 @@ from tests.node_agent.newer import NewerPodman
 from tests.node_agent.podman.api.test_events import Watched
 from tests.node_agent.updater import wait_for
 
+pytestmark = pytest.mark.thorough  # they wait for real time-outs
+
 
 @pytest.fixture
 def podman(tmp_path):

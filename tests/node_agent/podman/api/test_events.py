@@ -51,6 +51,7 @@ def test_stopping_does_not_wait_for_the_back_off(tmp_path, monkeypatch):
     assert time.monotonic() - began < 30
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("headers_come", [True, False])
 def test_a_stream_that_is_long_silent_is_opened_anew_and_nothing_is_called_lost(
     tmp_path, monkeypatch, headers_come

@@ -64,7 +64,7 @@ class Place:
 
 
 @pytest.fixture(scope="module")
-def place() -> Iterator[Place]:
+def place(real_processes: None) -> Iterator[Place]:
     with FaultyPodman(Path(tempfile.mkdtemp(prefix="ps-podman-"))) as podman:
         made = Place(podman)
         yield made
