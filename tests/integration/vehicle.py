@@ -60,7 +60,7 @@ class Vehicle:
         self._subscribed = {}
         self.latency = {}
         """Those whose latency does not follow from their CPU; None: they publish none."""
-        self.seconds = 1000.0
+        self.seconds, self._now = 1000.0, Instant(0.0, 0)
         self.said: list[tuple[float, Message | Cleared]] = []
         self.needs: dict[str, Amount] = {}
         """Those that tell their latency."""
@@ -97,7 +97,9 @@ class Vehicle:
     @property
     def now(self) -> Instant:
         """The present moment, the same for all."""
-        return Instant(self.seconds, round((EPOCH_S + self.seconds) * 1000))
+        if self._now.monotonic != self.seconds:
+            self._now = Instant(self.seconds, round((EPOCH_S + self.seconds) * 1000))
+        return self._now
 
     def _sleep(self, seconds: float) -> None:
         self.seconds += seconds
@@ -202,7 +204,8 @@ class Vehicle:
             for change in self.watcher.look():
                 self._carry(self.components[-1], self.components[-1].handle(change, self.now))
             for component in self.components:
-                self._carry(component, component.tick(self.now))
+                if outputs := component.tick(self.now):
+                    self._carry(component, outputs)
             yield
 
     def until(self, condition: Any, within_s: float) -> float:
