@@ -1,24 +1,106 @@
-"""Which limit an event raises."""
+"""Which limit an event raises: first the rule alone, and then in PolicyManager."""
 
 import pytest
 
 from components.common.settings import PolicySettings
+from components.policy_manager.inputs.facts import Neighbourhood
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from components.policy_manager.rules.bottlenecks import findings
+from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import ActionOutcome, Reason
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, Strain
-from schemas.performance import Indicator
 from schemas.resources import Baseline
 from schemas.scaling import ScalingAction
 from tests.policy_manager.driver import IDLE, PolicyDriver, degraded, final, recovered, state
+from tests.policy_manager.rules import given as pure
+from tests.policy_manager.rules.given import FAST, FILLS, SLOW, THROTTLED, WORKS, beside, case, facts, table
 
 LIMITS = Limits(cpu_limit=1000, memory_limit=512, cpu_shares=1024)
-SLOW = Indicator(metric="latency_ms", value=450, threshold=300)
-FAST = Indicator(metric="latency_ms", value=20, threshold=300)
-FILLS = Indicator(metric="memory_percent", value=95, threshold=80)
-WORKS = Indicator(metric="cpu_percent", value=95, threshold=80)
 FULL = Amount(cpu=950, memory=490)
 WAITS = Strain(cpu_pressure_percent=75, cpu_throttled_percent=0)
+HELD_BACK = Strain(cpu_pressure_percent=75, cpu_throttled_percent=50)
+REREADS = Strain(memory_refaults=64, memory_fill_percent=100)
+STREAMS = Strain(memory_refaults=0, memory_pressure_percent=50)
+
+
+@table(
+    case("an idle service lacks nothing", set()),
+    case("usage near the limit shows a lack of CPU", {CPU_LIMIT}, event=pure.degraded(SLOW, cpu=160)),
+    case("throttling hides the waiting", {CPU_LIMIT}, event=pure.degraded(SLOW, strain=HELD_BACK)),
+    case("waiting alone shows a lack of weight", {WEIGHT}, event=pure.degraded(SLOW, strain=WAITS)),
+    case("a background job gets no weight", set(), event=pure.degraded(SLOW, strain=WAITS), yields=True),
+    case(
+        "without the watcher both may be short",
+        {CPU_LIMIT, WEIGHT},
+        event=pure.degraded(SLOW, cpu=160, strain=WAITS),
+    ),
+    case(
+        "beside the watcher only throttling shows a lack of CPU",
+        {WEIGHT},
+        event=pure.degraded(SLOW, cpu=160, strain=WAITS),
+        node_moves_cpu=True,
+    ),
+    case(
+        "waiting for peers gets no weight",
+        set(),
+        event=pure.degraded(THROTTLED, strain=WAITS, waits_for_peers=True),
+        node_moves_cpu=True,
+    ),
+    case("a busy node alone gets no weight", {CPU_LIMIT}, event=pure.degraded(SLOW, cpu=200, node_cpu_percent=95)),
+    case(
+        "on an overcommitted node it takes weight too",
+        {CPU_LIMIT, WEIGHT},
+        event=pure.degraded(SLOW, cpu=200, node_cpu_percent=95),
+        overcommitted=True,
+    ),
+    case(
+        "beside unlimited containers it takes weight too",
+        {CPU_LIMIT, WEIGHT},
+        event=pure.degraded(SLOW, cpu=200, node_cpu_percent=95),
+        neighbourhood=beside(room=300, unlimited_cpu=1500),
+    ),
+    case(
+        "a late service that rereads files lacks memory", {MEMORY_LIMIT}, event=pure.degraded(SLOW, strain=REREADS)
+    ),
+    case("a job that rereads files does not", set(), event=pure.degraded(WORKS, strain=REREADS)),
+    case("a service that streams files does not", set(), event=pure.degraded(SLOW, strain=STREAMS)),
+)
+def test_the_limits_that_are_short(given, expected):
+    event = given.pop("event", pure.degraded(SLOW))
+    assert {name for name, found in findings(facts(**given), event).items() if found.short} == expected
+
+
+def on_eight_processors(**others):
+    return lambda: Neighbourhood({"radio": 4000, "job": 3900}, 8000, frozenset({"radio"}), **others)
+
+
+@table(
+    case(
+        "the busiest neighbour comes first",
+        (Bottleneck.NEIGHBOURS, ("xz", "radio"), None, False),
+        neighbourhood=beside(radio=700, xz=1200, sleeper=10),
+    ),
+    case(
+        "a greater load on the host is the cause",
+        (Bottleneck.OUTSIDE_LOAD, ("xz",), None, False),
+        neighbourhood=beside(radio=60, xz=400),
+    ),
+    case(
+        "on many processors a job comes first",
+        (Bottleneck.NEIGHBOURS, ("job", "radio"), Detail.DESPITE_WEIGHT, False),
+        neighbourhood=on_eight_processors(),
+    ),
+    case(
+        "more weight is futile against a job that has the lowest",
+        (Bottleneck.NEIGHBOURS, ("job", "radio"), Detail.BORROWING_JOB, True),
+        neighbourhood=on_eight_processors(borrowers=frozenset({"job"}), lightest=frozenset({"job"})),
+    ),
+)
+def test_for_whom_a_service_waits(given, expected):
+    found = findings(facts(**given), pure.degraded(SLOW, strain=WAITS, node_cpu_percent=100))[WEIGHT]
+    assert (found.bottleneck, found.workloads, found.detail, found.is_futile) == expected
 
 
 @pytest.mark.parametrize(

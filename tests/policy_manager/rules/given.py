@@ -1,0 +1,178 @@
+"""What a pure rule is given, for tables of cases. No component runs here.
+
+Unless a case says otherwise, the workload is the service `nav` at its baseline of 200m, 100 MiB and 1024 shares.
+"""
+
+from dataclasses import fields
+
+import pytest
+
+from components.common.measurement.signs import DEFAULT_SIGNS
+from components.common.settings import PolicySettings
+from components.policy_manager.inputs.effect import Reading, Step
+from components.policy_manager.inputs.facts import Facts, Neighbourhood
+from components.policy_manager.inputs.headroom import Headroom, Peak
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Account, Episode, Record
+from components.policy_manager.inputs.reported import Reported
+from components.policy_manager.inputs.workload import Workload
+from components.policy_manager.measurement.usage import Usage
+from schemas.enums import CauseType
+from schemas.instant import InstantBounds, InstantRefusal, PermitStatus
+from schemas.limits import Amount, Limits
+from schemas.metrics import ContainerUse
+from schemas.node import ContainerReport
+from schemas.performance import HELD_BACK, Indicator, PerfDegraded, PerfRecovered, Trend
+from schemas.resources import NodeCapacity
+from tests.policy_manager.driver import state
+
+NOW = 10_000.0
+BASELINES = {CPU_LIMIT: 200, MEMORY_LIMIT: 100, WEIGHT: 1024}
+CPU, MEMORY = frozenset({CPU_LIMIT}), frozenset({MEMORY_LIMIT})
+"""For the fields that are sets of limits."""
+
+SLOW = Indicator(metric="latency_ms", value=450, threshold=300)
+FAST = Indicator(metric="latency_ms", value=20, threshold=300)
+FILLS = Indicator(metric="memory_percent", value=95, threshold=80)
+WORKS = Indicator(metric="cpu_percent", value=95, threshold=80)
+THROTTLED = Indicator(metric=HELD_BACK, value=90, threshold=10, from_kernel=True)
+
+
+def case(name, expected, /, **given):
+    return pytest.param(given, expected, id=name)
+
+
+def table(*cases):
+    """Runs a test once for each case, with the arguments `given` and `expected`."""
+    return pytest.mark.parametrize(("given", "expected"), cases, indirect=["given"])
+
+
+def facts(*, cpu=None, memory=None, weight=None, peak_need=0, **given):
+    """`cpu`, `memory` and `weight` are accounts. The other keywords are fields of `Facts` or of its `Record`."""
+    accounts = {CPU_LIMIT: cpu, MEMORY_LIMIT: memory, WEIGHT: weight}
+    accounts = {name: account for name, account in accounts.items() if account}
+    stored = {field.name: given.pop(field.name) for field in fields(Record) if field.name in given}
+    if peak_need:
+        stored["headroom"] = Headroom(program="", baseline=200, peaks=(Peak(0, peak_need),))
+    limits = BASELINES | {name: account.given for name, account in accounts.items()}
+    given["policy"] = PolicySettings(**given.get("policy", {}))
+    usual = {"name": "nav", "now": NOW, "serves": True, "limits": limits}
+    return Facts(record=Record(accounts=accounts, **stored), **usual | given)
+
+
+def cpu_at(limit, **others):
+    """The account of a limit that an action has set, and that is still needed."""
+    return _account(CPU_LIMIT, limit, others)
+
+
+def memory_at(limit, **others):
+    return _account(MEMORY_LIMIT, limit, others)
+
+
+def weight_at(limit, **others):
+    return _account(WEIGHT, limit, others)
+
+
+def _account(name, limit, others):
+    cause = None if limit == BASELINES[name] else CauseType.PERF
+    return Account(**{"baseline": BASELINES[name], "given": limit, "need": limit, "cause": cause} | others)
+
+
+def episode(**others):
+    """An episode in which the workload itself is late."""
+    return Episode(**{"episode_id": "episode", "last_event_at": NOW, "urgent": True, "about_cpu": True} | others)
+
+
+def sample(cpu=10, memory=50, limit=200, **others):
+    usage, limits = Amount(cpu=cpu, memory=memory), others.pop("limits", Limits(cpu_limit=limit))
+    return ContainerUse(workload_id="nav", usage=usage, limits=limits, **others)
+
+
+def using(cpu=10, *, seconds=10, until=NOW, threads=None, **others):
+    """The usage after equal samples, four a second."""
+    usage, one = Usage(), sample(cpu, **others)
+    for left in reversed(range(round(4 * seconds) + 1)):
+        usage.add(one, until - left / 4, DEFAULT_SIGNS)
+    usage.cpu.threads = threads
+    return usage
+
+
+def saturated(limit, **others):
+    return using(limit, limit=limit, cpu_throttled_percent=100, **others)
+
+
+def beside(room=0, services=(), unlimited_cpu=0, **cpu_by_name):
+    """A neighbourhood on two processors."""
+    return lambda: Neighbourhood(cpu_by_name, 2000, frozenset(services), room, unlimited_cpu=unlimited_cpu)
+
+
+def trend(**others):
+    return Trend(**{"metric": "latency_ms", "noise": 0, "improving_s": 60} | others)
+
+
+def latency(value, *, ago=0, cpu=200, throttled=True, **of_trend):
+    """A reading of a latency whose threshold is 300 ms."""
+    measured = {"used": Amount(cpu=cpu), "throttled": throttled, "trend": trend(**of_trend) if of_trend else None}
+    return Reading(metric="latency_ms", value=value, threshold=300, at=NOW - ago, **measured)
+
+
+def step(before, name=CPU_LIMIT, to=400):
+    """A raise from the baseline, right after the reading `before`."""
+    limits = {"came_from": {name: BASELINES[name]}, "target": {name: to}}
+    return Step(action_id="action", event_id="earlier", before=before, at=before.at, **limits)
+
+
+def degraded(*indicators, cpu=10, memory=50, **others):
+    return _event(PerfDegraded, indicators, Amount(cpu=cpu, memory=memory), others)
+
+
+def recovered(*indicators, cpu=10, memory=50, **others):
+    return _event(PerfRecovered, indicators, Amount(cpu=cpu, memory=memory), others)
+
+
+def _event(kind, indicators, usage, others):
+    names = {"event_id": "event", "episode_id": "episode", "node": "hpc-1", "workload_id": "nav"}
+    return kind(indicators=indicators, **names | {"usage": usage} | others)
+
+
+def refusal(limit=MEMORY_LIMIT, attainable=100, **others):
+    """The agent's word that the node is full."""
+    usual = {"workload_id": "nav", "runtime_id": "id of nav", "bound": "NODE", "size": 1000}
+    return InstantRefusal(limit=limit, attainable=attainable, **usual | others)
+
+
+def refuses(*arguments, **others):
+    """For `Facts.refusal`."""
+    refused = refusal(*arguments, **others)
+    return {refused.limit: refused}.get
+
+
+def workload(name="nav", memory=None, policy=None, **others):
+    """A running workload. `memory` is its account."""
+    limits = Limits(cpu_limit=200, memory_limit=memory.given if memory else 100)
+    return Workload(
+        "hpc-1",
+        name,
+        policy=PolicySettings(**policy or {}),
+        record=Record(accounts={MEMORY_LIMIT: memory} if memory else {}),
+        reported=Reported(state(actual=limits, workload=name), NOW),
+        report=ContainerReport(workload_id=name, runtime_id=f"id of {name}", actual=limits),
+        **others,
+    )
+
+
+def bounds(name="nav", most=400, **others):
+    """What lets the agent raise a workload's memory limit to `most`, and its CPU limit."""
+    limits = Limits(cpu_limit=2000, memory_limit=most)
+    return InstantBounds(workload_id=name, runtime_id=f"id of {name}", most=limits, **others)
+
+
+def node(*workloads, free_mib=0, permitted=(), **of_status):
+    """A node whose agent has confirmed the bounds in `permitted`."""
+    allocated = Amount(memory=sum(one.allocated(MEMORY_LIMIT, NOW) for one in workloads))
+    total = Amount(cpu=2000, memory=allocated.memory + free_mib)
+    amounts = {"total": total, "reserved": Amount(), "allocated": allocated, "available": total.less(allocated)}
+    made = Node("hpc-1", {one.name: one for one in workloads}, NodeCapacity(node="hpc-1", **amounts))
+    made.permit = PermitStatus(node="hpc-1", boot_id=0, generation=1, workloads=permitted, **of_status)
+    made.follow_permit()
+    return made
