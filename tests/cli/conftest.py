@@ -1,10 +1,12 @@
 """What the tests of the command line share."""
 
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from components.tools.cli import doctor
 from tests.cli.system import Configuration, configuration, running_system
 from tests.fixtures.broker import RunningBroker, running_broker
 from tests.fixtures.podman import own_podman, private_podman
@@ -30,3 +32,9 @@ def broker(real_processes: None) -> Iterator[RunningBroker]:
 def alone(broker: RunningBroker, tmp_path: Path) -> Configuration:
     """A configuration for the broker without components."""
     return configuration(tmp_path, url=f"mqtt://127.0.0.1:{broker.port}")
+
+
+@pytest.fixture
+def brief_doctor(monkeypatch: pytest.MonkeyPatch) -> None:
+    """`doctor` listens to the system for seconds. A test of its other findings need not wait for that."""
+    monkeypatch.setattr(doctor, "check_system", partial(doctor.check_system, listen_s=0.1))

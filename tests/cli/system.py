@@ -29,6 +29,8 @@ from tests.requirements import require
 PATIENCE_S = 40.0
 PROGRAM = "from components.tools.cli.main import main; main()"
 NODE = "hpc-1"
+MEASURES_OFTEN = "metrics_interval_s = 0.25"
+"""Each `status` waits for the agent's next measurement."""
 
 
 def until(condition: Callable[[], bool], what: str, patience_s: float = PATIENCE_S) -> None:
@@ -143,9 +145,15 @@ class Child:
 
 
 def configuration(
-    folder: Path, *, broker: str = "", port: int | None = None, url: str | None = None, containers: int = 3
+    folder: Path,
+    *,
+    broker: str = "",
+    agent: str = "",
+    port: int | None = None,
+    url: str | None = None,
+    containers: int = 3,
 ) -> Configuration:
-    """Write a configuration; simulated containers, and the given lines under [broker]."""
+    """Write a configuration; simulated containers, and the given lines under [broker] and [node_agent]."""
     broker_port = port or free_port()
     metrics_port = free_port()
     where = f'url = "{url}"' if url else f"port = {broker_port}"
@@ -167,6 +175,7 @@ node = "{NODE}"
 runtime = "simulated"
 simulated_containers = {containers}
 state_dir = "{folder}/agent"
+{agent}
 [metrics]
 port = {metrics_port}
 [dashboard]
@@ -192,7 +201,7 @@ def get(port: int, path: str) -> tuple[int, str] | None:
 def running_system(folder: Path) -> Iterator[Configuration]:
     """`piriscale up` with simulated containers, when all of it is ready."""
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
-    settings = configuration(folder)
+    settings = configuration(folder, agent=MEASURES_OFTEN)
     with settings.child("up", "--log-level", "warning") as child:
         until(lambda: not child.running or get(settings.metrics_port, "/healthz") == (200, "ok\n"), "healthy")
         until(lambda: not child.running or len(status(settings)["workloads"]) == 3, "workloads are known")

@@ -12,7 +12,7 @@ import pytest
 from broker.access import Principal
 from broker.certificates import BenchAuthority
 from broker.configuration import MosquittoConfiguration, ServerTls
-from tests.cli.system import NODE, configuration, get, status, until
+from tests.cli.system import MEASURES_OFTEN, NODE, configuration, get, status, until
 from tests.fixtures.broker import free_port, running_broker
 
 ROOT = Path(__file__).parents[2]
@@ -46,7 +46,7 @@ def test_the_manual_has_the_lowest_versions_that_pip_accepts():
 
 
 def test_all_components_but_the_page_run_and_scale(tmp_path, small, real_processes):
-    settings = configuration(tmp_path)
+    settings = configuration(tmp_path, agent=MEASURES_OFTEN)
     settings.path.write_text(settings.path.read_text().replace("port = 0", f"port = {free_port()}"))
     with settings.child("up", "--log-level", "warning", within=small) as up:
         until(lambda: not up.running or get(settings.metrics_port, "/healthz") == (200, "ok\n"), "healthy")

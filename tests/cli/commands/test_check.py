@@ -9,7 +9,7 @@ from components.common.settings import Settings, load_settings
 from components.node_agent.runtime import Container, ContainerState
 from components.tools.cli.oversized import without_room
 from schemas.limits import Amount, Limits
-from tests.cli.system import Configuration, configuration, until
+from tests.cli.system import MEASURES_OFTEN, Configuration, configuration, until
 
 SHADOWED = """
 [[policy]]
@@ -187,8 +187,9 @@ def test_strict_does_not_pass_labels_that_it_could_not_read(tmp_path):
     assert (result.exit_code, "the labels could not be checked" in result.stdout) == (1, True)
 
 
+@pytest.mark.usefixtures("brief_doctor")
 def test_the_log_status_and_doctor_report_it_too_and_keep_their_exit_codes(tmp_path, real_processes):
-    settings = configuration(tmp_path)
+    settings = configuration(tmp_path, agent=MEASURES_OFTEN)
     settings.path.write_text(settings.path.read_text(encoding="utf-8") + SHADOWED, encoding="utf-8")
 
     with settings.child("up", "--log-level", "warning") as child:

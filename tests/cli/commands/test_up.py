@@ -20,7 +20,17 @@ from broker.statistics import BrokerStatistics
 from components.common.settings import MonitoringSettings, Settings
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.commands.up import _statistics
-from tests.cli.system import NODE, Child, Configuration, configuration, get, guarded_broker, status, until
+from tests.cli.system import (
+    MEASURES_OFTEN,
+    NODE,
+    Child,
+    Configuration,
+    configuration,
+    get,
+    guarded_broker,
+    status,
+    until,
+)
 from tests.fixtures.broker import RunningBroker, free_port, running_broker
 from tests.requirements import require
 
@@ -261,7 +271,7 @@ def _forget(broker: RunningBroker) -> None:
 def test_a_temporary_one_remembers_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, real_processes: None
 ) -> None:
-    settings = configuration(tmp_path)
+    settings = configuration(tmp_path, agent=MEASURES_OFTEN)
     (scratch := tmp_path / "scratch").mkdir()
     monkeypatch.setenv("TMPDIR", str(scratch))
     monkeypatch.setattr(tempfile, "tempdir", None)  # a command in this process reads that variable again

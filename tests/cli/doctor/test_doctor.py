@@ -213,6 +213,7 @@ def test_what_is_wrong_makes_the_exit_code_and_comes_with_its_remedy(tmp_path: P
     assert [one["area"] for one in json.loads(as_json.stdout) if one["level"] == "wrong"] == ["broker"]
 
 
+@pytest.mark.usefixtures("brief_doctor")
 def test_whose_rights_are_looked_at_can_be_said(alone: Configuration) -> None:
     shown = alone.cli("doctor", "--component", "policy-manager", "--component", "cli", "--json")
     rights = [one["text"] for one in json.loads(shown.stdout) if one["area"] == "rights"]
