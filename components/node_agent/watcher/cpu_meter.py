@@ -60,7 +60,7 @@ class Shortage(NamedTuple):
     throttled_s: float = 0.0
     """For how long it has been held back, if it `is_throttled`."""
     lasts: bool = False
-    """Whether its queue has outlasted a period, or `LASTS_S` if its recent queues were only bursts."""
+    """Whether its queue counts as a peak. It does at once, or after `LASTS_S` if its recent queues were bursts."""
     is_guess: bool = False
     """Whether it only uses its whole limit, so that nothing shows whether it could use more."""
 
@@ -180,7 +180,7 @@ class CpuMeter:
             demand=self.pressure.unhindered(self._mean(min(WINDOW_S, queued_s)), now),
             is_throttled=is_throttled,
             throttled_s=held_s if is_throttled else 0.0,
-            lasts=held_s >= (LASTS_S if self._bursts.recur(now) else self._period_s / 2),
+            lasts=held_s >= LASTS_S or not self._bursts.recur(now),
         )
 
     def guessed_shortage(self, limit: int, now: float) -> Shortage | None:

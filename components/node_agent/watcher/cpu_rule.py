@@ -9,9 +9,9 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
    recent period. The time that it waits for a processor counts as usage. Against a burst, it keeps the room for
    its own bursts, up to an even share.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
-   give at once, down to their baselines. Services of a lower priority give only to a queue that lasts, and only
-   as much as it has shown that it needs. The winner gives back only when another tenth is unused, or every dip
-   in its usage would move both limits.
+   give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
+   that it needs. If its recent queues were mere bursts, this one must first last for half a second. The winner
+   gives back only when another tenth is unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
 5. A service that only waits gets no higher limit. The lower ranks give all the same, background jobs first, until
    a fifth of the processors is idle. The background jobs also give for a raise, since they have borrowed the CPU

@@ -296,13 +296,27 @@ def test_the_bursts_of_a_higher_priority_take_nothing_in_use_but_its_peak_does(b
     camera.load = 180
     node.run(3)
     for number in range(8):
-        node.reports = node.reports if number > 2 or burst_ms < 40 else []  # the first long ones look like a peak
+        node.reports = node.reports if number > 2 else []  # the first two look like the beginning of a peak
         high.queue_us += 1000 * burst_ms
-        node.run(chance.uniform(2, 3))
+        node.run(1)
+        assert camera.limits[CPU] >= 180
+        node.run(chance.uniform(1, 2))
     assert not any(one.get("in_use") for one in node.reports) and camera.limits[CPU] >= 180
     high.load = 280
     node.run(1)
     assert high.limits[CPU] >= 280
+
+
+@pytest.mark.parametrize("phase_s", [0.0, 0.03, 0.06, 0.09])
+def test_on_a_full_node_the_peak_of_a_higher_priority_is_served_in_the_period_after_its_first_throttling(phase_s):
+    node = Node(cpu=1800)
+    for name in ("low", "lower"):
+        node.add(name, 100, priority=10, cpu_role="service").load = 900
+    high = node.add("high", 100, priority=100, cpu_role="service")
+    node.run(3 + phase_s)
+    high.load, queues_us = 800, []
+    node.run(2, lambda: queues_us.append(high.queue_us))
+    assert max(queues_us) < 120_000
 
 
 @pytest.mark.parametrize("seed", range(5))
