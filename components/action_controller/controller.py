@@ -223,7 +223,7 @@ class ActionController(Durable):
         key = (reconcile.node, reconcile.workload_id)
         action_runs = key in self._lanes and not self._lanes[key][0].waits_for_capacity
         if action_runs or self._journal.final_of(reconcile.action_id) is not None:
-            return [decline_reconcile(reconcile)]
+            return [decline_reconcile(task_of_reconcile(reconcile, now))]
         if key in self._reconciling or len(self._tasks) >= OPEN_MAX:
             return []  # an earlier reconcile is about to end; this one is repeated
         task = task_of_reconcile(reconcile, now)
@@ -307,7 +307,7 @@ class ActionController(Durable):
     def _report_ended_changes(self, node: str, now: Instant) -> list[Output]:
         """Give a final status to the instant changes that no reconcile will report. They were in force."""
         out: list[Output] = []
-        for action in self._nodes[node].unreported.take(node, self._reconciling):
+        for action in self._nodes[node].unreported.take(self._reconciling):
             if action.action_id not in self._tasks and self._journal.final_of(action.action_id) is None:
                 task = self._tasks[action.action_id] = Task(action, now, actual=action.target)
                 out += self._finish_task(task, task.final(ActionOutcome.COMPLETED, None, CHANGE_ENDED, None), now)

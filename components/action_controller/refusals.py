@@ -5,10 +5,9 @@ from typing import Final
 
 from components.action_controller.task import Task
 from components.common.component import Refusal
-from components.common.messaging.repeater import request_id
 from schemas.codec import BadRequest
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState, UpdateResult
-from schemas.resources import ActualReport, Reconcile
+from schemas.resources import ActualReport
 from schemas.scaling import DECIDER, ScalingStatus
 
 OPEN_MAX: Final = 10_000
@@ -48,17 +47,7 @@ def unreadable(bad: BadRequest) -> ScalingStatus:
     )
 
 
-def decline_reconcile(reconcile: Reconcile) -> ActualReport:
+def decline_reconcile(task: Task) -> ActualReport:
     """The report of a reconcile that is not begun: an action has precedence, or it ended before."""
-    return ActualReport(
-        id=request_id(reconcile.action_id, "report", reconcile.attempt),
-        action_id=reconcile.action_id,
-        attempt=reconcile.attempt,
-        node=reconcile.node,
-        workload_id=reconcile.workload_id,
-        generation=reconcile.generation,
-        result=UpdateResult.FAILED,
-        reason=Reason.SUPERSEDED,
-        message="an action on this workload is under way, or this reconcile has ended",
-        boot_id=reconcile.boot_id,
-    )
+    text = "an action on this workload is under way, or this reconcile has ended"
+    return task.report(UpdateResult.FAILED, Reason.SUPERSEDED, text).model_copy(update={"boot_id": task.boot_id})

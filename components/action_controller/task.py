@@ -4,9 +4,10 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from components.common.component import Instant
-from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
+from components.common.messaging.repeater import request_id
+from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState, UpdateResult
 from schemas.limits import ROOMS, Limits
-from schemas.resources import DesiredRequest, Reconcile
+from schemas.resources import ActualReport, DesiredRequest, Reconcile
 from schemas.scaling import AGEING_S, PRIORITY_DEFAULT, Cause, ScalingAction, ScalingStatus
 
 MOVES: Final = {
@@ -162,6 +163,20 @@ class Task:
         ending = {"state": state, "phase": Phase.DONE, "outcome": outcome, "reason": reason, "message": text}
         timings = self._timings_at(now.monotonic) if now else {}
         return ScalingStatus.model_validate(vars(self.status()) | ending | {"timings_ms": timings})
+
+    def report(self, result: UpdateResult, reason: Reason | None, text: str) -> ActualReport:
+        """The report of the present attempt to ResourceManager, without what the agent has observed."""
+        return ActualReport(
+            id=request_id(self.id, "report", self.attempt),
+            action_id=self.id,
+            attempt=self.attempt,
+            node=self.action.node,
+            workload_id=self.name,
+            generation=self.generation or 0,
+            result=result,
+            reason=reason,
+            message=text,
+        )
 
     def _timings_at(self, now: float) -> dict[Phase, float]:
         """The milliseconds spent in each phase, the present one included."""

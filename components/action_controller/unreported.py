@@ -6,7 +6,6 @@ final status from that reconcile.
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
 from components.common.messaging.repeater import request_id
 from schemas.enums import CauseType
@@ -35,20 +34,13 @@ class _Run:
         self.reported, self.instant = actual, instant
 
 
-class _Ended(NamedTuple):
-    name: str
-    before: Limits
-    after: Limits
-    seen_in: str
-    """The last snapshot that showed the change."""
-
-
 @dataclass
 class Unreported:
     """Follows the runs of one node, by container id and start time."""
 
     _runs: dict[tuple[str, int], _Run] = field(default_factory=dict)
-    _ended: list[_Ended] = field(default_factory=list)
+    _ended: list[ScalingAction] = field(default_factory=list)
+    """The id of each names the last snapshot that showed the change."""
     _boot_id: int = -1
     _seq: int = 0
 
@@ -62,39 +54,39 @@ class Unreported:
             run = before.pop(key) if key in before else _Run(one.workload_id, one.created_with or Limits())
             self._runs[key], run.name = run, one.workload_id
             if one.actual is not None:
-                self._end(run, one.instant and run.ended_raise(one.instant))
+                self._end(snapshot.node, run, one.instant and run.ended_raise(one.instant))
                 run.follow(one.actual, one.instant)
         listed = {one.runtime_id for one in snapshot.containers}
         for (runtime_id, _), run in before.items():
             if runtime_id in listed or not snapshot.truncated:
-                self._end(run, run.instant)
+                self._end(snapshot.node, run, run.instant)
         self._boot_id, self._seq = snapshot.boot_id, snapshot.seq
 
-    def _end(self, run: _Run, instant: Limits | None) -> None:
+    def _end(self, node: str, run: _Run, instant: Limits | None) -> None:
         if instant is not None and not (after := instant.unlike(run.reported)).empty:
             before = run.reported.only(after.by_name)
-            self._ended.append(_Ended(run.name, before, after, f"{self._boot_id}.{self._seq}"))
+            change = ScalingAction(
+                action_id=request_id("reconcile", node, run.name, "ended", f"{self._boot_id}.{self._seq}"),
+                node=node,
+                workload_id=run.name,
+                current=before,
+                target=after,
+                cause=Cause(type=CauseType.RECONCILE, instant_from=before),
+            )
+            self._ended.append(change)
             run.reported = run.reported.merged(after)
 
     def note_reported(self, name: str, actual: Limits) -> None:
         """Note the limits that a final status has shown as in force."""
-        self._ended = [one for one in self._ended if one.name != name or not one.after.unlike(actual).empty]
+        self._ended = [
+            one for one in self._ended if one.workload_id != name or not one.target.unlike(actual).empty
+        ]
         for run in self._runs.values():
             if run.name == name:
                 run.reported = run.reported.merged(actual)
 
-    def take(self, node: str, reconciling: Collection[tuple[str, str]]) -> list[ScalingAction]:
+    def take(self, reconciling: Collection[tuple[str, str]]) -> list[ScalingAction]:
         """The changes to report now. A reconcile that is under way may still report those of its workload."""
-        due = [one for one in self._ended if (node, one.name) not in reconciling]
-        self._ended = [one for one in self._ended if (node, one.name) in reconciling]
-        return [
-            ScalingAction(
-                action_id=request_id("reconcile", node, one.name, "ended", one.seen_in),
-                node=node,
-                workload_id=one.name,
-                current=one.before,
-                target=one.after,
-                cause=Cause(type=CauseType.RECONCILE, instant_from=one.before),
-            )
-            for one in due
-        ]
+        due = [one for one in self._ended if (one.node, one.workload_id) not in reconciling]
+        self._ended = [one for one in self._ended if (one.node, one.workload_id) in reconciling]
+        return due

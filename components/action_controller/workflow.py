@@ -244,7 +244,9 @@ class Workflow:
         if reply.success:
             result = UpdateResult.SUCCESS
         task.actual = reply.actual
-        return self._report(task, now, result, reply.reason, reply.message, reply)
+        observed = {name: getattr(reply, name) for name in _OBSERVED}
+        report = task.report(result, reply.reason, reply.message).model_copy(update=observed)
+        return self._report(task, report, now)
 
     def unanswered_updates(self, node: str, now: Instant) -> list[Message]:
         """The updates that an agent has not answered, to be sent again at once."""
@@ -257,7 +259,7 @@ class Workflow:
         waited = self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         text = f"the agent of {task.action.node} did not answer within {waited:g} s; is it running and connected?"
         task.actual = None
-        return self._report(task, now, UpdateResult.FAILED, Reason.NODE_UNAVAILABLE, text)
+        return self._report(task, task.report(UpdateResult.FAILED, Reason.NODE_UNAVAILABLE, text), now)
 
     def preempt_reconcile(self, task: Task, now: Instant) -> Step:
         """End a reconcile because an action arrived."""
@@ -267,31 +269,11 @@ class Workflow:
             task.attempt += 1
         elif task.phase is not Phase.UPDATING:
             return []
-        return self._report(task, now, UpdateResult.FAILED, Reason.SUPERSEDED, "an action took its place")
+        report = task.report(UpdateResult.FAILED, Reason.SUPERSEDED, "an action took its place")
+        return self._report(task, report, now)
 
-    def _report(
-        self,
-        task: Task,
-        now: Instant,
-        result: UpdateResult,
-        reason: Reason | None,
-        text: str,
-        reply: UpdateReply | None = None,
-    ) -> Step:
-        report = ActualReport(
-            id=request_id(task.id, "report", task.attempt),
-            action_id=task.id,
-            attempt=task.attempt,
-            node=task.action.node,
-            workload_id=task.name,
-            generation=task.generation or 0,
-            result=result,
-            reason=reason,
-            message=text,
-        )
-        if reply is not None:
-            report = report.model_copy(update={name: getattr(reply, name) for name in _OBSERVED})
-        task.reason, task.message = reason, text
+    def _report(self, task: Task, report: ActualReport, now: Instant) -> Step:
+        task.reason, task.message = report.reason, report.message
         return self._send_request(task, Phase.CONFIRMING, report, now)
 
     def on_actual_reply(self, task: Task, reply: ActualReply, now: Instant) -> Step:
