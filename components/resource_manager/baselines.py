@@ -1,44 +1,28 @@
 """A workload's baselines: the limits that its owner last gave it. Pure.
 
-A baseline changes only through `set_by_owner`, and each caller names an `OwnerEvent`. It never changes because a
-limit that piriscale has set differs from it. `ownership` finds the events in what agents and users report.
+A baseline changes only through `set_by_owner`, when the owner has done something. It never changes because a
+limit that piriscale has set differs from it. `ownership` finds these events in what agents and users report.
 """
 
 from collections.abc import Collection
-from enum import Enum, auto
 
 from components.resource_manager.records import ActionRow, WorkloadRecord, replace
 from schemas.limits import KINDS, SCALED, Limits
 from schemas.resources import Baseline
 
 
-class OwnerEvent(Enum):
-    """The ways in which an owner sets a limit."""
-
-    CREATION = auto()
-    """The container was created or re-created with it."""
-    EDIT = auto()
-    """The owner changed the container's unit or pod, or a limit that piriscale does not manage."""
-    MANUAL_ACTION = auto()
-    """An action such as `piriscale scale` completed."""
-    ADOPTION = auto()
-    """Another program changed a desired limit, and `drift = "adopt"` accepts that."""
-    RELEASE = auto()
-    """`piriscale release` left the present limit to the owner."""
-
-
 def set_by_owner(
-    record: WorkloadRecord, limits: Limits, event: OwnerEvent, now_ms: int, *, assumed: bool = False
+    record: WorkloadRecord, limits: Limits, now_ms: int, *, manual: bool = False, assumed: bool = False
 ) -> WorkloadRecord:
     """The record with `limits` as baselines, under a new revision. `assumed`: they may be piriscale's own.
 
+    They are `manual` after an action such as `piriscale scale`, and after drift that `drift = "adopt"` accepts.
     Revisions follow the clock, so that a ledger which replaces a lost one does not repeat them.
     """
     values = limits.only(SCALED).numbers
     if not values:
         return record
     revision = max(now_ms, record.baseline_revision + 1)
-    manual = event in (OwnerEvent.MANUAL_ACTION, OwnerEvent.ADOPTION)
     new = {
         name: Baseline(value=value, revision=revision, manual=manual or None, assumed=assumed or None)
         for name, value in values.items()
@@ -61,7 +45,7 @@ def after_action(record: WorkloadRecord, row: ActionRow, now_ms: int) -> Workloa
     if row.manual is None:  # the target may or may not be the owner's
         return without(record, row.target.by_name)
     if row.manual:
-        return set_by_owner(record, row.target, OwnerEvent.MANUAL_ACTION, now_ms)
+        return set_by_owner(record, row.target, now_ms, manual=True)
     marked = {}
     for name, limit in row.target.numbers.items():
         if baseline := (record.baselines or {}).get(name):

@@ -25,6 +25,7 @@ from components.resource_manager.records import (
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
 from schemas._capacity import is_overcommitted, reclaimable, without_holds
+from schemas._room import HOLDERS_NAMED
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
@@ -35,8 +36,6 @@ from schemas.wording import overcommit_remedy
 
 CAPACITY_KEPT_S: Final = 10.0
 """How long capacity is kept for a waiting action. Lowering other workloads takes far less time."""
-HOLDERS_NAMED: Final = 4
-"""How many holders of capacity a refusal names."""
 CAUSES_MAX: Final = 1000
 """The most characters that a refusal quotes of unreadable labels."""
 _NOTHING: Final = Amount()

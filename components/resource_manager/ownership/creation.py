@@ -1,7 +1,6 @@
 """A new container under a known name: whether the desired limits apply to it, and what its baselines are."""
 
 from components.resource_manager import baselines
-from components.resource_manager.baselines import OwnerEvent
 from components.resource_manager.completion import cancel_open_work, release
 from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
@@ -49,7 +48,7 @@ def _renew_baselines(work: UnitOfWork, record: WorkloadRecord, created: Limits) 
         if (value := created.number(name)) and not baseline.manual
         if baseline.assumed or not KINDS[name].same(value, baseline.value)
     }
-    return baselines.set_by_owner(record, created.only(outdated), OwnerEvent.CREATION, work.now.epoch_ms)
+    return baselines.set_by_owner(record, created.only(outdated), work.now.epoch_ms)
 
 
 def _new_creation_limits(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:
@@ -91,4 +90,4 @@ def take_first_baselines(
     if not new:
         return record
     now_ms, assumed = work.now.epoch_ms, assumed or work.ledger.replaces_lost
-    return baselines.set_by_owner(record, limits.only(new), OwnerEvent.CREATION, now_ms, assumed=assumed)
+    return baselines.set_by_owner(record, limits.only(new), now_ms, assumed=assumed)

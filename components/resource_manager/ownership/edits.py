@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator
 
 from components.resource_manager import baselines
-from components.resource_manager.baselines import OwnerEvent
 from components.resource_manager.completion import cancel_open_work, release_limits
 from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
@@ -32,9 +31,7 @@ def follow_updates(work: UnitOfWork, record: WorkloadRecord, in_force: Limits) -
     if not edited:
         return record
     record, assumed = baselines.without(record, edited), work.ledger.replaces_lost
-    return baselines.set_by_owner(
-        record, in_force.only(edited), OwnerEvent.EDIT, work.now.epoch_ms, assumed=assumed
-    )
+    return baselines.set_by_owner(record, in_force.only(edited), work.now.epoch_ms, assumed=assumed)
 
 
 def release_edited(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:

@@ -127,16 +127,8 @@ def _for_new_run(work: UnitOfWork, record: WorkloadRecord, changes: Limits) -> W
 
 
 def _desiring(work: UnitOfWork, record: WorkloadRecord, changes: Limits) -> WorkloadRecord:
-    names = frozenset(changes.by_name)
-    return replace(
-        record,
-        desired=record.desired_limits.merged(changes),
-        instant=(record.instant or Limits()).merged(changes),
-        generation=work.ledger.next_generation(record),
-        unlimited=record.unlimited - names,
-        restoring=record.restoring - names,
-        attempt=0,
-    )
+    instant, restoring = (record.instant or Limits()).merged(changes), record.restoring.difference(changes.by_name)
+    return replace(work.desiring(record, changes), instant=instant, restoring=restoring)
 
 
 def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:

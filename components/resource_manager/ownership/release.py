@@ -1,6 +1,6 @@
 """The owner ends piriscale's management of a container, with `piriscale release` or with a label."""
 
-from components.resource_manager.baselines import OwnerEvent, set_by_owner
+from components.resource_manager.baselines import set_by_owner
 from components.resource_manager.completion import cancel_open_work, free_reservation, release
 from components.resource_manager.records import Key, Stage, WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
@@ -43,7 +43,7 @@ def _leave_to_owner(record: WorkloadRecord, now_ms: int) -> WorkloadRecord:
     }
     released = desired.keys() - temporary.keys()
     for names, assumed in ((released & known.keys(), False), (released - known.keys(), True)):
-        record = set_by_owner(record, record.in_force.only(names), OwnerEvent.RELEASE, now_ms, assumed=assumed)
+        record = set_by_owner(record, record.in_force.only(names), now_ms, assumed=assumed)
     return replace(record, left_in_force=record.left_in_force | temporary)
 
 
