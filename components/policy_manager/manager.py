@@ -167,7 +167,7 @@ class PolicyManager(Durable):
     def _expire_plans(self, at: float) -> None:
         """Drop the standing plans that no input has renewed within the last second, so that they are made anew."""
         for name, kept in list(self.state.standing.items()):
-            for workload in [one for one, it in kept.items() if it.plan.facts.now <= self._expired_at]:
+            for workload in [one for one, plan in kept.items() if plan.facts.now <= self._expired_at]:
                 del kept[workload]
                 self.state.changed |= self._active & {name}
             if not kept:

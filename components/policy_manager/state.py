@@ -17,7 +17,7 @@ from components.common.messaging.repeater import Repeater
 from components.common.pullpiri._thresholds import must_not_borrow
 from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
-from components.policy_manager.allocation.standing import Standing
+from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import Record
@@ -104,7 +104,7 @@ class State:
         self.nodes: dict[str, Node] = {}
         self.changed: set[str] = set()
         """The nodes that must be reconciled."""
-        self.standing: dict[str, dict[Workload, Standing]] = {}
+        self.standing: dict[str, dict[Workload, Plan]] = {}
         """By node, the plans that its next pass need not make again."""
         self.pauses: tuple[Pause, ...] = ()
         self.mode: str | None = None
@@ -248,7 +248,7 @@ class State:
             peer_needing_weight=partial(node.peer_needing_weight, workload),
             fair_share=partial(node.fair_share, workload),
             waits_for_extra=workload.waits_for_extra,
-            may_borrow=workload.reported is not None and workload.reported.state.cpu_baseline is not None,
+            may_borrow=workload.borrows_above is not None,
         )
         if node.needs_early_return:
             facts = replace(facts, returns_memory_above=memory_by_chain.usage_to_keep(facts))

@@ -73,7 +73,7 @@ def _tiers(searching: Collection[int], claim: Claim) -> Levels:
     """The levels of a service. `searching` has the priorities of the services that search."""
     rank, busy = -claim.priority, min(claim.busy, claim.spare)
     most = claim.spare if claim.watched else claim.highest
-    yield (Tier.USE, 0, rank), min(claim.use_without_margin, most)
+    yield (Tier.USE, 0, rank), min(claim.use, claim.bare_use, most)
     yield (Tier.USE, 1, rank), min(claim.use, most)
     yield (Tier.NEED, rank), min(claim.need, most)
     yield (Tier.HEADROOM,), min(claim.peak, most)

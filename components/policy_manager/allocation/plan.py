@@ -62,3 +62,5 @@ class Plan:
     """For each limit that may not rise now, however much capacity is free: why."""
     is_published: bool = False
     """Whether its retained message was made. A plan can outlast a pass; see `standing.py`."""
+    inputs: tuple[object, ...] = ()
+    """What it was made from, if it asks for nothing and may therefore stand."""

@@ -15,7 +15,7 @@ from schemas.node import Parent
 
 def parents_of(workload: Workload, name: str) -> list[Parent]:
     """The pods, units and slices above a container that limit this resource."""
-    return [one for one in (workload.report and workload.report.parents) or () if one.limits.number(name)]
+    return [one for one in workload.parents if one.limits.number(name)]
 
 
 def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[Plan, int]:
@@ -27,7 +27,7 @@ def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[P
         if found[plan] > least:
             members = (one for one in node.workloads.values() if one is plan.workload or not one.stopped)
             allocated = {one: _takes(one, plans.get(one), served, now) for one in members}
-            capacity = node.shared(MEMORY_LIMIT, allocated, _baselines(node, MEMORY_LIMIT))
+            capacity = node.shared(MEMORY_LIMIT, allocated)
             if plan.facts.record.killed_at_mib:
                 capacity = replace(capacity, ran_out={plan.facts.name})
             # A parent that nobody shares, or that is the workload's only limit, is left to the agent's refusal.
@@ -51,17 +51,11 @@ def demanded(node: Node, name: str, plans: Sequence[Plan]) -> Capacity:
         for one in node.workloads.values()
         if one.reported and not one.stopped
     }
-    return node.shared(name, allocated, _baselines(node, name))
+    return node.shared(name, allocated)
 
 
 def _rank(plan: Plan) -> tuple[int, str]:
     return -plan.facts.policy.priority, plan.facts.name
-
-
-def _baselines(node: Node, name: str) -> dict[Workload, int]:
-    return {
-        one: one.record.accounts[name].baseline for one in node.workloads.values() if name in one.record.accounts
-    }
 
 
 def _takes(workload: Workload, plan: Plan | None, served: Mapping[Plan, int], now: float) -> int:

@@ -5,6 +5,8 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from schemas.units import LARGEST_QUANTITY
+
 
 @dataclass(frozen=True, kw_only=True)
 class Claim:
@@ -24,7 +26,7 @@ class Claim:
     """The limit that it gives up only for another workload's baseline, as with `reclaim = false` or in a pause."""
     use: int = 0
     """The present usage of a service, with a margin."""
-    bare_use: int | None = None
+    bare_use: int = LARGEST_QUANTITY
     """That usage without the margin, if the margin may go before another service loses what it uses."""
     search: int = 0
     """The limit that a service tries while its need is not known yet."""
@@ -42,11 +44,6 @@ class Claim:
     """The limit that it gets from capacity which nobody else claims."""
     turn: int = 0
     """Its place in the order of preallocation. Each workload gets its whole limit before the next one gets any."""
-
-    @property
-    def use_without_margin(self) -> int:
-        """The part of `use` that the service gives last."""
-        return self.use if self.bare_use is None else min(self.use, self.bare_use)
 
     def urgent(self, *, can_wait: bool) -> int:
         """The limit below which somebody is harmed now. A job `can_wait` for CPU, but not for memory."""
@@ -74,17 +71,7 @@ class Claim:
     @property
     def without_preallocation(self) -> int:
         """The highest limit that the workload claims in any other tier."""
-        return max(
-            self.floor,
-            self.baseline,
-            self.kept,
-            self.use,
-            self.search,
-            self.need,
-            self.peak,
-            self.idle,
-            self.spare,
-        )
+        return max(self.urgent(can_wait=False), self.peak, self.idle, self.spare)
 
 
 Levels = Iterator[tuple[tuple[int, ...], int]]

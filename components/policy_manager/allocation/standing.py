@@ -6,7 +6,6 @@ something is short. The rules also depend on time, so a plan stands for two seco
 """
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
 
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node
@@ -14,27 +13,18 @@ from components.policy_manager.inputs.workload import Workload
 from schemas.limits import ROOMS
 
 
-class Standing(NamedTuple):
-    """A plan that asks for nothing, and what it was made from."""
-
-    plan: Plan
-    inputs: tuple[object, ...]
-
-
-def unchanged(node: Node, kept: Mapping[Workload, Standing], shared: object) -> dict[Workload, Standing]:
+def unchanged(node: Node, kept: Mapping[Workload, Plan], shared: object) -> dict[Workload, Plan]:
     """The kept plans whose inputs are still the same. `shared` has the inputs that all workloads have."""
-    return {one: it for one, it in kept.items() if it.inputs == _inputs(node, one, shared)}
+    return {one: plan for one, plan in kept.items() if plan.inputs == _inputs(node, one, shared)}
 
 
-def settled(node: Node, plans: Sequence[Plan], shared: object) -> dict[Workload, Standing]:
+def settled(node: Node, plans: Sequence[Plan], shared: object) -> dict[Workload, Plan]:
     """Those of the new plans that may stand, provided that the node `has_room`."""
     found = [plan for plan in plans if _asks_for_nothing(plan)]
     pinned = node.pinned() if found else {}
-    return {
-        plan.workload: Standing(plan, _inputs(node, plan.workload, shared))
-        for plan in found
-        if plan.workload not in pinned
-    }
+    for plan in found:
+        plan.inputs = _inputs(node, plan.workload, shared)
+    return {plan.workload: plan for plan in found if plan.workload not in pinned}
 
 
 def has_room(node: Node, plans: Sequence[Plan], now: float) -> bool:

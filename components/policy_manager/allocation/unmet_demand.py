@@ -2,7 +2,6 @@
 
 import math
 from collections.abc import Mapping
-from typing import Final
 
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.shares import Claim
@@ -10,11 +9,10 @@ from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from schemas._capacity import overcommit_for
+from schemas._room import HOLDERS_NAMED
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS
-
-HOLDERS_NAMED: Final = 4
 
 
 def note_lacks(

@@ -89,7 +89,7 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     for plan in sorted(plans, key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority)):
         if not plan.workload.actions and not (awaits_agent and plan.lacks and plan.facts.record.pending_event_id):
             _open_next_action(state, plan, work)
-    all_plans = [*plans, *(it.plan for it in kept.values())]
+    all_plans = [*plans, *kept.values()]
     _record_reasons(node, all_plans, work)
     found = standing.settled(node, plans, shared) if informed else {}
     if kept or (found and standing.has_room(node, plans, work.at)):
@@ -287,7 +287,7 @@ def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]
     demands, new_plans = {}, [plan for plan in plans if not plan.is_published]
     for plan in plans:
         before = node.demands.get(plan.facts.name)
-        found = before if plan.is_published else demand_of(plan, plan.workload.unknown_dependencies, before)
+        found = before if plan.is_published else demand_of(plan, before)
         plan.is_published = True
         if found:
             demands[plan.facts.name] = found

@@ -150,10 +150,6 @@ class Facts:
         """Whether a part of the present limit may be preallocated."""
         return name in self.limits and name in self.record.accounts and self.record.accounts[name].preallocated
 
-    def is_raised_ahead(self, name: str) -> bool:
-        """Whether the present limit was raised by preallocation or instantly, so that no event has judged it."""
-        return name in self.limits and name in self.record.accounts and self.record.accounts[name].raised_ahead
-
     def is_left_to_node(self, name: str) -> bool:
         """Whether this is a memory limit that the agent has set, and takes back by itself."""
         is_instant = name in self.record.accounts and self.record.accounts[name].instant_at is not None

@@ -160,16 +160,14 @@ class Node:
         is_sum = room and room.yielding is None and is_watched and name == MEMORY_LIMIT
         return room.held_for_absent.memory if is_sum and room and room.held_for_absent else 0
 
-    def shared(
-        self, name: str, allocated: Mapping[Workload, int], baselines: Mapping[Workload, int] | None = None
-    ) -> Capacity:
+    def shared(self, name: str, allocated: Mapping[Workload, int]) -> Capacity:
         """One resource of the node, if its workloads hold these limits."""
         sets, passes = (self.sets().items(), self.passes()) if name == CPU_LIMIT else ((), {})
         holdings = {
             one.name: Holding(
                 limit,
-                limits_above(one.report.parents if one.report else None, name),
-                (baselines or {}).get(one),
+                limits_above(one.parents, name),
+                one.record.accounts[name].baseline if name in one.record.accounts else None,
                 [(set_id(it.processors), it.allocatable) for cpus, it in sets if is_confined(runs_on(one), cpus)],
                 passes.get(one.name),
             )
@@ -229,7 +227,7 @@ class Node:
 
     def in_full_pod(self, workload: Workload, name: str) -> bool:
         """Whether a raise takes no further capacity, because the limit of a pod or slice is allocated instead."""
-        if not (workload.reported and workload.report and workload.report.parents):
+        if not (workload.reported and workload.parents):
             return False
         allocated = self._as_reported(name)
         return _total(name, allocated | {workload: allocated[workload] + 1}) == _total(name, allocated)
@@ -256,14 +254,15 @@ class Node:
         if self.capacity is None:
             return Neighbourhood(used, None, services, outweighs=outweighs)
         room = min(
-            size - sum(_unborrowed(one, usage[one]) for one in members if one in usage)
+            size - sum(allocation(CPU, (usage[one],), one.borrows_above) for one in members if one in usage)
             for size, members in self.parts().values()
             if beside in members
         )
         own_cpu = min(self.capacity.total.cpu, len(cpus) * MILLICORES_PER_CPU or LARGEST_QUANTITY)
         limits = {name: sample.limits for name in used if (sample := self.workloads[name].sample)}
         lightest = frozenset(name for name, its in limits.items() if is_lowest_weight(its.cpu_shares))
-        borrowers = frozenset(name for name in used if _may_borrow(self.workloads[name]))
+        # A background job without a CPU limit has the baseline 0, and no loan that could be taken back.
+        borrowers = frozenset(name for name in used if self.workloads[name].borrows_above)
         unlimited_cpu = sum(used[name] for name, its in limits.items() if not (its.cpu_limit or name in lightest))
         return Neighbourhood(used, own_cpu, services, room, outweighs, unlimited_cpu, borrowers, lightest)
 
@@ -356,9 +355,7 @@ def runs_on(workload: Workload) -> frozenset[int]:
 
 
 def _total(name: str, allocated: Mapping[Workload, int]) -> int:
-    return taken_together(
-        (limit, limits_above(one.report.parents if one.report else None, name)) for one, limit in allocated.items()
-    )
+    return taken_together((limit, limits_above(one.parents, name)) for one, limit in allocated.items())
 
 
 def _has_raised_weight(workload: Workload) -> bool:
@@ -367,12 +364,3 @@ def _has_raised_weight(workload: Workload) -> bool:
         return False
     targets = (action.target.cpu_shares or 0 for action in workload.actions.values() if not action.dry_run)
     return account.raised or max(targets, default=0) > account.baseline
-
-
-def _may_borrow(workload: Workload) -> bool:
-    """A background job without a CPU limit has the baseline 0, and no loan that could be taken back."""
-    return bool(workload.reported and workload.reported.state.cpu_baseline)
-
-
-def _unborrowed(workload: Workload, used: int) -> int:
-    return allocation(CPU, (used,), workload.reported.state.cpu_baseline if workload.reported else None)

@@ -82,11 +82,6 @@ class Account:
         return self.cause is not None and max(self.need, self.with_spare) > self.baseline
 
     @property
-    def raised_ahead(self) -> bool:
-        """Whether the limit was raised before any event could show a need: by preallocation, or instantly."""
-        return self.preallocated or (self.instant_at is not None and self.given > self.baseline)
-
-    @property
     def borrowing(self) -> bool:
         """Whether this is the CPU limit with which a background job borrows idle CPU, or its lowered weight."""
         return self.cause is CauseType.LEND and self.lent_to is None and self.given != self.baseline
@@ -263,6 +258,15 @@ class Record:
         """A copy with these fields of its open episode changed."""
         return replace(self, episode=self.episode and replace(self.episode, **changes))
 
+    def with_needs_capped(self, limits: Mapping[str, int]) -> Self:
+        """A copy in which no need exceeds these limits. A need is never capped below its baseline."""
+        capped = {
+            name: replace(account, need=min(account.need, max(limits[name], account.baseline)))
+            for name, account in self.accounts.items()
+            if name in limits
+        }
+        return self.with_accounts(**capped)
+
     def without_peaks_above(self, limit: int, now: float) -> Self:
         """A copy whose remembered peaks are capped at `limit`, because the CPU above that did not help."""
         return replace(self, headroom=self.headroom and self.headroom.at_most(limit), useless_until=now)
@@ -273,14 +277,9 @@ class Record:
         The accounts and the headroom stay, because ResourceManager applies the same limits to the new container.
         An unmet need is dropped, except for memory: a job that was OOM-killed gets its raise in its next run.
         """
-        accounts = {
-            name: account
-            if name == MEMORY_LIMIT
-            else replace(account, need=min(account.need, max(account.given, account.baseline)))
-            for name, account in self.accounts.items()
-        }
+        given = {name: account.given for name, account in self.accounts.items() if name != MEMORY_LIMIT}
         return Record(
-            accounts=accounts,
+            accounts=self.with_needs_capped(given).accounts,
             container=container,
             headroom=self.headroom,
             starvation=self.starvation,

@@ -21,7 +21,7 @@ from schemas.instant import InstantBounds
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount
 from schemas.metrics import ContainerUse
-from schemas.node import ContainerReport
+from schemas.node import ContainerReport, Parent
 from schemas.performance import PerfEvent
 from schemas.scaling import ScalingAction
 
@@ -144,6 +144,16 @@ class Workload:
         if account := self.record.accounts.get(CPU_LIMIT):
             return account.baseline
         return self.reported.limits.get(CPU_LIMIT, 0) if self.reported else 0
+
+    @property
+    def borrows_above(self) -> int | None:
+        """The CPU limit above which ResourceManager allocates nothing; None: the workload may not borrow."""
+        return self.reported.state.cpu_baseline if self.reported else None
+
+    @property
+    def parents(self) -> tuple[Parent, ...]:
+        """The pods, units and slices above its container, the outermost first."""
+        return (self.report and self.report.parents) or ()
 
     @property
     def rank(self) -> Rank:
@@ -335,6 +345,4 @@ class Workload:
         limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else reported
         limits = (limit, *(target for target, _ in asked))
         granted = (target for target, cause in asked if cause is not CauseType.LEND)
-        return allocation(
-            ROOMS[name], limits, self.reported.state.cpu_baseline if self.reported else None, granted
-        )
+        return allocation(ROOMS[name], limits, self.borrows_above, granted)

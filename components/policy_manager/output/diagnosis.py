@@ -9,19 +9,20 @@ from components.common.measurement._threads import all_threads_run
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
+from components.policy_manager.allocation.pods import parents_of
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.memory_floor import REPORTED_S
 from components.policy_manager.measurement.tuning import DRAIN_S
-from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES
+from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES, new_diagnosis
 from components.policy_manager.rules.demand import Ceiling, ceiling
 from schemas._processors import shared_of
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
-from schemas.node import ContainerReport, Parent
+from schemas.node import Parent
 from schemas.units import MILLICORES_PER_CPU
 
 
@@ -62,8 +63,8 @@ class Survey:
         """The millicores that the members of each pod or unit use together, by the id of that parent."""
         used = Counter[str]()
         for workload in self.node.workloads.values():
-            if workload.report and workload.used and not workload.stopped:
-                used.update({parent.id: workload.used.cpu for parent in workload.report.parents or ()})
+            if workload.used and not workload.stopped:
+                used.update({parent.id: workload.used.cpu for parent in workload.parents})
         return used
 
 
@@ -76,7 +77,7 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
         plan.facts.record.searched_at > episode.last_event_at
         and CPU_LIMIT not in episode.short & plan.facts.limits.keys()
     ):
-        short += (_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
+        short += (new_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
     if parent := _exhausted_parent(survey, plan):
         # Under a throttled parent, processes show CPU pressure even if a processor is idle. Weight cannot help.
         short = tuple(diagnosis for diagnosis in short if diagnosis.limit != WEIGHT)
@@ -108,9 +109,9 @@ def _ranked(plan: Plan, short: tuple[Diagnosis, ...], shared: Diagnosis | None) 
     ]
     found = rivals + found if shared else found + rivals
     if found and facts.paused is not None:
-        return (_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
+        return (new_diagnosis(Bottleneck.PAUSED, f"automatic scaling is paused {facts.paused}"), *found)
     if found and facts.policy.observe:
-        return (_diagnosis(Bottleneck.OBSERVING, f"{facts.name} is only observed"), *found)
+        return (new_diagnosis(Bottleneck.OBSERVING, f"{facts.name} is only observed"), *found)
     return tuple(found)
 
 
@@ -122,30 +123,28 @@ def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | 
     most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
     if refused is not None and refused.reason is Reason.PARENT_LIMIT:
         evidence = refused.text.removeprefix(f"{refused.reason}: ")
-        return _diagnosis(
-            Bottleneck.PARENT_LIMIT, evidence, name, detail=_lowest_parent(plan.workload.report, name)
-        )
+        return new_diagnosis(Bottleneck.PARENT_LIMIT, evidence, name, detail=_lowest_parent(plan.workload, name))
     if name == MEMORY_LIMIT and plan.pod_is_full:
-        parent = _lowest_parent(plan.workload.report, name)
-        return _diagnosis(Bottleneck.PARENT_LIMIT, plan.lacks[name], name, *plan.holders[name], detail=parent)
+        parent = _lowest_parent(plan.workload, name)
+        return new_diagnosis(Bottleneck.PARENT_LIMIT, plan.lacks[name], name, *plan.holders[name], detail=parent)
     if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
-        return _diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
+        return new_diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
     if name == CPU_LIMIT and facts.starved and not facts.service and (starvation := facts.record.starvation):
         load = Bottleneck.NEIGHBOURS if starvation.by else Bottleneck.OUTSIDE_LOAD
-        return _diagnosis(load, str(starvation), name, *starvation.by, detail=Detail.BORROWING_STOPPED)
+        return new_diagnosis(load, str(starvation), name, *starvation.by, detail=Detail.BORROWING_STOPPED)
     search = facts.record.search
     if name == CPU_LIMIT and plan.overbooked and search and search.from_limit < search.peak_need:
         evidence = "; ".join(filter(None, (plan.lacks.get(name), plan.overbooked)))
         holders = plan.holders.get(name, ())
-        found = _diagnosis(Bottleneck.NODE_FULL, evidence, name, *holders, detail=Detail.PEAKS_DO_NOT_FIT)
+        found = new_diagnosis(Bottleneck.NODE_FULL, evidence, name, *holders, detail=Detail.PEAKS_DO_NOT_FIT)
         return found.model_copy(update={"overcommit": plan.overcommit})
     if name in plan.lacks and (name in plan.unmet or not (is_pinned and plan.pinned_with)):
         detail = Detail.IN_HEADROOM if name == CPU_LIMIT and plan.fits_in_headroom else None
-        return _diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
+        return new_diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
     refusal = facts.refusal(name) if facts.limits[name] < most.limit else None
     if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]):
         return _refusals.diagnosis_of(name, _refusals.describe(refusal), tuple(refusal.holders), refusal.parent)
-    return _diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
+    return new_diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
 
 
 def _has_reached(plan: Plan, name: str, most: Ceiling) -> bool:
@@ -162,9 +161,9 @@ def _has_reached(plan: Plan, name: str, most: Ceiling) -> bool:
     return not (is_physical and used) or facts.signs.near_limit(used.cpu, most.limit)
 
 
-def _lowest_parent(report: ContainerReport | None, name: str) -> Detail:
+def _lowest_parent(workload: Workload, name: str) -> Detail:
     """The kind of parent that bounds a limit. A unit's `MemoryHigh=` does so without being listed as a parent."""
-    parents = [parent for parent in (report and report.parents) or () if parent.limits.number(name)]
+    parents, report = parents_of(workload, name), workload.report
     if parents:
         return _kind_of(min(reversed(parents), key=lambda parent: parent.limits.number(name) or 0))
     return Detail.UNIT if report and report.unit and not report.unit.scaled else Detail.POD_OR_SLICE
@@ -179,12 +178,12 @@ def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:
 
     The members' own counters show no throttling in that case.
     """
-    for parent in (plan.workload.report and plan.workload.report.parents) or ():
+    for parent in plan.workload.parents:
         used, limit = survey.parents_use[parent.id], parent.limits.cpu_limit
         if limit and plan.facts.episode.about_cpu and plan.facts.signs.near_limit(used, limit):
             name = parent.id.rpartition("/")[2]
             evidence = f"the containers of {name} use nearly all of its {CPU.show(limit)} CPU"
-            return _diagnosis(Bottleneck.PARENT_LIMIT, evidence, CPU_LIMIT, detail=_kind_of(parent))
+            return new_diagnosis(Bottleneck.PARENT_LIMIT, evidence, CPU_LIMIT, detail=_kind_of(parent))
     return None
 
 
@@ -201,13 +200,13 @@ def _shared_cpus(survey: Survey, plan: Plan) -> Diagnosis | None:
     others.sort(key=lambda name: -used.get(name, 0))
     where = f"CPU{'s' * (len(cpus) > 1)} {','.join(map(str, sorted(cpus)))}"
     evidence = f"it is pinned to {where}, together with {', '.join(others[:NAMED_MAX])}"
-    return _diagnosis(Bottleneck.HARDWARE, evidence, CPU_LIMIT, *others, detail=Detail.SHARED_CPUS)
+    return new_diagnosis(Bottleneck.HARDWARE, evidence, CPU_LIMIT, *others, detail=Detail.SHARED_CPUS)
 
 
 def _dependencies(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
     if short := survey.short_dependencies.get(plan.workload.name):
         evidence = "; ".join(f"{name}: {text}" for name, text in short.items())
-        yield _diagnosis(Bottleneck.DEPENDENCY, evidence, None, *short)
+        yield new_diagnosis(Bottleneck.DEPENDENCY, evidence, None, *short)
 
 
 def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
@@ -219,7 +218,7 @@ def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
         starvation = job.record.starvation
         if job is not plan.workload and starvation is not None and plan.facts.now - starvation.at < DRAIN_S:
             evidence = f"{job.name} {STARVED_JOB}: {starvation}"
-            yield _diagnosis(
+            yield new_diagnosis(
                 Bottleneck.NEIGHBOURS, evidence, None, job.name, *starvation.by, detail=Detail.STARVED_JOB
             )
 
@@ -228,22 +227,10 @@ def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
     reading = plan.facts.episode.reading
     used = reading.used.cpu if reading else 0
     if all_threads_run(used, plan.facts.usage.cpu.busy_threads):
-        return _diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
+        return new_diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
     throttled = [name for name in survey.throttled[: NAMED_MAX + 1] if name != plan.workload.name]
     uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""
-    found = _diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)
+    found = new_diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)
     if unseen := plan.workload.unseen:
         return found.model_copy(update={"unseen": f"cannot see whether it {', or '.join(unseen)}"})
     return found
-
-
-def _diagnosis(
-    bottleneck: Bottleneck, evidence: str, limit: str | None = None, *workloads: str, detail: Detail | None = None
-) -> Diagnosis:
-    return Diagnosis(
-        bottleneck=bottleneck,
-        evidence=evidence[:TEXT_LENGTH_MAX],
-        limit=limit,
-        workloads=workloads[:NAMED_MAX],
-        detail=detail,
-    )

@@ -136,9 +136,7 @@ def effects_of(
         )
 
 
-def demand_of(
-    plan: Plan, unknown_dependencies: Sequence[str], before: WorkloadDemand | None
-) -> WorkloadDemand | None:
+def demand_of(plan: Plan, before: WorkloadDemand | None) -> WorkloadDemand | None:
     """The retained message that shows a workload's plan. `before` is the message that is retained now.
 
     It is None if there is nothing to show: the workload is in time at its baseline, and has no special role.
@@ -148,10 +146,11 @@ def demand_of(
     wanted = {name: plan.demands[name].limit for name in baseline}
     changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
     course = course_of(facts, plan.workload.outgrown_mib)
-    attention = _attention(plan, course.leak, unknown_dependencies)
+    attention = _attention(plan, course.leak)
     if not (changed or attention or course.rising or _is_worth_publishing(plan)):
         return None
-    extra, borrowed = _extra_and_borrowed(facts, limits, baseline)
+    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
+    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0  # the CPU that a background job borrows is not extra
     under_law = CPU_LIMIT in limits and not facts.borrows
     headroom, reclaimable = _headroom_and_reclaimable(plan, before)
     return WorkloadDemand(
@@ -193,15 +192,6 @@ def _at_known_rate(rising: Rising | None, before: Rising | None) -> Rising | Non
     if rising and before and abs(rising.mib_per_s - before.mib_per_s) < RATE_DEADBAND * before.mib_per_s:
         return rising.model_copy(update={"mib_per_s": before.mib_per_s})
     return rising
-
-
-def _extra_and_borrowed(
-    facts: Facts, limits: Mapping[str, int], baseline: Mapping[str, int]
-) -> tuple[dict[str, int], int]:
-    """What a workload has above its baseline. The CPU part of a background job is borrowed, and is not extra."""
-    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
-    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0
-    return extra, borrowed
 
 
 def _reclaimable_memory(plan: Plan) -> int | None:
@@ -259,8 +249,9 @@ def _is_worth_publishing(plan: Plan) -> bool:
     return bool(plan.facts.limits and (plan.workload.diagnoses or plan.workload.outgrown_mib or standing))
 
 
-def _attention(plan: Plan, leak: Leak | None, unknown_dependencies: Sequence[str]) -> str:
-    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in unknown_dependencies)
+def _attention(plan: Plan, leak: Leak | None) -> str:
+    names = plan.workload.unknown_dependencies
+    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in names)
     return "; ".join(
         (*_application_faults(plan, leak), *_limits_not_applied(plan), *_not_borrowing_texts(plan), *unknown)
     )

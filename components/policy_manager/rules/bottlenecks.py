@@ -9,7 +9,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from schemas._contention import is_full
 from schemas.codec import TEXT_LENGTH_MAX
-from schemas.diagnosis import Bottleneck, Detail, Diagnosis
+from schemas.diagnosis import NAMED_MAX, Bottleneck, Detail, Diagnosis
 from schemas.limits import CPU, MEMORY, ROOMS, Amount
 from schemas.metrics import Strain
 from schemas.performance import PerfEvent
@@ -36,14 +36,15 @@ class Finding(NamedTuple):
 
     def diagnosis(self, limit: str) -> Diagnosis:
         """The finding as it is published."""
-        evidence = self.text[:TEXT_LENGTH_MAX]
-        return Diagnosis(
-            bottleneck=self.bottleneck,
-            evidence=evidence,
-            limit=limit,
-            workloads=self.workloads,
-            detail=self.detail,
-        )
+        return new_diagnosis(self.bottleneck, self.text, limit, *self.workloads, detail=self.detail)
+
+
+def new_diagnosis(
+    bottleneck: Bottleneck, evidence: str, limit: str | None = None, *workloads: str, detail: Detail | None = None
+) -> Diagnosis:
+    """A diagnosis with as much of the evidence, and as many of the workloads, as fit into a message."""
+    evidence, workloads = evidence[:TEXT_LENGTH_MAX], workloads[:NAMED_MAX]
+    return Diagnosis(bottleneck=bottleneck, evidence=evidence, limit=limit, workloads=workloads, detail=detail)
 
 
 def findings(facts: Facts, event: PerfEvent) -> dict[str, Finding]:

@@ -40,7 +40,7 @@ def with_findings(facts: Facts, found: Mapping[str, Finding]) -> Record:
     record = facts.record.with_episode(short=short, diagnoses=diagnoses)
     # An event may be based on a single sample. So the CPU need also stays if the recent samples show a shortage.
     still_needed = short | {CPU_LIMIT} if facts.cpu_short else short
-    return _cap_needs(record, {name: limit for name, limit in facts.limits.items() if name not in still_needed})
+    return record.with_needs_capped({name: facts.limits[name] for name in facts.limits.keys() - still_needed})
 
 
 def with_event(facts: Facts, event: PerfEvent) -> Record:
@@ -77,17 +77,6 @@ def measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
     return bool(both) and not any(KINDS[name].exceeds(limits[name], sampled[name]) for name in both)
 
 
-def _cap_needs(record: Record, limits: Mapping[str, int]) -> Record:
-    """The record in which no need exceeds these limits. A need is never capped below its baseline."""
-    accounts = {name: account for name, account in record.accounts.items() if name in limits}
-    return record.with_accounts(
-        **{
-            name: replace(account, need=min(account.need, max(limits[name], account.baseline)))
-            for name, account in accounts.items()
-        }
-    )
-
-
 def recovered(facts: Facts, event: PerfEvent, open_actions: Iterable[ScalingAction] = ()) -> Record:
     """The record after a `perf/recovered` event, which ends the workload's own episode."""
     for action in open_actions:  # a raise can take effect before its final status arrives
@@ -105,7 +94,7 @@ def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
     """
     record = verdict.at_recovery(facts, recovery) if recovery else facts.record
     return replace(
-        _cap_needs(record, facts.limits), episode=None, recovered_at=facts.now, proposed={}, killed_at_mib=0
+        record.with_needs_capped(facts.limits), episode=None, recovered_at=facts.now, proposed={}, killed_at_mib=0
     )
 
 

@@ -168,7 +168,7 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
     is_just_raised = (
         facts.node_moves_cpu and reading.used.cpu > facts.limits.get(CPU_LIMIT, 0) * tuning.SHORT_MARGIN
     )
-    if not (facts.is_raised_ahead(CPU_LIMIT) or is_just_raised):
+    if not (_is_raised_ahead(facts) or is_just_raised):
         return record
     spins = CPU_LIMIT in episode.short or all_threads_run(reading.used.cpu, facts.usage.cpu.busy_threads)
     if not spins or CPU_LIMIT in episode.given_up:
@@ -188,6 +188,12 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
         at=facts.now,
     )
     return record.with_episode(preallocation=step, peak_need=peak_need)
+
+
+def _is_raised_ahead(facts: Facts) -> bool:
+    """Whether the CPU limit was raised before any event could show a need: by preallocation, or instantly."""
+    cpu = facts.record.accounts.get(CPU_LIMIT) if CPU_LIMIT in facts.limits else None
+    return cpu is not None and (cpu.preallocated or (cpu.instant_at is not None and cpu.given > cpu.baseline))
 
 
 def _with_early_raises_on_trial(facts: Facts) -> Record:

@@ -2,7 +2,7 @@
 
 import logging
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, cast
@@ -229,11 +229,7 @@ class Journal:
     def write(self, change: Change, now: Instant) -> None:
         """Store a change."""
         with self.database.transaction() as connection:
-
-            def run(statement: str, rows: Collection[Sequence[object]]) -> None:
-                if rows:
-                    connection.executemany(statement, rows)
-
+            run = connection.executemany
             connection.execute(
                 "INSERT OR REPLACE INTO clock VALUES (1, ?, ?, ?)", (self.clock(now), now.epoch_ms, self.stopped_s)
             )
