@@ -10,8 +10,9 @@ returns to where it was. So these are the signs of several processes:
 2. The sum of the durations is exactly what it was.
 3. The counters decrease, but only to where an earlier scrape left them, or to more than a new process could count.
 4. They leap back to a level that they had left.
+5. One counter decreases twice in a row.
 
-The last three also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
+The last four also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
 Three signs are proof. A beginning at zero does not refute that, because workers are replaced too.
 """
 
@@ -20,7 +21,7 @@ from collections import deque
 from statistics import median_high
 from typing import Final, NamedTuple
 
-from components.metrics_adapter.scrape import Series
+from components.metrics_adapter.scrape import Labels, Series
 from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped
 
 PROCESSES_MAX: Final = 32
@@ -50,6 +51,8 @@ class Processes:
         """The newest is the last."""
         self._rates: deque[float] = deque(maxlen=RATES_KEPT)
         """How fast the count has increased from scrape to scrape."""
+        self._decreased: set[Labels] = set()
+        """The series that the last scrape found lower."""
         self._signs = self._scrapes_since_sign = 0
 
     @property
@@ -84,6 +87,7 @@ class Processes:
         """Count the signs. `resumed` is the scrape before the last one that the new one continues best."""
         now, before, span_s = new.scraped, last.scraped, new.at - last.at
         has_decreased, signs = not _continues(now, before), 0
+        decreased_before, self._decreased = self._decreased, _decreased(now, before)
         if now.started != before.started:  # some exporters compute it anew for each scrape, so it wavers
             signs = SIGNS_MAX if resumed and (has_decreased or not _continues(before, resumed)) else 0
         elif now.kind != "counter" and resumed and (resumed.values, resumed.counts) == (now.values, now.counts):
@@ -92,21 +96,19 @@ class Processes:
             rate = (sum(_counted(now).values()) - sum(_counted(before).values())) / span_s
             signs = bool(resumed and rate > LEAP * self._usual_rate and rate > LEAP * self._rates[-1])
             self._rates.append(rate)
-        elif has_decreased and not (signs := self._is_no_beginning(now, before, resumed, span_s)):
+        elif self._decreased & decreased_before:
+            signs = 1
+        elif has_decreased and not (signs := self._is_no_beginning(now, resumed, span_s)):
             if not self._signs:  # the next runs would pass the ends of the earlier ones, and seem to continue them
                 self._seen = [last]
             self._signs //= 1 if self._signs == SIGNS_MAX else 2
         self._scrapes_since_sign = 0 if signs else self._scrapes_since_sign + 1
         self._signs = min(self._signs + signs, SIGNS_MAX) if self._scrapes_since_sign < REMEMBERED_SCRAPES else 0
 
-    def _is_no_beginning(self, now: Scraped, before: Scraped, resumed: Scraped | None, span_s: float) -> bool:
+    def _is_no_beginning(self, now: Scraped, resumed: Scraped | None, span_s: float) -> bool:
         """Whether a decrease shows the third sign. Only the decreased series count, as each may be reset alone."""
         counts = _counted(now)
-        left = sum(
-            count
-            for key, count in counts.items()
-            if count < _counted(before).get(key, 0) or now.values.get(key, 0) < before.values.get(key, 0)
-        )
+        left = sum(counts[key] for key in self._decreased)
         is_too_high = left > FASTER * self._usual_rate * span_s
         # Clips of one length repeat their counts exactly, as idle workers do. But only those stand still between.
         return is_too_high or bool(resumed and left and (_counted(resumed) != counts or 0 in self._rates))
@@ -114,6 +116,14 @@ class Processes:
 
 def _counted(scraped: Scraped) -> Series:
     return scraped.counts or scraped.values
+
+
+def _decreased(after: Scraped, before: Scraped) -> set[Labels]:
+    return {
+        key
+        for key, count in _counted(after).items()
+        if count < _counted(before).get(key, 0) or after.values.get(key, 0) < before.values.get(key, 0)
+    }
 
 
 def _continues(after: Scraped, before: Scraped) -> bool:

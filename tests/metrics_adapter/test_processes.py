@@ -160,6 +160,26 @@ def test_workers_that_are_replaced_again_and_again_give_no_rate(workers, life_s,
     assert not any(polls[known_after_s:]) and NOTE in adapter.status.note
 
 
+@pytest.mark.parametrize(("workers", "life_s"), [(3, 10), (3, 20), (4, 20), (8, 20), (8, 60)])
+def test_many_workers_that_are_replaced_are_known_after_a_few_false_rates(workers, life_s):
+    """Until then, each increase is taken for a rate."""
+    false_rates = 0
+    for seed in range(10):
+        chance, adapter = Random(seed), AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+        ages = ((at + 0.5 + life_s / workers * chance.randrange(workers)) % life_s for at in range(60))
+        polls = [adapter.poll(f"frames_total {int(30 / workers * age)}\n") for age in ages]
+        false_rates += sum(map(len, polls))
+        assert not any(polls[30:]) and NOTE in adapter.status.note
+    assert false_rates / 10 < 6
+
+
+def test_two_cameras_may_reset_their_counters_one_after_the_other():
+    adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    text = 'frames_total{{camera="front"}} {}\nframes_total{{camera="rear"}} {}\n'
+    polls = [adapter.poll(text.format(5 + at % 5 * 25, 5 + (at - 1) % 5 * 25)) for at in range(20)]
+    assert polls == [[], [], *[[{"fps": 50}]] * 3] * 4
+
+
 def test_a_start_time_that_wavers_is_no_sign_of_several_processes():
     adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
     polls = [adapter.poll(f"frames_total {30 * at}\nprocess_start_time_seconds {at % 2}\n") for at in range(6)]
