@@ -120,6 +120,23 @@ def test_an_image_that_comes_back_after_a_failed_update_has_its_raise_again(node
     assert (limits, node.memory("db")) == ([32, 128], 128)
 
 
+@pytest.mark.parametrize("labels", [SERVICE, {}], ids=["watched", "unwatched"])
+@pytest.mark.parametrize("ends", ["the agent stops", "the power is cut"])
+def test_an_image_that_comes_back_has_its_raise_after_a_boot_with_its_successor(boot, node, labels, ends):
+    image = node.runtime.find("db").image_id
+    node.runtime.remove("db")
+    node.create("db", labels=labels, image_id="update")
+    node.wait(2 if ends == "the agent stops" else 65)
+    if ends == "the agent stops":
+        node.agent.close()
+    node, limits = boot(alone=True), []
+    for its_image, its_labels in (("update", labels), (image, SERVICE)):
+        limits.append(node.create("db", labels=its_labels, image_id=its_image))
+        node.wait(2)
+        node.runtime.remove("db")
+    assert limits == [32, 128]
+
+
 def test_the_last_peak_of_a_replaced_container_is_no_peak_of_the_new_one(node):
     assert node.fill("db", 90)
     node.runtime.remove("db")

@@ -154,7 +154,7 @@ class Permits:
 
     def close(self) -> None:
         """Store what the runs have needed. Blocks."""
-        self._saver.close(self._standing.stored(self._runs.last))
+        self._saver.close(self._standing.stored(self._runs))
 
     def updated(self, container_id: str, now: Instant) -> list[Output]:
         """An update has ended. Podman has given systemd its own values, which a raise may have passed since."""
@@ -218,7 +218,7 @@ class Permits:
         install = partial(self._install, permit, seen, epoch_ms, starts)
         return [
             *self._poller.poll(install, partial(self._done, self._permit), self._failed),
-            *self._saver.follow(self._standing.stored(self._runs.last), now),
+            *self._saver.follow(self._standing.stored(self._runs), now),
         ]
 
     def _install(self, permit: Permit, seen: Observation, epoch_ms: int, starts: Starts) -> Planned:

@@ -16,7 +16,7 @@ from typing import Final
 from components.node_agent.heaps import sizes_heap_by_limit
 from components.node_agent.observing.endings import ORDINARY_EXITS
 from components.node_agent.observing.observe import Observation
-from components.node_agent.permit.store import LastRun, StoredPermit
+from components.node_agent.permit.store import LastRun, ReplacedRuns, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
 from schemas.instant import PERMITTED_MAX, InstantBounds
 from schemas.limits import Limits
@@ -25,14 +25,13 @@ from schemas.performance import START_MAX_S
 
 STARTS_S: Final = 2.0
 """For this long a run may get the limit that is carried over. The report of the last run's kill can be late."""
-_Origin = tuple[str, Limits | None]
-"""The image and the created limits of a container."""
 
 
 @dataclass
 class _Run:
     container_id: str
-    origin: _Origin
+    origin: tuple[str, Limits | None]
+    """The image and the created limits."""
     pid: int = 0
     began_at: float = -math.inf
     first_limit: int = 0
@@ -46,6 +45,10 @@ class _Run:
     last_raise: int = 0
     inherited_raise: int = 0
     """The limit that the watcher has given to this run, and the one with which the run before it ended."""
+
+    @property
+    def for_next_run(self) -> LastRun:
+        return LastRun(needed=self.needed, raised_to=self.raised_to, ran_out_at=self.ran_out_at)
 
     def ran_out(self, limit: int) -> None:
         """Record that a run ran out of memory at this limit. The next run may have begun already."""
@@ -64,8 +67,7 @@ class Runs:
 
     def __init__(self, stored: StoredPermit | None) -> None:
         self._runs: dict[str, _Run] = {}
-        self._replaced: dict[tuple[str, _Origin], _Run] = {}
-        """The last runs of other images or limits. An update may be rolled back."""
+        self._replaced = dict(stored.replaced if stored else ())
         for name, known in stored.workloads.items() if stored else ():
             if stored and (last := stored.runs.get(name)):
                 origin = (known.identity.image_id, known.identity.created_with)
@@ -74,10 +76,12 @@ class Runs:
     @property
     def last(self) -> dict[str, LastRun]:
         """What each run would leave if it ended now."""
-        return {
-            name: LastRun(needed=run.needed, raised_to=run.raised_to, ran_out_at=run.ran_out_at)
-            for name, run in self._runs.items()
-        }
+        return {name: run.for_next_run for name, run in self._runs.items()}
+
+    @property
+    def replaced(self) -> ReplacedRuns:
+        """The last runs of other images or limits, the oldest first."""
+        return tuple(self._replaced.items())
 
     @property
     def ran_out(self) -> frozenset[str]:
@@ -139,14 +143,15 @@ class Runs:
         """Remove and return the run that a container continues. Another run under its name is set aside."""
         run = self._runs.pop(container.name, None)
         if run and run.container_id != container.id and run.origin != (container.image_id, container.created_with):
-            self._replaced[container.name, run.origin] = run
+            self._replaced[container.name, *run.origin] = run.for_next_run
             return None
         return run
 
     def _follow(self, container: Container, limit: int, now: float, age_s: float) -> _Run:
         origin = (container.image_id, container.created_with)
-        run = self._take_last_run(container) or self._replaced.pop((container.name, origin), None)
-        run = run or _Run(container.id, origin)
+        if (run := self._take_last_run(container)) is None:
+            earlier = self._replaced.pop((container.name, *origin), LastRun())
+            run = _Run(container.id, origin, **earlier.model_dump())
         if (run.container_id, run.pid) != (container.id, container.pid):
             run.container_id, run.pid = container.id, container.pid
             run.began_at, run.first_limit = now - age_s, limit

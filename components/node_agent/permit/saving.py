@@ -68,8 +68,8 @@ def _is_outdated(saved: StoredPermit | None, wanted: StoredPermit | None) -> boo
     if saved is None or wanted is None:
         return saved is not wanted
     return (
-        (saved.terms.starts, saved.workloads, saved.baselines)
-        != (wanted.terms.starts, wanted.workloads, wanted.baselines)
+        (saved.terms.starts, saved.workloads, saved.baselines, saved.replaced)
+        != (wanted.terms.starts, wanted.workloads, wanted.baselines, wanted.replaced)
         or not math.isclose(saved.terms.ceiling.memory, wanted.terms.ceiling.memory, rel_tol=NOTICEABLE)
         or any(_has_grown(saved.runs.get(name, LastRun()), run) for name, run in wanted.runs.items())
     )

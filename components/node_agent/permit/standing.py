@@ -14,7 +14,8 @@ from components.common.settings import PolicySettings, Settings
 from components.node_agent.identity import labelled_policy
 from components.node_agent.memo import Memo
 from components.node_agent.observing.observe import Observation
-from components.node_agent.permit.store import VERSION, Identity, Known, LastRun, StoredPermit
+from components.node_agent.permit.runs import Runs
+from components.node_agent.permit.store import VERSION, Identity, Known, StoredPermit
 from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import PERMITTED_MAX, InstantBounds, MemoryBounds, Permit, StartTerms
@@ -44,13 +45,13 @@ class StandingPermit:
         """There may be thousands of policies to search."""
         self._bounds = Memo[InstantBounds | None]()
 
-    def stored(self, runs: Mapping[str, LastRun]) -> StoredPermit | None:
+    def stored(self, runs: Runs) -> StoredPermit | None:
         """What the next agent needs."""
         if self._stored is None:
             return None
-        known = self._stored.workloads
-        kept = {name: run for name, run in runs.items() if (run.raised_to or run.ran_out_at) and name in known}
-        return self._stored.model_copy(update={"version": VERSION, "runs": kept})
+        known, last = self._stored.workloads, runs.last
+        kept = {name: run for name, run in last.items() if (run.raised_to or run.ran_out_at) and name in known}
+        return self._stored.model_copy(update={"version": VERSION, "runs": kept, "replaced": runs.replaced})
 
     def learn(self, permit: Permit, seen: Observation) -> None:
         """Follow a permit from ResourceManager."""

@@ -47,6 +47,10 @@ class LastRun(Frozen):
     """The highest limit under which a run was killed, or failed for lack of memory. Version 1 lacks it."""
 
 
+ReplacedRuns = tuple[tuple[tuple[Name, str, Limits | None], LastRun], ...]
+"""The last runs of containers that were replaced, each by its name, image and created limits."""
+
+
 class StoredPermit(Frozen):
     """The content of the file."""
 
@@ -59,6 +63,8 @@ class StoredPermit(Frozen):
     baselines: dict[Name, Count]
     """The memory of the containers that last ran together."""
     runs: dict[Name, LastRun]
+    replaced: ReplacedRuns = Field((), max_length=PERMITTED_MAX)
+    """An update may be rolled back. Versions before 4 lack them."""
 
 
 class PermitStore:
