@@ -80,3 +80,25 @@ def test_on_the_model_the_offered_label_prevents_the_lateness():
 
     assert peak({}) == (True, True)
     assert peak({"raise-on": "throttling"}) == (False, False)
+
+
+IN_TIME = (THROTTLED[0].model_copy(update={"in_time": True}), LATE[0].model_copy(update={"value": 20}))
+RECOVERING = (IN_TIME[0].model_copy(update={"value": 5}), IN_TIME[1])
+
+
+@pytest.mark.parametrize(
+    ("events", "words"),
+    [
+        ([LATE], "late"),
+        ([THROTTLED], "held back"),
+        ([IN_TIME], "held back"),
+        ([RECOVERING], "held back"),
+        ([IN_TIME, LATE], "held back or late"),
+    ],
+    ids=["its own metric", "no metric", "in time", "first heard as it recovers", "late only at the end"],
+)
+def test_why_calls_a_service_late_only_by_its_own_metric(drive, events, words):
+    for indicators in events:
+        drive.say(PerfDegraded(**drive.ids("web"), indicators=indicators, limits=OWN))
+    drive.recover()
+    assert drive.text("why", "web")[0].startswith(f"web on hpc-1 was {words} for 4.5 s")

@@ -50,8 +50,10 @@ def headline(episode: Episode) -> str:
 
 
 def how_long(episode: Episode) -> str:
-    """Such as "late for 3 s". A workload that is watched by its usage alone is only known to be near its limit."""
+    """Such as "late for 3 s". Only a workload's own metric shows that. The kernel's counters show less."""
     what = "late" if episode.somebody_waited else "near its limit"
+    what = "held back or late" if episode.began_in_time else what
+    what = "held back" if episode.worst and episode.worst.from_kernel else what
     partly = episode.resumed or episode.end_not_recorded or episode.state is EpisodeState.INTERRUPTED
     text = f"{what} for {'at least ' * partly}{lasting(episode.late_ms)}"
     if episode.killed:
@@ -232,9 +234,10 @@ def advise(remedy: Remedy, label: str = "you can") -> list[Line]:
 
 def document_of(episode: Episode) -> dict[str, Any]:
     """An episode for scripts."""
-    hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured", "began_with"}
+    hidden = {"present", "rival_priority", "findings", "lenders", "raised_for", "cured"}
+    hidden |= {"began_with", "began_in_time", "deployments", "heap"}
     diagnoses = [one.model_dump(mode="json", exclude_none=True) for one in cause_of(episode).diagnoses]
-    return episode.model_dump(mode="json", exclude_none=True, exclude={*hidden, "deployments", "heap"}) | {
+    return episode.model_dump(mode="json", exclude_none=True, exclude=hidden) | {
         "cause": diagnoses[0]["bottleneck"] if diagnoses else None,
         "diagnoses": diagnoses,
     }

@@ -33,7 +33,7 @@ _MIGRATIONS: Final = (
     "SELECT 1",  # a missed raise may say why no brake held the peak
     # In the same version, a leak may have paused, or have grown while CPU was short.
     "SELECT 1",  # an episode may say when its container was restarted
-    "SELECT 1",  # there are entries of the kind `silence`; an episode may hang, or have been lowered for others
+    "SELECT 1",  # there is the kind `silence`; an episode may hang, begin in time, or be lowered for others
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"

@@ -128,6 +128,8 @@ class Episode(BaseModel):
     """Whether it is made from retained messages alone. Those do not show whose limits were lowered for it."""
     worst: Indicator | None = None
     latest: Indicator | None = None
+    began_in_time: bool = False
+    """Whether the kernel's counters began it, while its own metric met its threshold."""
     chart: Chart = Field(default_factory=Chart)
     findings: dict[Bottleneck, Finding] = Field(default_factory=dict)
     present: Bottleneck | None = None
