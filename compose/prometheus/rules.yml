@@ -125,6 +125,7 @@ groups:
           description: At its present rate, it reaches its memory maximum in about {{ $value | humanizeDuration }}.
           runbook: components/docs/observing.md#alerts
 
+      # The counter has likely kills too. Where a dashboard is scraped, those for which it asks no attention are left out.
       - alert: PiriscaleOomKills
         expr: >-
           (
@@ -132,6 +133,11 @@ groups:
             unless on (vehicle, job, instance) (process_start_time_seconds < time() - 600 unless up offset 10m == 1)
             or increase(piriscale_oom_kills_total[10m])
           ) > 0
+          unless on (vehicle, node, workload) (
+            max_over_time(piriscale_oom_kills_total[10m])
+            and on (vehicle) piriscale_component_up{component="dashboard"} == 1
+            unless on (vehicle, node, workload) max_over_time(piriscale_attention{kind="kills"}[10m])
+          )
         labels:
           severity: warning
         annotations:
@@ -262,7 +268,12 @@ groups:
           runbook: components/docs/observing.md#alerts
 
       - alert: PiriscaleComponentDown
-        expr: piriscale_component_up == 0
+        expr: >-
+          piriscale_component_up == 0
+          unless (
+            piriscale_component_up{component=~"node_agent|metrics_adapter"} and on (vehicle, job, instance)
+            ((piriscale_watcher_healthy or piriscale_sources) and on (vehicle, node) piriscale_node_up == 0)
+          )
         for: 1m
         labels:
           severity: critical
@@ -289,8 +300,14 @@ groups:
             there. Its /healthz says what is wrong: a disk that is full, for example, or a Podman that does not answer.
           runbook: components/docs/observing.md#alerts
 
+      # NodeLost speaks for a node's agent and adapter. Their last series tell on which node they ran.
       - alert: PiriscaleProcessDown
-        expr: up{job="piriscale"} == 0
+        expr: >-
+          up{job="piriscale"} == 0
+          unless on (vehicle, job, instance) (
+            (last_over_time(piriscale_watcher_healthy[1d]) or last_over_time(piriscale_sources[1d]))
+            and on (vehicle, node) piriscale_node_up == 0
+          )
         for: 1m
         labels:
           severity: critical

@@ -85,3 +85,46 @@ def test_every_service_of_the_configuration_is_scraped_once() -> None:
     targets = [t for job in configuration["scrape_configs"] for c in job["static_configs"] for t in c["targets"]]
     assert len(targets) == len(set(targets))
     assert configuration["rule_files"] == [RULES.name]
+
+
+def assert_firing(folder: Path, series: dict[str, str], *expected: str) -> None:
+    """With a value a minute, exactly these alerts fire in minute 12, each once."""
+    samples = [{"labels": f'{{alertname="Piriscale{name}"}}', "value": 1} for name in expected]
+    firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
+    trial = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [{"expr": firing, "eval_time": "12m", "exp_samples": samples}],
+    }
+    (file := folder / "trial.yml").write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": [trial]}))
+    assert "SUCCESS" in promtool("test", "rules", file)
+
+
+@pytest.mark.parametrize(
+    ("dashboard", "attention", "fires"),
+    [("1x20", "_x20", False), ("1x20", "_x11 1x9", True), ("_x20", "_x20", True)],
+    ids=["a guess", "a proven kill", "no dashboard"],
+)
+def test_a_kill_that_is_only_likely_raises_no_alert(tmp_path, dashboard, attention, fires) -> None:
+    series = {
+        'piriscale_oom_kills_total{node="n",workload="nav"}': "0x10 1x10",
+        'piriscale_component_up{component="dashboard"}': dashboard,
+        'piriscale_attention{node="n",workload="nav",kind="kills"}': attention,
+    }
+    assert_firing(tmp_path, series, *["OomKills"] * fires)
+
+
+@pytest.mark.parametrize("lost", ["n", "another"])
+@pytest.mark.parametrize("alert", ["ProcessDown", "ComponentDown"])
+@pytest.mark.parametrize(
+    ("component", "gauge"), [("node_agent", "watcher_healthy"), ("metrics_adapter", "sources")]
+)
+def test_a_lost_node_has_one_alert_although_its_ports_are_scraped(tmp_path, component, gauge, alert, lost) -> None:
+    target, answers = 'job="piriscale",instance="a"', alert == "ComponentDown"
+    series = {
+        f"up{{{target}}}": "1x20" if answers else "1 1 0x18",
+        f'piriscale_{gauge}{{{target},node="n"}}': "1x20" if answers else "1 1 stale",
+        f'piriscale_component_up{{{target},component="{component}"}}': "1 1 0x18" if answers else "1 1 stale",
+        f'piriscale_node_up{{node="{lost}"}}': "1 1 0x18",
+    }
+    assert_firing(tmp_path, series, "NodeLost", *[alert] * (lost != "n"))
