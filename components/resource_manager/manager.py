@@ -114,7 +114,7 @@ class ResourceManager(Durable):
         self.handlers[kind] = handle
 
     def misread(self, now: Instant) -> str | None:
-        """A notice of nodes with another machine or name, and of missing models; None: there are none."""
+        """A notice of nodes with another machine, and of missing models; None: there are none."""
         texts = (presence.describe_machine_changes(self.live, now), containers.unread_models(self.live))
         return "; ".join(filter(None, texts)) or None
 

@@ -134,6 +134,8 @@ class NodeRecord:
     host: HostMemory | None = None
     """It is stored, so that the first capacity after a restart does not offer what the host needs."""
     processors: Processors | None = None
+    former_names: tuple[str, ...] = ()
+    """The broker still retains reports under these names."""
 
     @property
     def reported(self) -> bool:

@@ -9,6 +9,7 @@ from components.node_agent.runtime import OomKills
 from components.tools.cli.commands.why import answer
 from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.overview.attention import attention, notes
+from components.tools.overview.rows import workload_row
 from schemas.codec import Cleared
 from schemas.limits import Limits
 from schemas.metrics import Strain
@@ -215,6 +216,7 @@ def test_a_kill_that_is_only_likely_needs_no_attention(likely, labels):
             seen.append(picture([*well(NODE), *play.retained.values()]))
     assert any(attention(one, NOW_MS) for one in seen) != likely
     assert ("probably killed" in str(notes(seen[-1]))) == likely
+    assert (workload_row(seen[-1], (NODE, "web"), NOW_MS).plain_state == "OOM kills") != likely
 
 
 @pytest.mark.parametrize("likely", [(True,), (False,), (True, False)], ids=["a guess", "counted", "both"])
@@ -235,6 +237,7 @@ def test_the_raise_for_a_likely_kill_needs_no_attention(likely):
     assert bool(needs) != all(likely)
     assert seen.degraded[NODE, "web"].sporadic == (all(likely) or None)
     assert "single samples" not in str(noted)
+    assert workload_row(seen, (NODE, "web"), NOW_MS).plain_state == ("held back" if all(likely) else "OOM kills")
     lines = dict(answer((NODE, "web"), seen, None).lines)
     assert ("another program" in lines["cause"]) == ("another program" in lines.get("or", "")) == all(likely)
 

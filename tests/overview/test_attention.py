@@ -7,6 +7,7 @@ from components.tools.episodes.present import notes_on_limits
 from components.tools.overview.attention import attention, notes
 from components.tools.overview.events import Level
 from components.tools.overview.overview import Overview
+from components.tools.overview.rows import node_rows
 from schemas.codec import Cleared
 from schemas.enums import ActionOutcome, ConnectionState, Phase, Reason, SnapshotTrigger, SyncState, TaskState
 from schemas.labels import OwnPolicy
@@ -17,6 +18,7 @@ from schemas.operations import ComponentStatus, DeadLetter, RejectReason
 from schemas.performance import Indicator, PerfState, WatchedBy, WorkloadHealth
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl, ScalingStatus
+from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
 
 MAIN = (Role.MONITORING_SERVER, Role.POLICY_MANAGER, Role.ACTION_CONTROLLER, Role.RESOURCE_MANAGER)
@@ -367,3 +369,21 @@ def test_limits_that_the_kernel_cannot_show_are_not_called_missing(lacks_control
     (in_status,), ((_, in_why),) = notes(overview), notes_on_limits(overview, ("hpc-1", "cam"))
     for text in (in_status.text, in_why):
         assert ("cgroup_enable=memory" in text, " has no " in text) == (lacks_controller, not lacks_controller)
+
+
+@pytest.mark.parametrize(
+    ("machine", "has_capacity", "is_renamed"),
+    [("a", False, True), ("b", False, False), ("a", True, False)],
+    ids=["a new host name", "another machine", "a second agent"],
+)
+def test_the_former_name_of_a_node_gets_only_a_note(machine, has_capacity, is_renamed):
+    source = SourceStatus(workload_id="cam", kind="probe", address="http://cam/", metric="latency_ms", error="503")
+    overview = seen(
+        component(Role.NODE_AGENT, "hpc-1", boot_id=2).model_copy(update={"machine": "a"}),
+        component(Role.NODE_AGENT, "old", "lost").model_copy(update={"machine": machine}),
+        NodeInfo(node="old", boot_id=1, total=capacity().total),
+        NodeSources(node="old", sources=(source,)),
+        *[capacity().model_copy(update={"node": "old"})] * has_capacity,
+    )
+    assert (attention(overview) == []) == ("old is called hpc-1 now" in str(notes(overview))) == is_renamed
+    assert len(list(node_rows(overview))) == len(overview.node_names) == (1 if is_renamed else 2)

@@ -97,4 +97,18 @@ def test_a_node_with_a_new_name_keeps_its_baselines(kept, machine, runtime_id, i
     kept.snapshot(container("cam", memory=256, runtime_id=runtime_id), node="new")
     states = {one.node: one for one in kept.retained.values() if isinstance(one, ResourceState)}
     assert states["new"].baselines["memory_limit"].value == (64 if is_renamed else 256)
-    assert ("hpc-1" in states, "hpc-1 is called new now" in told(kept)) == (not is_renamed, is_renamed)
+    assert ("hpc-1" in states, told(kept)) == (not is_renamed, "")
+
+
+@pytest.mark.parametrize(("later_by", "names"), [(0, ["new"]), (2, ["hpc-1"])], ids=["retained", "renamed back"])
+def test_a_former_name_returns_only_with_a_later_boot(away, later_by, names):
+    old_boot = away.boot_id
+    away.boot_id += 1
+    away.info(node="new")
+    away.snapshot(CAM, node="new")
+    away.reopen()
+    away.boot_id = old_boot + later_by
+    away.info()
+    away.snapshot(CAM)
+    (up,) = (one for one in away.component.samples() if one.name == "piriscale_node_up")
+    assert [one.labels["node"] for one in up.samples] == names

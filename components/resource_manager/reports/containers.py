@@ -43,6 +43,8 @@ WAITS_FOR_A_START: Final = "restarts by itself; the desired limits are applied w
 
 def on_snapshot(work: UnitOfWork, report: NodeSnapshot) -> None:
     """Process the report of all containers of a node."""
+    if presence.has_former_name(work, report):
+        return
     node = presence.node_of(work, report)
     if presence.reject_outdated_boot(work, node, report.boot_id):
         return
@@ -370,9 +372,8 @@ def _follow_node_rename(work: UnitOfWork, report: NodeSnapshot | StatusReply) ->
         for record in records:
             left = _vacate_name(work, record, f"{record.name} on {new}")
             _move_to(work, *left, (new, record.name), f"was on {old.node}")
-        text = f"{old.node} is called {new} now. Its containers keep their baselines and their desired limits"
-        presence.forget_node(work, old.node, text)
-        presence.announce(work, new, f"{text}. To keep a name, set node_agent.node")
+        presence.forget_node(work, old.node, f"{old.node} is called {new} now, and its containers have moved")
+        work.ledger.nodes[new] = replace(work.node(new), former_names=(*old.former_names, old.node))
 
 
 def _vacate_name(work: UnitOfWork, record: WorkloadRecord, name: str) -> tuple[WorkloadRecord, list[ActionRow]]:

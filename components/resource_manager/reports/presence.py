@@ -33,7 +33,7 @@ from schemas.resources import NodeCapacity, credible
 COMING_S: Final = 5.0
 """After an agent connects, validations may stay unanswered for this long. Their senders repeat them."""
 NOTICE_S: Final = 3600.0
-"""How long the notice is shown that a node has another machine or another name."""
+"""How long the notice is shown that a node has another machine."""
 INTERVALS_MISSED: Final = 3
 """An agent is asked after this many intervals without a report."""
 ANSWER_WITHIN_S: Final = 10.0
@@ -98,6 +98,8 @@ def request_all_statuses(work: UnitOfWork) -> None:
 
 def on_node_info(work: UnitOfWork, report: NodeInfo) -> None:
     """Store a node's size and capabilities."""
+    if has_former_name(work, report):
+        return
     node = node_of(work, report)
     if reject_outdated_boot(work, node, report.boot_id):
         return
@@ -220,16 +222,18 @@ def _reset_node(work: UnitOfWork, node: NodeRecord, machine: str) -> None:
     if ended:
         text += f". Its desired limits were dropped: {ended}. Scale again if you need them. "
         text += "If both machines are in use, give one of them another name (node_agent.node)"
-        announce(work, name, text)
+        work.live.agents[name] = replace(work.agent(name), notice=text, notice_until=work.now.monotonic + NOTICE_S)
 
 
-def announce(work: UnitOfWork, node: str, text: str) -> None:
-    """Let `status` show a change of a node's machine or name."""
-    work.live.agents[node] = replace(work.agent(node), notice=text, notice_until=work.now.monotonic + NOTICE_S)
+def has_former_name(work: UnitOfWork, report: NodeInfo | NodeSnapshot) -> bool:
+    """Whether a report is from before its node was renamed. It must not bring the old name back."""
+    return report.node not in work.ledger.nodes and any(
+        report.node in one.former_names and report.boot_id < one.boot_id for one in work.ledger.nodes.values()
+    )
 
 
 def describe_machine_changes(live: Live, now: Instant) -> str | None:
-    """A notice of nodes that recently changed their machine or name, and what to do; None: no such node."""
+    """A notice of nodes that recently changed their machine, and what to do; None: no such node."""
     return "; ".join(one.notice for one in live.agents.values() if now.monotonic < one.notice_until) or None
 
 

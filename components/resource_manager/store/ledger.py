@@ -61,6 +61,8 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # Nodes and the places of workloads may have their processors. A workload says if Podman chose its name.
     "SELECT 1",
+    # Nodes have their former names.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row is kept to answer repeated requests."""

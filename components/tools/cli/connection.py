@@ -220,7 +220,7 @@ def node_of(overview: Overview, named: str | None) -> str:
     """The named node, else the only one that is known. Raises UsageError when there is none, or a choice."""
     if named is not None:
         return named
-    known = overview.nodes.keys() | overview.infos.keys()
+    known = overview.node_names
     if len(known) == 1:
         return known.pop()
     if known:

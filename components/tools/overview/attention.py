@@ -81,7 +81,8 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_paused(overview),
         *_dead_letters(overview, now_ms),
     ]
-    return sorted(found, key=_rank)
+    renamed = overview.renamed
+    return sorted((need for need in found if need.node not in renamed), key=_rank)
 
 
 def _rank(need: Need) -> tuple[bool, bool]:
@@ -92,7 +93,12 @@ def _rank(need: Need) -> tuple[bool, bool]:
 def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
     """What needs no attention, but forbids saying that all is well. `more` is what the caller knows itself."""
     told = (text for one in overview.components.values() if not away(one) for text in one.notes or ())
-    doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *more))]
+    renames = (
+        f"{old} is called {new} now, and its containers keep their baselines. To keep a name, set "
+        f"node_agent.node. To end this note: piriscale forget-node {old}"
+        for old, new in overview.renamed.items()
+    )
+    doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *renames, *more))]
     doubts += beyond_real_memory(overview)
     noted = {key: found for key in {*overview.workloads, *overview.health} if (found := _notes_on(overview, key))}
     return doubts + [

@@ -201,12 +201,11 @@ def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_
 def _on_restarts(overview: Overview, key: Key) -> Iterator[Remark]:
     """Runs that fail. Proven OOM kills have a remark of their own, and so has a late or silent service."""
     code, loop = overview.measures.report_of(key).exit_code, overview.measures.report_of(key).restarts
-    is_guess = key in overview.health and overview.health[key].oom_likely
     if _crashed(overview, key) and not overview.measures.absence_of(key):
         often = f" {loop.number} times in a row" if loop else ""
         text = f"it crashed with exit code {code}, and was started again{often}: see its log"
         yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
-    elif loop and loop.exit_code not in ON_PURPOSE and (is_guess or not overview.has_oom_kills(key)):
+    elif loop and loop.exit_code not in ON_PURPOSE and not overview.has_oom_kills(key, proven=True):
         yield Remark(RESTARTS, f"{describe_restarts(loop)}: see its log", "keeps restarting")
 
 

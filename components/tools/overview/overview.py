@@ -11,7 +11,7 @@ from components.common._service import is_service
 from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
 from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
-from components.common.messaging.presence import supersedes
+from components.common.messaging.presence import away, same_machine, supersedes
 from components.tools.overview.actions import Actions
 from components.tools.overview.decisions import is_observed
 from components.tools.overview.episode import Episode
@@ -241,6 +241,23 @@ class Overview:
         """The status of each instance of a component. An agent's instance is its node."""
         return {instance: status for (component, instance), status in self.components.items() if component == role}
 
+    @property
+    def renamed(self) -> dict[str, str]:
+        """The new name of each node that ResourceManager has dropped for a later agent on the same machine."""
+        agents = {node: one for node, one in self.instances(Role.NODE_AGENT).items() if one.machine}
+        former = (one for node, one in agents.items() if away(one) and node not in self.nodes)
+        return {
+            old.instance: node
+            for old in former
+            for node, new in agents.items()
+            if node in self.nodes and new.boot_id > old.boot_id and same_machine(old.machine, new.machine)
+        }
+
+    @property
+    def node_names(self) -> set[str]:
+        """The nodes that have reported, without former names."""
+        return {*self.nodes, *self.infos}.difference(self.renamed)
+
     def permit_of(self, node: str) -> PermitStatus | None:
         """What the agent's latest boot has published about its permit; None: that boot has never had one."""
         permit, agent = self.permits.get(node), self.components.get((Role.NODE_AGENT, node))
@@ -277,9 +294,10 @@ class Overview:
             (report.oom_killed and not report.running) or (state and state.oom_killed and not state.actual)
         )
 
-    def has_oom_kills(self, key: Key) -> bool:
+    def has_oom_kills(self, key: Key, *, proven: bool = False) -> bool:
         """Whether a container, or one of its processes, was lately killed for lack of memory."""
-        return self.ended_by_oom_kill(key) or (key in self.health and self.health[key].oom_kills > 0)
+        one = self.health.get(key)
+        return self.ended_by_oom_kill(key) or bool(one and one.oom_kills and not (proven and one.oom_likely))
 
     def thresholds_of(self, key: Key) -> dict[str, float]:
         """The thresholds on a workload's own metrics, by metric."""

@@ -130,7 +130,7 @@ class WorkloadRow:
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
     """All known nodes, in natural order."""
     agents, preallocation = overview.instances(Role.NODE_AGENT), preallocation_by_node(overview)
-    for node in sorted({*agents, *overview.nodes, *overview.infos}, key=natural):
+    for node in sorted({*agents, *overview.node_names}.difference(overview.renamed), key=natural):
         agent, info, capacity = presence_of(agents.get(node)), overview.infos.get(node), overview.nodes.get(node)
         simulated, runtime = info is not None and info.simulated, "simulated"
         if info is not None and not simulated:
@@ -239,12 +239,12 @@ def _chart(overview: Overview, key: Key) -> str:
 def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
     if overview.ended_by_oom_kill(key):
         return "OOM-killed"
-    if overview.has_oom_kills(key) and condition.word != NODE_LOST:
+    if overview.has_oom_kills(key, proven=True) and condition.word != NODE_LOST:
         return "OOM kills"
     if condition.word == DEGRADED:
         service = key in overview.health and overview.health[key].watched_by == WatchedBy.KERNEL
-        indicators = overview.degraded[key].indicators
-        late = service or any(one.is_app_metric for one in indicators)
+        indicators, is_guess = overview.degraded[key].indicators, overview.degraded[key].sporadic
+        late = (service and not is_guess) or any(one.is_app_metric for one in indicators)
         return "late" if late and not any(one.in_time for one in indicators) else "held back"
     if condition.trouble or not condition.in_force:
         return _PLAIN_TROUBLE.get(condition.word, condition.word.lower().replace("_", " "))

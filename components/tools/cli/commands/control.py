@@ -69,7 +69,7 @@ def _control(settings: Settings, wanted: ScalingControl) -> None:
 
 def _unmatched(overview: Overview, wanted: ScalingControl) -> str | None:
     """A warning if the node or the workload is not known. That is no error, because it may appear later."""
-    nodes = overview.nodes.keys() | overview.infos.keys() | {node for node, _ in overview.workloads}
+    nodes = overview.node_names | {node for node, _ in overview.workloads}
     states = (state for state in overview.workloads.values() if wanted.node in (None, state.node))
     names = {name for state in states for name in (state.workload_id, stable_name(state.policy)) if name}
     for what, name, known in (("node", wanted.node, nodes), ("workload", wanted.workload, names)):

@@ -79,7 +79,7 @@ def _pause_for(overview: Overview, node: str | None, workload: str | None) -> Sc
     if workload is not None:
         state = state_of(overview, node, workload)
         return control_of(state.node, state.workload_id, paused=True)
-    if node is not None and node not in overview.nodes.keys() | overview.infos.keys():
+    if node is not None and node not in overview.node_names:
         raise CliError(f"the node {node} is not known; see `piriscale status`")
     if not (overview.nodes or overview.workloads):
         raise CliError("no node is known on this broker, so there are no baselines to return to")
