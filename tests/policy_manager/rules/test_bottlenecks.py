@@ -66,6 +66,32 @@ STREAMS = Strain(memory_refaults=0, memory_pressure_percent=50)
     ),
     case("a job that rereads files does not", set(), event=pure.degraded(WORKS, strain=REREADS)),
     case("a service that streams files does not", set(), event=pure.degraded(SLOW, strain=STREAMS)),
+    case("a job that waits gets no weight", set(), event=pure.degraded(WORKS, strain=WAITS)),
+    case("an event about memory shows no lack of CPU", {MEMORY_LIMIT}, event=pure.degraded(FILLS, FAST, cpu=200)),
+    case("high but steady memory is not short", set(), event=pure.degraded(SLOW, memory=95)),
+    case(
+        "an explicit memory_percent makes it short",
+        {MEMORY_LIMIT},
+        event=pure.degraded(SLOW, memory=95),
+        high_memory_is_short=True,
+    ),
+    case("a kill shows a lack of memory", {MEMORY_LIMIT}, event=pure.degraded(SLOW, strain=Strain(oom_kills=1))),
+    case(
+        "waiting for memory shows a lack of it",
+        {MEMORY_LIMIT},
+        event=pure.degraded(SLOW, strain=Strain(memory_pressure_percent=50)),
+    ),
+    case(
+        "a shortage under an earlier limit is over",
+        set(),
+        event=pure.degraded(FILLS, limits=Limits(memory_limit=50)),
+    ),
+    case(
+        "a limit that it lacks is never short",
+        set(),
+        event=pure.degraded(SLOW, FILLS, strain=HELD_BACK),
+        limits={},
+    ),
 )
 def test_the_limits_that_are_short(given, expected):
     event = given.pop("event", pure.degraded(SLOW))

@@ -88,6 +88,17 @@ def test_the_phase(given, expected):
     ),
     case("a need that was never met ends with its episode", 200, cpu=cpu_at(200, need=400)),
     case("a boost that is over leaves no need", 200, cpu=cpu_at(900, need=200, cause=CauseType.STARTUP_BOOST)),
+    case(
+        "a first step that is not in force is not repeated",
+        400,
+        episode=episode(),
+        cpu=cpu_at(200, need=400),
+        search=SEARCH,
+        usage=saturated(200, threads=2),
+    ),
+    case(
+        "a search makes no step while it is not saturated", 400, episode=episode(), cpu=cpu_at(400), search=SEARCH
+    ),
 )
 def test_the_next_need(given, expected):
     before = facts(**{"cpu": cpu_at(200)} | given)
@@ -139,6 +150,14 @@ def test_a_step_of_memory(given, expected):
         800,
         peak_need=400,
         search=Search(from_limit=400, peak_need=400),
+        node_moves_cpu=True,
+    ),
+    case("the usage of a preallocation is a peak", 550, cpu=cpu_at(800, need=200, preallocated=True)),
+    case(
+        "a peak need is not doubled if the search began below it",
+        500,
+        peak_need=500,
+        search=Search(from_limit=400, peak_need=500),
         node_moves_cpu=True,
     ),
 )

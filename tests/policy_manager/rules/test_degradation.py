@@ -24,13 +24,14 @@ from tests.policy_manager.rules.given import (
     saturated,
     step,
     table,
+    using,
 )
 
 AT_LIMIT = {"cpu": 200, "strain": Strain(cpu_throttled_percent=100), "limits": Limits(cpu_limit=200)}
 LATE = degraded(SLOW, **AT_LIMIT)
 HELD_BACK = degraded(THROTTLED, **AT_LIMIT)
 KILLED = degraded(FILLS, strain=Strain(oom_kills=1), limits=Limits(memory_limit=100))
-LENDS = cpu_at(100, need=200, cause=CauseType.LEND, lent_to="camera")
+LENDS = cpu_at(150, need=200, cause=CauseType.LEND, lent_to="camera")
 BORROWS = {"yields": True, "may_borrow": True}
 
 
@@ -84,6 +85,17 @@ def needs(record):
         node_moves_cpu=True,
         refusal=refuses(CPU_LIMIT, 200),
     ),
+    case(
+        "a lender that is killed gets memory at once", {CPU_LIMIT: 200, MEMORY_LIMIT: 200}, cpu=LENDS, event=KILLED
+    ),
+    case(
+        "a limit that was lowered for no borrower takes a whole step", {CPU_LIMIT: 300}, cpu=cpu_at(150, need=200)
+    ),
+    case(
+        "a kill at a limit that was rolled back starts from there",
+        {MEMORY_LIMIT: 300},
+        event=degraded(FILLS, strain=Strain(oom_kills=1), limits=Limits(memory_limit=150)),
+    ),
 )
 def test_an_event_that_gets_an_action(given, expected):
     record, reason, *_ = decision(**given)
@@ -121,6 +133,20 @@ def test_an_event_that_gets_an_action(given, expected):
         node_moves_cpu=True,
     ),
     case("the agent follows memory", (None, "moment of need"), event=degraded(FILLS), node_moves_memory=True),
+    case(
+        "the maximum is named beside the watcher too",
+        (Reason.AT_MAXIMUM, "its maximum is 200m"),
+        event=HELD_BACK,
+        node_moves_cpu=True,
+        policy={"max": {"cpu": "200m"}},
+    ),
+    case(
+        "the maximum of memory is named beside the agent too",
+        (Reason.AT_MAXIMUM, "its maximum is 100Mi"),
+        event=degraded(FILLS),
+        node_moves_memory=True,
+        policy={"max": {"memory": "100Mi"}},
+    ),
 )
 def test_an_event_that_gets_no_action_says_why(given, expected):
     record, reason, message, _ = decision(**given)
@@ -179,6 +205,14 @@ def test_the_need_that_is_recorded_without_an_action(given, expected):
         cpu=cpu_at(400),
         search=Search(from_limit=200),
         usage=saturated(400),
+        recovered_at=NOW - 1,
+    ),
+    case(
+        "it stays open during a later search",
+        True,
+        cpu=cpu_at(400),
+        search=Search(from_limit=200),
+        usage=using(limit=400),
         recovered_at=NOW - 1,
     ),
 )

@@ -1,7 +1,7 @@
 """The limit that a workload should have if it were alone, and the most that it may get."""
 
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Search, Starvation
-from components.policy_manager.rules.demand import Bound, ceiling, demand
+from components.policy_manager.rules.demand import Bound, baseline_in_mode, ceiling, demand
 from schemas.allocation import PullpiriPolicy
 from schemas.enums import CauseType
 from schemas.units import LARGEST_QUANTITY
@@ -68,6 +68,21 @@ AT_RISK = PullpiriPolicy.model_construct()
     ),
     case("a maximum alone lowers no baseline", (200, RESTORE), policy={"max": {"cpu": "100m"}}),
     case("the maximum of a mode lowers the limit", (100, MODE), policy={"mode": "parked", "max": {"cpu": "100m"}}),
+    case("a boost that has expired gives nothing", (200, RESTORE), policy={"startup": {"cpu": "1"}}),
+    case(
+        "a boost lowers no need",
+        (1500, PERF),
+        cpu=cpu_at(200, need=1500),
+        policy={"startup": {"cpu": "1"}},
+        boost_until=NOW + 1,
+    ),
+    case("a background job keeps its CPU limit", (200, RESTORE), yields=True),
+    case(
+        "usage of an ordinary raise adds no demand",
+        (200, RESTORE),
+        cpu=cpu_at(800, need=200),
+        usage=using(400, limit=800),
+    ),
 )
 def test_the_demand_for_cpu(given, expected):
     assert demand(facts(**given), CPU_LIMIT)[:2] == expected
@@ -121,6 +136,15 @@ def test_the_demand_for_memory_that_is_no_longer_needed(given, expected):
 )
 def test_the_demand_for_weight(given, expected):
     assert demand(facts(**given), WEIGHT).limit == expected
+
+
+@table(
+    case("a raise does not move it", 200, cpu=cpu_at(400)),
+    case("the minimum of a mode raises it", 500, policy={"mode": "parked", "min": {"cpu": "500m"}}),
+    case("the maximum of a mode lowers it", 100, policy={"mode": "parked", "max": {"cpu": "100m"}}),
+)
+def test_the_baseline_in_a_mode(given, expected):
+    assert baseline_in_mode(facts(**given), CPU_LIMIT) == expected
 
 
 @table(

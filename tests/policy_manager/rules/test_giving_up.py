@@ -73,8 +73,12 @@ def test_who_counts_as_hung(given, expected):
     assert given_up(**given).episode.gave_up.spins is expected
 
 
-def test_the_peaks_of_a_useless_raise_are_forgotten():
-    assert given_up(peak_need=550, episode=episode(peak_need=300)).headroom.peak_need == 300
+@table(
+    case("the peaks of a useless raise are forgotten", 300),
+    case("without undo they stay", 550, undo=False),
+)
+def test_the_peak_need_after_giving_up(given, expected):
+    assert given_up(peak_need=550, episode=episode(peak_need=300), **given).headroom.peak_need == expected
 
 
 STAYS, RESUMES, SECOND_TRIAL = "stays", "resumes", "second trial"

@@ -82,6 +82,17 @@ def test_whether_a_leak_that_has_ended_is_kept(given, expected):
 
 
 @table(
+    case("a small step is not stored", 349, last_mib=349),
+    case("a twentieth of the remaining room is stored", 350, last_mib=340),
+    case("growth after a pause is stored", 350, last_mib=349, goes_on=False),
+    case("any growth is stored after five minutes", 350, last_mib=349, last_at=NOW - 301),
+)
+def test_the_stored_usage_of_a_leak_that_has_reached_350_mib(given, expected):
+    before = facts(growth=replace(growth(goes_on=True), **given), memory_floor=floor_of({60: 50, 0: 350}, None))
+    assert judge(before).growth.last_mib == expected
+
+
+@table(
     case("a leak that goes on names its maximum", {"maximum": 400}, growth=growth(goes_on=True)),
     case(
         "an unbounded leak names no maximum", {}, growth=growth(goes_on=True), policy={"max_memory_factor": "off"}

@@ -103,6 +103,7 @@ def test_whether_a_neighbour_has_memory_that_only_the_chain_can_free(given, expe
         refusal=refuses(**POD),
         can_free_memory=lambda: True,
     ),
+    case("it acts on a full node if the first limit is reached", None, event=AT_LIMIT, refusal=refuses()),
 )
 def test_why_a_shortage_of_memory_gets_no_action(given, expected):
     event = given.pop("event", degraded(FILLS))

@@ -52,6 +52,12 @@ def test_the_need_for_cpu_is_left_to_the_control_law():
     case("a search keeps it", 800, search=Search(from_limit=200)),
     case("an episode alone does not keep it", 400, episode=episode()),
     case("a raise that awaits its verdict stays", 800, episode=episode(steps=(step(latency(450)),))),
+    case(
+        "a shortage during an episode keeps it",
+        800,
+        episode=episode(),
+        usage=using(limit=800, cpu_pressure_percent=50),
+    ),
 )
 def test_spare_cpu(given, expected):
     scene = {"cpu": cpu_at(800, need=200, with_spare=800), "usage": using(limit=800), "serves": False}

@@ -59,6 +59,7 @@ def starved(*by, ago=0, rest_s=60, **others):
     case("a relapse doubles the rest", starved("xz", rest_s=120), starvation=starved(ended_at=NOW - 3599)),
     case("the rest is an hour at most", starved("xz", rest_s=3600), starvation=starved(rest_s=3000, ended_at=NOW)),
     case("after an hour it is no relapse", starved("xz"), starvation=starved(rest_s=240, ended_at=NOW - 3600)),
+    case("a job without a limit is starved by another job", starved("xz"), limits={}),
 )
 def test_the_beginning_of_a_starvation(given, expected):
     lost_s = given.pop("lost_s", 0.7)

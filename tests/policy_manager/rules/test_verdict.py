@@ -45,6 +45,12 @@ def verdict_of(before, record):
     return concluded and (concluded[1], record.results[0].doubt)
 
 
+def result(*steps, ago=0, **others):
+    return Result(
+        **{"episode_id": "episode", "steps": steps, "after": latency(280, ago=ago), "better": True} | others
+    )
+
+
 def after(earlier, name=CPU_LIMIT, **others):
     return episode(steps=(step(earlier, name),), **others)
 
@@ -114,6 +120,15 @@ def after(earlier, name=CPU_LIMIT, **others):
         (CANNOT_TELL, "it still waited for a processor after the last raise"),
         episode=after(BY_KERNEL, short={WEIGHT}),
         event=recovered(THROTTLED.model_copy(update={"value": 0})),
+    ),
+    case("a recovery that names its ending counts", (HELPED, ""), event=recovered(FAST, ending=Ending.RECOVERED)),
+    case("large bursts explain a gain", (HELPED, ""), usage=using(100, limit=400, cpu_peak=400)),
+    case(
+        "a raise after a kill waits for the next peak",
+        None,
+        episode=episode(steps=(MORE_MEMORY,)),
+        memory=memory_at(200),
+        killed_at_mib=100,
     ),
 )
 def test_the_verdict_at_a_recovery(given, expected):
@@ -192,6 +207,48 @@ GROWS = latency(450, ago=30, slope=100)
         (CANNOT_TELL, 400),
         episode=after(BY_KERNEL, reading=replace(BY_KERNEL, at=NOW)),
     ),
+    case("patience waits for that many raises", WAITS, policy={"patience": 2}),
+    case(
+        "patience waits while the raises change the metric",
+        WAITS,
+        policy={"patience": 1},
+        episode=after(BEFORE, reading=latency(600, cpu=400), short=CPU),
+    ),
+    case("a metric that stays the same does not put the verdict off", TAKEN_BACK, previous=HUNG),
+    case("a need that the node cannot meet does not put it off", TAKEN_BACK, cpu=cpu_at(400, need=800), policy={}),
+    case(
+        "a need that others may still give way to puts it off",
+        (None, 800),
+        cpu=cpu_at(400, need=800),
+        policy={},
+        waits_for_extra=True,
+    ),
+    case(
+        "a caught mean loses the raise after five minutes",
+        TAKEN_BACK,
+        episode=after(latency(450, ago=300, slope=100), reading=latency(460, cpu=400, slope=0)),
+    ),
+    case(
+        "a raise that has helped is not reported again",
+        WAITS,
+        episode=episode(judged=result(step(BEFORE)), reading=latency(350, cpu=400)),
+    ),
+    case(
+        "it is taken back when its gain is lost",
+        TAKEN_BACK,
+        episode=episode(judged=result(step(BEFORE)), reading=HUNG),
+    ),
+    case(
+        "it stays if it has passed a second trial",
+        WAITS,
+        episode=episode(judged=result(step(BEFORE)), reading=HUNG, second_trial=True),
+    ),
+    case(
+        "a hang loses its preallocated CPU",
+        TAKEN_BACK,
+        cpu=cpu_at(400, preallocated=True),
+        episode=episode(preallocation=step(BEFORE), reading=HUNG, short=CPU),
+    ),
 )
 def test_the_verdict_and_the_cpu_need_of_a_service_that_stays_late(given, expected):
     previous = given.pop("previous", None)
@@ -237,12 +294,6 @@ def test_which_cpu_is_judged_although_no_event_asked_for_it(given, expected):
 def test_what_an_early_raise_is_compared_with(given, expected):
     before = facts(cpu=cpu_at(400), episode=after(BY_KERNEL, reading=HUNG, short=CPU), **given)
     assert while_late(before, None).episode.steps[0].before == expected
-
-
-def result(*steps, ago=0, **others):
-    return Result(
-        **{"episode_id": "episode", "steps": steps, "after": latency(280, ago=ago), "better": True} | others
-    )
 
 
 @table(
