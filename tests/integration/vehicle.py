@@ -57,7 +57,7 @@ class Vehicle:
         self.journal = journal
         self.retained = {}
         self._updates = deque()
-        self._subscribed = {}
+        self._subscribed, self._filters = {}, {}
         self.latency = {}
         """Those whose latency does not follow from their CPU; None: they publish none."""
         self.seconds, self._now = 1000.0, Instant(0.0, 0)
@@ -254,5 +254,7 @@ class Vehicle:
 
     def _subscribes(self, component, topic):
         if (key := (component.role, topic)) not in self._subscribed:
-            self._subscribed[key] = any(matches(one.filter, topic) for one in component.subscriptions())
+            if component.role not in self._filters:
+                self._filters[component.role] = [one.filter for one in component.subscriptions()]
+            self._subscribed[key] = any(matches(one, topic) for one in self._filters[component.role])
         return self._subscribed[key]
