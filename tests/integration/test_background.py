@@ -79,6 +79,7 @@ def test_the_loan_follows_the_use_of_others_and_keeps_the_reserve_free(lent):
     assert all(later.ts - one.ts >= 10_000 for one, later in pairwise(lent.actions("xz")[1:]))
 
 
+@pytest.mark.thorough
 def test_peaks_cost_a_job_few_scalings_and_no_raise_waits_for_it():
     with closing(QueueVehicle()) as car:
         services = [car.serve(name, load=0.05) for name in ("map", "voice")]
@@ -152,6 +153,7 @@ def into_a_pod(car):
     car.changed()
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("event", "shares", "why"),
     [

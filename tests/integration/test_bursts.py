@@ -10,6 +10,7 @@ from schemas.scaling import ScalingAction
 from tests.integration.queues import QueueVehicle
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("processors", "burst_s"), [(1, 0.2), (2, 0.5)])
 def test_bursts_take_no_raises_from_each_other(processors, burst_s):
     with closing(QueueVehicle(processors=processors)) as car:

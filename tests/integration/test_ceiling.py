@@ -27,6 +27,7 @@ def wait_beside_uneven_neighbours(car, rng, seconds):
         yield
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", [1, *(pytest.param(one, marks=pytest.mark.extended) for one in range(2, 5))])
 @pytest.mark.parametrize("beside", ["nothing", "background job", "preallocation"])
 def test_services_that_are_idle_after_their_peaks_are_left_alone(queues, seed, beside):

@@ -8,6 +8,7 @@ from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import NODE
 
 
+@pytest.mark.thorough
 def test_removed_one_offs_leave_no_retained_message_and_keep_their_advice():
     car = SmallNode()
     car.serve("app")

@@ -4,6 +4,8 @@ import sys
 from collections import Counter
 from contextlib import closing, contextmanager
 
+import pytest
+
 from broker.bus import Delivery
 from components.node_agent.observing import reporter
 from components.node_agent.permit import planning, standing
@@ -88,6 +90,7 @@ def work_for_one_peak(services, *, raised=False, seconds=3):
         return work + Counter(type(one).__name__ for one in said)
 
 
+@pytest.mark.thorough
 def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
     few = work_for_one_peak(20)
     assert few.keys() >= {
@@ -101,6 +104,7 @@ def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
     assert work_for_one_peak(200) == few
 
 
+@pytest.mark.thorough
 def test_one_peak_causes_the_same_work_however_many_neighbours_are_raised():
     """Each raised service is planned about once a second anyway, so only the moment of the peak is counted."""
     few = work_for_one_peak(20, raised=True, seconds=0.25)

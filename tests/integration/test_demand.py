@@ -42,6 +42,7 @@ def test_it_comes_back_only_as_far_as_its_use_allows(node):
     assert 500 <= vehicle.cpu("app") <= 550
 
 
+@pytest.mark.thorough
 def test_with_never_the_extra_stays(node):
     vehicle = cured(node(policy=[{"restore_after_s": "never"}]), 600)
     vehicle.need("app", 50)
@@ -65,6 +66,7 @@ def test_what_a_person_sets_is_the_new_baseline(node, cpu):
     assert (vehicle.cpu("app"), vehicle.plan("app")) == (cpu, None)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("cpu", [300, 1200])
 def test_what_a_person_fails_to_set_leaves_the_baseline(node, monkeypatch, cpu, restarts):
@@ -126,6 +128,7 @@ def test_a_late_service_keeps_a_raise_that_helps_it_until_it_is_in_time(node):
     vehicle.until(lambda: vehicle.cpu("app") == 200, 30)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("taken_after_s", [5, 35], ids=["before the verdict", "after it"])
 def test_a_raise_that_a_neighbour_has_taken_is_not_judged_by_what_follows(node, taken_after_s):
     vehicle = raised_and_still_late(node())
@@ -272,6 +275,7 @@ def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
     assert [one.helped for one in vehicle.all(PerfEffect)] == [False]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("policy", "kept"),
     [({}, 64), ({"restore_after_s": "never"}, 256), ({"instant": False}, 183 + 32)],
@@ -322,6 +326,7 @@ def test_memory_does_not_return_to_a_limit_that_killed(node):
     assert vehicle.changes("job", "memory_limit") == [128, 64 + 32]
 
 
+@pytest.mark.thorough
 @both_ways
 def test_a_slow_leak_gets_at_most_one_trial_and_is_then_told_as_a_leak(node, instant):
     vehicle = node()

@@ -23,6 +23,7 @@ def remove(vehicle, name):
     vehicle.changed()
 
 
+@pytest.mark.thorough
 def test_each_of_twelve_jobs_is_raised_and_nothing_stays_of_them(vehicle):
     for name in (f"job-{number}" for number in range(12)):
         vehicle.add(name, 400, needs=700, **APP)

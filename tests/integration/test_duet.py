@@ -65,6 +65,7 @@ def test_the_first_raise_of_a_service_with_a_threshold_runs_the_whole_chain_and_
     assert all(one.startswith("job") for one in needs(car))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("older_agent", [False, True])
 def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller(older_agent, monkeypatch):
     if older_agent:
@@ -77,6 +78,7 @@ def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller(ol
     assert car.plan("a").diagnoses[0].workloads[0] == "b"
 
 
+@pytest.mark.thorough
 def test_the_chain_takes_from_a_service_that_the_watcher_may_not_lower():
     car = Services()
     how = {"threshold_ms": None, "threads": 2, "load": 0.06}
@@ -117,6 +119,7 @@ def test_only_the_bursts_of_a_higher_priority_get_the_slack_of_a_busy_neighbour(
     assert bool(lowered_by_chain(car)) == gives, car.history()
 
 
+@pytest.mark.thorough
 def test_a_job_gets_the_spare_of_the_services_when_they_have_been_calm():
     car, _ = duet(loads=(0.4, 0.1))
     before = len(car.all(ScalingAction))
@@ -128,6 +131,7 @@ def test_a_job_gets_the_spare_of_the_services_when_they_have_been_calm():
     assert len(car.all(ScalingAction)) - before <= 4
 
 
+@pytest.mark.thorough
 def test_a_job_gets_no_free_cpu_back_while_a_service_still_moves():
     car = Services()
     car.add("parked", 600, enabled="false")

@@ -68,6 +68,7 @@ def watching(queues, **threshold):
     return vehicle, vehicle.serve("app", load=0.04, threshold_ms=None, cost_s=0.02)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("sample_s", "most_s"), [(1.0, 6.5), (0.2, 3.5)])
 def test_an_episode_needs_one_action_and_the_watcher_does_the_rest(queues, sample_s, most_s):
     vehicle = queues()
@@ -99,6 +100,7 @@ def test_the_chain_goes_on_if_the_watcher_does_not_follow(queues, monkeypatch):
     vehicle.until(lambda: vehicle.cpu("app") >= 800, 4)
 
 
+@pytest.mark.thorough
 def test_an_event_on_a_full_node_gets_its_action_and_its_verdict(queues):
     vehicle = queues()
     vehicle.add_job()
@@ -215,6 +217,7 @@ def test_with_raise_on_throttling_only_the_metric_says_that_a_service_is_late(qu
     vehicle.until(lambda: state(vehicle, "app") != "late", 3)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("late_after_s", [0, 5])
 def test_with_raise_on_throttling_the_metric_still_exposes_a_hang(queues, late_after_s):
     vehicle = queues()
@@ -285,6 +288,7 @@ def test_a_raise_under_which_a_long_queue_shrinks_stays(queues, every_s):
     assert (vehicle.cpu("app") >= 1000, set(verdicts(vehicle, "app"))) == (True, {RaiseVerdict.HELPED})
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("best_fps", [30, 29.5])
 def test_a_raise_after_which_a_long_mean_stops_falling_stays(queues, best_fps):
     (vehicle, app), rates = watching(queues, fps_min=25), deque([30.0] * 60, maxlen=60)
@@ -310,6 +314,7 @@ def test_a_rate_that_drops_by_itself_and_stays_there_was_not_helped_by_more_weig
     assert set(verdicts(vehicle, "app")) == {RaiseVerdict.DID_NOT_HELP}
 
 
+@pytest.mark.thorough
 def test_a_raise_that_only_slows_the_growth_of_a_queue_returns_and_stays(queues):
     (vehicle, app), queue = watching(queues, above={"queue": 100}), [200_000.0]
     app.load = 3
@@ -336,6 +341,7 @@ def test_a_raise_that_came_before_a_hang_is_judged_by_the_metric(queues):
     assert set(verdicts(vehicle, "app")) == {RaiseVerdict.DID_NOT_HELP}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("first_ms", "time_out_ms"), [(0, 5000), (50_000, 1e9)])
 def test_a_raise_that_leaves_the_course_as_it_was_is_taken_back(queues, first_ms, time_out_ms):
     (vehicle, app), waited = watching(queues, latency_ms=1000), [first_ms]
@@ -361,6 +367,7 @@ def test_a_hang_on_a_busy_node_loses_its_raise_too(queues):
     assert set(verdicts(vehicle, "app")) == {RaiseVerdict.DID_NOT_HELP}
 
 
+@pytest.mark.thorough
 def test_a_slow_sender_keeps_its_episode_until_a_window_of_new_samples_has_come(node):
     vehicle = node()
     vehicle.add("app", 200, latency_ms="300")

@@ -49,6 +49,7 @@ def test_a_starved_job_gets_its_weight_back_and_keeps_it_until_the_node_has_room
     assert starved.until(lambda: weight(starved, "writer") == 2, 65) > 55
 
 
+@pytest.mark.thorough
 def test_a_job_that_is_starved_again_waits_twice_as_long(starved):
     for rest_s in (60, 120):
         starved.runtime.remove("xz")
@@ -138,6 +139,7 @@ def test_held_by_names_a_container_without_a_limit(queues):
     car.until(lambda: any("Held by xz 1" in one.message for one in car.all(WorkloadDemand, "web")), 10)
 
 
+@pytest.mark.thorough
 def test_a_weight_that_cannot_be_raised_is_tried_once(queues):
     car = queues()
     refusal = Refusal(Reason.UNSUPPORTED, "it is alone in its pod")
@@ -212,6 +214,7 @@ def test_an_observed_job_with_a_loan_is_told_to_have_only_a_lower_weight(queues)
     )
 
 
+@pytest.mark.thorough
 def test_many_jobs_borrow_although_each_gains_little(queues):
     car = queues(8)
     for number in range(13):
@@ -273,6 +276,7 @@ def starve(car, name):
     car.changed()
 
 
+@pytest.mark.thorough
 def test_cpu_that_another_job_borrows_does_not_keep_a_starved_job_from_borrowing(queues):
     car = queues()
     car.serve("writer", 500, BACKGROUND, load=0.05, cost_s=0.05, threshold_ms=None)
@@ -282,6 +286,7 @@ def test_cpu_that_another_job_borrows_does_not_keep_a_starved_job_from_borrowing
     assert car.cpu("job") > 1500
 
 
+@pytest.mark.thorough
 def test_load_on_other_cpus_does_not_keep_a_pinned_job_from_borrowing(queues):
     car = queues(4)
     labels = {"labels": {"piriscale.class": "background"}}
@@ -293,6 +298,7 @@ def test_load_on_other_cpus_does_not_keep_a_pinned_job_from_borrowing(queues):
     car.until(lambda: weight(car, "writer") == 2, 65)
 
 
+@pytest.mark.thorough
 def test_a_job_keeps_its_weight_while_load_on_the_host_lasts(queues):
     car = queues()
     car.serve("writer", 500, BACKGROUND, load=0.4, cost_s=0.05, threshold_ms=None)

@@ -31,6 +31,7 @@ def helped(vehicle, name="app", load=0.5, **fields):
     return service
 
 
+@pytest.mark.thorough
 def test_a_service_is_ready_after_ten_idle_minutes_beside_a_job_of_its_priority(queues):
     vehicle = queues()
     vehicle.add_job(priority="50")
@@ -52,6 +53,7 @@ def test_a_job_of_a_higher_priority_gets_the_headroom(queues):
     vehicle.until(lambda: vehicle.cpu("job") == 1600, 10)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("loses_journal", "away_s"), [(False, 3 * 86_400), (True, 0)])
 def test_a_service_is_ready_after_a_power_cut(queues, tmp_path, loses_journal, away_s):
     vehicle = queues(journal=tmp_path / "journal")
@@ -65,6 +67,7 @@ def test_a_service_is_ready_after_a_power_cut(queues, tmp_path, loses_journal, a
     assert peak(vehicle, app) == 0
 
 
+@pytest.mark.thorough
 def test_peaks_age_over_several_short_drives(node):
     vehicle = node(policy=[{"restore_after_s": 500}])
     vehicle.add("app", 200, needs=600, latency_ms="300")
@@ -76,6 +79,7 @@ def test_peaks_age_over_several_short_drives(node):
         vehicle.restart_policy_manager(away_s=30_000)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("image", "cpu", "ready"), [(None, 200, True), ("other", 200, False), (None, 300, False)])
 @both_ways
 def test_a_new_name_keeps_the_peak_need_unless_image_or_own_limit_differ(queues, image, cpu, ready):
@@ -132,6 +136,7 @@ def test_raises_that_did_not_help_leave_no_peak(queues):
     assert (vehicle.cpu("app"), vehicle.plan("app")) == (200, None)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("overcommit", [1.0, 2.0])
 @only_without_instant(
     "The watcher moves the CPU from one peak to the next, so nobody is late or needs the advice."
@@ -212,6 +217,7 @@ def test_a_camera_that_is_switched_off_gives_its_raise_back(node, silent):
     assert vehicle.cpu("camera") == 100
 
 
+@pytest.mark.thorough
 def test_a_dependency_with_a_bare_threshold_keeps_the_rank_of_its_caller(queues):
     vehicle = queues(monitoring={"thresholds": [{"workload": "job"}, {"workload": "tiles"}]})
     vehicle.add_job(priority="70")
@@ -225,6 +231,7 @@ def test_a_dependency_with_a_bare_threshold_keeps_the_rank_of_its_caller(queues)
     assert (vehicle.actions("tiles", since), tiles.queued_at < since) == ([], True)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("interval_s", [0.25, 5, 10])
 def test_the_sample_period_does_not_slow_a_search(queues, interval_s):
     vehicle = queues(node_agent={"metrics_interval_s": interval_s})

@@ -355,6 +355,7 @@ def turns(car, services, rounds, load=0.7):
         car.wait(1)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", [1, 2])
 def test_three_services_that_peak_in_turns_are_in_time(seed):
     car = Services()
@@ -379,6 +380,7 @@ def test_a_service_that_meets_its_own_threshold_is_left_alone():
     assert car.cpu("web") == 200
 
 
+@pytest.mark.thorough
 def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
     car = Services()
     web = car.serve("web", load=0.02)
@@ -399,6 +401,7 @@ def test_a_hung_service_loses_its_instant_cpu_and_its_permit():
     assert [one.workload_id for one in car.retained[f"node/{NODE}/permit/status"].workloads] == ["other"]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("loads", "limits"), [((0.7, 0.7), (800, 800)), ((0.5, 0.9), (600, 1000))])
 def test_two_equal_services_that_nearly_fill_the_node_settle(loads, limits):
     car = Services()

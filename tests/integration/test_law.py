@@ -20,6 +20,7 @@ def verdicts(vehicle, name):
     return [one.helped for one in vehicle.all(PerfEffect, name)]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("load", [0.5, 0.65])
 def test_two_services_whose_peaks_overlap_are_both_in_time_beside_a_job(queues, load):
     vehicle = queues()
@@ -33,6 +34,7 @@ def test_two_services_whose_peaks_overlap_are_both_in_time_beside_a_job(queues, 
     assert max(vehicle.cpu("first"), vehicle.cpu("second")) <= 1500 * load
 
 
+@pytest.mark.thorough
 def test_when_the_needs_do_not_fit_the_lowest_priority_is_late_and_says_for_whom_it_waits(queues):
     vehicle = queues()
     second = vehicle.serve("second", load=0.8)
@@ -46,6 +48,7 @@ def test_when_the_needs_do_not_fit_the_lowest_priority_is_late_and_says_for_whom
     vehicle.until(lambda: vehicle.cpu("second") >= 990, 5)
 
 
+@pytest.mark.thorough
 def test_a_lower_priority_never_ends_with_the_higher_weight(queues):
     vehicle = queues(resource_manager={"overcommit": {"cpu": 2.0}})
     vehicle.add_job()
@@ -91,6 +94,7 @@ def test_a_peak_whose_time_is_over_does_not_size_a_later_need(queues):
     assert vehicle.plan("app").peak_need < 400
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("neighbour", [False, True])
 @both_ways
 def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention(node, neighbour):
@@ -192,6 +196,7 @@ def test_an_application_that_is_in_time_and_soaks_up_cpu_is_not_followed(node):
     assert 200 < vehicle.cpu("app") < 1200
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("together", [12, 40], ids=["each second", "seconds apart"])
 def test_work_in_bursts_keeps_what_its_bursts_need(queues, together):
     vehicle = queues()
@@ -281,6 +286,7 @@ def test_the_labels_and_the_pause_of_a_dependency_hold(queues, labels, most):
     assert vehicle.cpu("tiles") == most
 
 
+@pytest.mark.thorough
 @both_ways
 def test_a_dependency_that_two_callers_share_is_raised_once(queues, instant):
     vehicle = queues()

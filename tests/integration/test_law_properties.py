@@ -70,6 +70,7 @@ def first_peak(vehicle, services, loads):
         one.load = CALM
 
 
+@pytest.mark.thorough
 @both_ways
 @pytest.mark.parametrize("seed", SEEDS)
 def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(queues, seed, instant):
@@ -97,6 +98,7 @@ def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(que
         assert not plan or plan.peak_need <= max(as_load, as_bursts) * loads[name]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
 def test_under_any_settings_a_raise_comes_back(queues, seed):
     rng = random.Random(-seed - 100)
@@ -107,6 +109,7 @@ def test_under_any_settings_a_raise_comes_back(queues, seed):
     vehicle.until(lambda: all(vehicle.cpu(name) == 200 for name in services), 300)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", [SEEDS[0], *SEEDS[2:12]])
 def test_under_random_arrivals_nobody_stays_late_and_the_limits_come_to_rest(queues, seed):
     rng = random.Random(seed)

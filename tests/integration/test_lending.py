@@ -63,6 +63,7 @@ def test_a_lender_has_its_room_back_before_anybody_who_waits_gets_more(vehicle: 
     assert (vehicle.cpu("sleeper"), vehicle.cpu("app-small")) == (800, 200)
 
 
+@pytest.mark.thorough
 def test_what_a_lender_gives_for_a_container_without_a_limit_is_a_loan() -> None:
     vehicle = Vehicle(Amount(cpu=2000, memory=2048), resource_manager=SECTIONS["resource_manager"])
     vehicle.add("big", 200, 512, priority="95", **{"class": "service"})
@@ -103,6 +104,7 @@ def test_what_a_borrower_does_not_use_any_more_comes_back(vehicle: Vehicle) -> N
     vehicle.until(lambda: vehicle.cpu("sleeper") == 800, 60)
 
 
+@pytest.mark.thorough
 def test_a_lender_that_is_created_again_with_a_lower_limit_keeps_that_limit(vehicle: Vehicle) -> None:
     vehicle.need("app-busy", 1200)
     vehicle.until(lambda: vehicle.cpu("app-busy") == 1200, 5)
@@ -188,6 +190,7 @@ def test_a_lender_that_is_killed_gets_memory_as_well_as_its_cpu(vehicle):
     vehicle.until(lambda: (vehicle.cpu("sleeper"), vehicle.memory("sleeper")) == (800, 512), 1)
 
 
+@pytest.mark.thorough
 @both_ways
 def test_a_lender_that_was_helped_once_lends_again_after_a_minute(queues):
     car = queues()

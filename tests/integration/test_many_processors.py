@@ -89,6 +89,7 @@ def test_on_two_processors_the_weight_is_enough():
         assert not car.all(InstantChange, "xz")
 
 
+@pytest.mark.thorough
 def test_the_chain_does_not_raise_what_the_watcher_keeps_down_for_a_higher_priority(car):
     low = serve(car, "low", 500, threshold_ms=150, priority="10", raise_on="throttling")
     urgent = serve(car, "urgent", 4000, threads=24, priority="100")

@@ -287,6 +287,7 @@ def test_a_full_disk_stops_neither_a_raise_nor_a_pause(node, tmp_path):
     assert file.exists()
 
 
+@pytest.mark.thorough
 def test_peaks_do_not_write_the_file(node):
     node.idle(70)
     writes = node.store.writes

@@ -169,6 +169,7 @@ def test_a_raise_whose_use_is_in_doubt_gives_no_instant_cpu(node):
     assert (car.cpu("app"), car.all(InstantChange)) == (200, []), car.history()
 
 
+@pytest.mark.thorough
 def test_a_lender_has_its_baseline_within_a_second_although_its_borrower_wants_all_cpu(queues):
     car = queues()
     car.update_s = 0.2

@@ -32,6 +32,7 @@ def test_the_one_label_makes_a_service_ready_for_its_next_peak_beside_a_job(queu
     )
 
 
+@pytest.mark.thorough
 def test_a_service_that_waits_for_a_processor_gets_weight_and_keeps_it(queues):
     vehicle = queues(processors=1)
     for name in "abc":
@@ -43,6 +44,7 @@ def test_a_service_that_waits_for_a_processor_gets_weight_and_keeps_it(queues):
     assert camera.queued_at < vehicle.seconds - 70
 
 
+@pytest.mark.thorough
 @both_ways
 def test_a_service_whose_need_does_not_fit_keeps_what_it_got(queues):
     vehicle = queues()

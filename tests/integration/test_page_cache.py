@@ -59,6 +59,7 @@ def test_a_cache_that_fills_again_is_raised_at_once_although_a_wait_for_cpu_was_
     assert vehicle.until(lambda: vehicle.memory("maps") == 256, 60) < 20
 
 
+@pytest.mark.thorough
 def test_a_file_that_can_never_fit_ends_without_effect_although_more_cache_helped_a_little(node):
     vehicle = reader(node(), 600)
     vehicle.until(lambda: vehicle.memory("maps") == 256, 30)
@@ -83,6 +84,7 @@ def test_only_a_higher_priority_takes_cache(node, priority, keeps):
     assert (186 <= vehicle.memory("maps") < 256) if keeps else vehicle.memory("maps") == 64
 
 
+@pytest.mark.thorough
 @both_ways
 def test_a_lender_keeps_its_working_set(node):
     vehicle = reader(node(policy=[{"max_memory_factor": "off"}]), 150, limit=512, **{"piriscale.lend": "true"})

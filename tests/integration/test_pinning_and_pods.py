@@ -26,6 +26,7 @@ def why(car):
     return dict(found.lines), found.remedy
 
 
+@pytest.mark.thorough
 def test_busy_services_on_one_cpu_get_no_more_than_that_cpu_together(play):
     car = play()
     services = [car.serve_as(name, ON_CPU_1, {}, load=0.02) for name in ("web", "api")]

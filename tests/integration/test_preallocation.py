@@ -252,6 +252,7 @@ def test_memory_that_grows_beside_holders_is_raised_in_time(full, instant):
     assert instant or full.memory("grows") == 512, "neighbours give to the watcher only for the need"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("cpu", "labels"), [(200, {}), (200, {"cpu_max": "700m"}), (400, {})])
 def test_a_hung_service_loses_its_preallocated_cpu_until_it_recovers(make, cpu, labels):
     car = make()
@@ -270,6 +271,7 @@ def test_a_hung_service_loses_its_preallocated_cpu_until_it_recovers(make, cpu, 
     car.until(lambda: car.cpu("web") == target, 30)
 
 
+@pytest.mark.thorough
 def test_a_service_that_is_late_for_another_reason_keeps_the_cpu_that_it_uses(car):
     car.runtime.services["web"].load, car.latency["web"] = 0.4, 900
     car.wait(70)

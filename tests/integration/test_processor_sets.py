@@ -285,6 +285,7 @@ def test_isolated_processors_count_only_for_those_that_are_pinned_to_them(board)
     ]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("pinned", [False, True], ids=["nothing is pinned", "one is pinned"])
 def test_a_lower_priority_gives_although_the_isolated_processors_are_idle(board, pinned):
     car = board(isolated=parse_cpuset("4-7"))

@@ -143,6 +143,7 @@ def test_a_raise_that_never_returns_yields_to_a_need_but_not_to_a_preallocation(
     assert node.fill("ready", 200)
 
 
+@pytest.mark.thorough
 def test_a_neighbour_whose_peaks_keep_coming_soon_keeps_its_raise(boot):
     """During each call to Podman for the preallocation, a peak would find no memory."""
     node = beside_a_preallocation(boot(memory=320), SERVICE)

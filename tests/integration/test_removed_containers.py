@@ -38,6 +38,7 @@ def test_a_hold_does_not_make_the_node_be_planned_each_second():
     assert (plans.call_count <= 5, grants.call_count <= 5) == (True, True)
 
 
+@pytest.mark.thorough
 def test_after_its_hold_a_workload_is_not_planned_with_its_neighbours():
     car = after_a_raised_job()
     car.wait(300)

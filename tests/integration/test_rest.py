@@ -1,5 +1,6 @@
 """Whatever a node holds, it comes to rest: the same inputs give no further action."""
 
+import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
@@ -17,6 +18,7 @@ WORKLOAD = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.thorough
 @settings(derandomize=True, max_examples=12, phases=[Phase.generate])
 @given(st.lists(WORKLOAD, min_size=2, max_size=4))
 def test_under_a_steady_load_no_limit_swings_and_none_is_below_its_own(workloads):

@@ -17,6 +17,7 @@ def held_by_a_job(vehicle, **labels):
     return vehicle
 
 
+@pytest.mark.thorough
 @both_ways
 def test_the_important_application_gets_cpu_that_a_job_uses_and_the_job_gets_it_back(node, instant):
     vehicle = held_by_a_job(node(policy=[{"workload": "camera", "restore_after_s": 20}]))
@@ -57,6 +58,7 @@ def test_the_outcome_of_a_partial_grant_says_so(node):
     vehicle.until(lambda: vehicle.cpu("camera") == 400, 0.2)
 
 
+@pytest.mark.thorough
 def test_equals_share_fairly_whoever_came_first(node):
     vehicle = node()
     vehicle.add("job-early", 200, needs=4000)
@@ -94,6 +96,7 @@ def test_a_new_container_is_made_capacity_for(node):
     assert vehicle.all(ScalingAction, "job")[-1].cause.for_workload == "radio"
 
 
+@pytest.mark.thorough
 def test_a_waiting_action_is_made_capacity_for_and_what_it_sets_is_safe(node):
     vehicle = held_by_a_job(node(), priority="100")
     vehicle.scale("camera", wait=True, cpu_limit=1000)

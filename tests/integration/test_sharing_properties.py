@@ -60,6 +60,7 @@ def add(car, name):
     del car.needs[name]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("seed", SEEDS)
 @both_ways
 def test_at_rest_priority_orders_the_weights_and_only_background_jobs_yield(seed):

@@ -25,6 +25,7 @@ def test_five_histories_keep_every_invariant() -> None:
     assert "5 of 5 seeds" in done.stdout
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("seed", "speaks"), [("11", "client"), ("5", "monitoring_server")])
 def test_a_seed_is_one_history(seed, speaks) -> None:
     first, again = simulation("--seed", seed, "-v"), simulation("--seed", seed, "-v")

@@ -56,18 +56,21 @@ def test_never_above_capacity_never_below_a_floor_never_more_than_asked(capacity
     assert all(one.floor <= shares[one.name] <= most(one) for one in claims)
 
 
+@pytest.mark.thorough
 @seeded
 @given(capacity=NODE["capacity"], claims=NODE["claims"])
 def test_no_capacity_stays_free_while_somebody_lacks_it(capacity, claims):
     assert sum(allocate(capacity, claims).values()) >= min(capacity, sum(map(most, claims)))
 
 
+@pytest.mark.thorough
 @seeded
 @given(**NODE, order=st.randoms())
 def test_the_order_of_workloads_does_not_matter(capacity, claims, waiting, order):
     assert allocate(capacity, order.sample(claims, len(claims)), waiting) == allocate(capacity, claims, waiting)
 
 
+@pytest.mark.thorough
 @seeded
 @given(**NODE, more=st.integers(1, 100))
 def test_a_higher_priority_never_gets_less_for_it(capacity, claims, waiting, more):
@@ -167,6 +170,7 @@ def watched_at_their_spare(claims, **levels):
     ]
 
 
+@pytest.mark.thorough
 @seeded
 @given(claims=NODE["claims"], free=LEVEL)
 def test_without_a_raise_no_watched_service_is_lowered_for_another(claims, free):
@@ -175,6 +179,7 @@ def test_without_a_raise_no_watched_service_is_lowered_for_another(claims, free)
     assert all(shares[one.name] >= one.spare for one in claims)
 
 
+@pytest.mark.thorough
 @seeded
 @given(claims=NODE["claims"])
 def test_at_any_priority_the_raise_of_a_watched_service_takes_only_unused_cpu(claims):

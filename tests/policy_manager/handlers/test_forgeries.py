@@ -47,6 +47,7 @@ class Obeyed:
         return self.driver.action(degraded("e-1", limits=self.limits)).target
 
 
+@pytest.mark.thorough
 @profile(max_examples=25, deadline=None)
 @given(forgeries=st.lists(st.tuples(PAUSES | MODES, st.sampled_from([0, 1, 40])), max_size=8))
 def test_after_random_forged_pauses_and_modes_all_is_as_without_them(
