@@ -83,6 +83,6 @@ COMPARISON = Comparison(
     (SCALINGS, AGENT, STATS, RATIO, RSS, PSS),
     full=Plan((Contender.PIRISCALE, Contender.V050), variants=("20-services", "110-services"), seconds=10),
     short=Plan((Contender.PIRISCALE,), seeds=(1,), variants=("3-services",), seconds=2),
-    further=(Contender.NO_INSTANT, Contender.V070),
+    further=(Contender.NO_INSTANT, Contender.V070, Contender.V0100),
 )
 run = COMPARISON.run

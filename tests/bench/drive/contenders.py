@@ -62,6 +62,8 @@ class Contender(StrEnum):
     """That release, with xz as background."""
     V090 = "0.9.0"
     """That release, with xz as background."""
+    V0100 = "0.10.0"
+    """That release, with xz as background."""
     OBSERVE = "observe"
     """This tree with `observe`, so it changes nothing. The containers have the limits of `sized`."""
     SIZED = "sized"
@@ -87,8 +89,8 @@ class Contender(StrEnum):
     def has_background(self) -> bool:
         """Whether piriscale runs, and xz has the class background."""
         others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT)
-        releases = (Contender.V040, Contender.V050, Contender.V060, Contender.V070, Contender.V080, Contender.V090)
-        return self.preallocates or self.has_threshold or self in (*others, *releases)
+        is_later_release = self.name.startswith("V0") and self is not Contender.V030
+        return self.preallocates or self.has_threshold or self in others or is_later_release
 
     @property
     def has_threshold(self) -> bool:

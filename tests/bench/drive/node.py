@@ -15,7 +15,19 @@ from components.tools.cli.demo.private_podman import PrivatePodman
 from tests.bench.against_release import Up, up_on
 from tests.bench.drive.contenders import Contender
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import EIGHTH, FIFTH, FOURTH, NINTH, OURS, SEVENTH, SIXTH, TENTH, Release, install
+from tests.releases.release import (
+    EIGHTH,
+    ELEVENTH,
+    FIFTH,
+    FOURTH,
+    NINTH,
+    OURS,
+    SEVENTH,
+    SIXTH,
+    TENTH,
+    Release,
+    install,
+)
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient, read
 
@@ -27,6 +39,7 @@ RELEASES = {
     Contender.V070: EIGHTH,
     Contender.V080: NINTH,
     Contender.V090: TENTH,
+    Contender.V0100: ELEVENTH,
 }
 PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0
