@@ -387,3 +387,12 @@ def test_the_former_name_of_a_node_gets_only_a_note(machine, has_capacity, is_re
     )
     assert (attention(overview) == []) == ("old is called hpc-1 now" in str(notes(overview))) == is_renamed
     assert len(list(node_rows(overview))) == len(overview.node_names) == (1 if is_renamed else 2)
+
+
+@pytest.mark.parametrize("likely", [True, None])
+def test_a_kill_that_is_only_likely_makes_no_crash_of_an_unwatched_containers_error(likely):
+    killed = WorkloadHealth(node="hpc-1", workload_id="cam", oom_kills=1, oom_likely=likely, attention="killed")
+    report = ContainerReport(workload_id="cam", exit_code=1)
+    snapshot = NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger=SnapshotTrigger.PERIODIC, containers=(report,))
+    kinds = {need.key.split()[0] for need in attention(seen(killed, snapshot))}
+    assert kinds == (set() if likely else {"kills", "crash"})

@@ -232,8 +232,8 @@ def _crashed(overview: Overview, key: Key) -> bool:
     is_planned = report.exit_code == TIMED_OUT and (report.running or report.restarting)
     if state is None or (code := report.exit_code) is None or code in ASKED_TO_END or is_planned:
         return False
-    health = overview.health.get(key)
-    return code > BY_SIGNAL or bool(health and (health.watched or health.oom_kills)) or state.policy is not None
+    is_watched = bool(overview.thresholds_of(key)) or state.policy is not None
+    return code > BY_SIGNAL or is_watched or overview.has_oom_kills(key, proven=True)
 
 
 def _absent(overview: Overview, key: Key, absence: str) -> Condition:

@@ -34,6 +34,23 @@ tests:
       - alertname: PiriscaleWorkloadFailed
         eval_time: 3m
 
+  - name: drift of a workload that has no desired memory limit
+    interval: 30s
+    input_series:
+      - series: 'piriscale_sync_state{node="hpc-1",workload="nav",state="DRIFT_DETECTED"}'
+        values: 1x20
+    alert_rule_test:
+      - alertname: PiriscaleDriftLasting
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, node: hpc-1, workload: nav, state: DRIFT_DETECTED}
+            exp_annotations:
+              summary: nav on hpc-1 runs with other limits than desired
+              description: >-
+                For more than 2 minutes the limits of nav on hpc-1 have differed from those desired. CPU: desired not set,
+                in force no limit. Memory: desired not set, in force no limit.
+              runbook: components/docs/observing.md#alerts
+
   - name: drift that is corrected again and again does not last
     interval: 30s
     input_series:
