@@ -126,6 +126,7 @@ groups:
           runbook: components/docs/observing.md#alerts
 
       # The counter has likely kills too. Where a dashboard is scraped, those for which it asks no attention are left out.
+      # A dashboard before 0.10.0 exports no attention, so it silences this alert.
       - alert: PiriscaleOomKills
         expr: >-
           (
