@@ -18,7 +18,8 @@ from broker.mosquitto import find_mosquitto
 from broker.secured import GUESTS_PORT, PORT
 from components.tools.cli.assembly import ROLES, WITH_DATABASE
 from components.tools.cli.demo.applications import child, free_port, last_lines
-from components.tools.cli.demo.private_podman import PrivatePodman, PrivatePodmanError, missing
+from components.tools.cli.demo.private_podman import PrivatePodman, missing
+from components.tools.cli.errors import CliError
 
 # 198.18.0.0/15 is set aside for benchmarks (RFC 2544), so no real network uses it.
 _NETWORK: Final = f"198.18.{os.getpid() % 250 + 1}"
@@ -33,10 +34,6 @@ PROGRAM: Final = str(Path(sys.executable).with_name("piriscale"))
 RULES: Final = Path(__file__).parents[1] / "prometheus" / "rules.yml"
 
 
-class BenchError(Exception):
-    """The bench does not come up; the text says why."""
-
-
 class Bench:
     """Everything that runs, and where. What is started is ended by `cleanup`."""
 
@@ -45,7 +42,7 @@ class Bench:
         self.simulated = simulated
         self._cleanup = cleanup
         self._children: dict[Path, subprocess.Popen[bytes]] = {}
-        self._scraped: dict[str, str] = {}
+        self._scraped: list[str] = []
         self._inside: dict[str, list[str]] = {}
         """The words before a command that is to run on a node."""
         self.page = free_port()
@@ -57,7 +54,7 @@ class Bench:
         (folder / "log").mkdir()
 
     def build(self) -> None:
-        """Network, certificates, broker, control plane, agents. Raises BenchError and what they raise."""
+        """Network, certificates, broker, control plane, agents. Raises CliError and what they raise."""
         for node in NODES:
             self._connect(node)
         self._certify()
@@ -107,7 +104,7 @@ class Bench:
         report(f"piriscale {' '.join(words)}")
         done = self.command(*words)
         if done.returncode != 0:
-            raise BenchError(done.stderr)
+            raise CliError(done.stderr)
 
     def _start_broker(self) -> None:
         configuration = self.folder / "broker" / "mosquitto.conf"
@@ -155,20 +152,20 @@ class Bench:
         name = f"{component}/{node}" if node else component
         command = [PROGRAM, "run", component, "-c", str(configuration), "--metrics-port", str(port)]
         self._start(name, [*(self._inside[node] if node else ()), *command])
-        self._scraped[name] = f"{host}:{port}"
+        self._scraped.append(f"{host}:{port}")
 
     def _start(self, name: str, command: list[str]) -> None:
         log = self.folder / "log" / f"{name.replace('/', '-')}.log"
-        self._children[log] = self._cleanup.enter_context(child(command, log))
+        self._children[log] = child(command, log, self._cleanup)
 
     def _await_ready(self) -> None:
         until = time.monotonic() + READY_WITHIN_S
         while (lack := self._lack()) is not None:
             for log, process in self._children.items():
                 if process.poll() is not None:
-                    raise BenchError(f"{log.stem} ended:\n{last_lines(log)}")
+                    raise CliError(f"{log.stem} ended:\n{last_lines(log)}")
             if time.monotonic() > until:
-                raise BenchError(f"not ready after {READY_WITHIN_S:g} s: {lack}")
+                raise CliError(f"not ready after {READY_WITHIN_S:g} s: {lack}")
             time.sleep(0.5)
 
     def _lack(self) -> str | None:
@@ -188,7 +185,7 @@ class Bench:
             return
         place, port = self.folder / "prometheus", free_port()
         place.mkdir()
-        targets = json.dumps(list(self._scraped.values()))
+        targets = json.dumps(self._scraped)
         text = f"scrape_configs: [{{job_name: piriscale, static_configs: [{{targets: {targets}}}]}}]\n"
         text += f"global: {{scrape_interval: 5s}}\nrule_files: [{json.dumps(str(RULES))}]\n"
         (place / "prometheus.yml").write_text(text, encoding="utf-8")
@@ -240,7 +237,7 @@ def report(text: str) -> None:
 def _ip(words: str) -> None:
     done = subprocess.run(["ip", *words.split()], check=False, capture_output=True, text=True, timeout=20)
     if done.returncode != 0:
-        raise BenchError(f"ip {words}: {done.stderr.strip()}")
+        raise CliError(f"ip {words}: {done.stderr.strip()}")
 
 
 def _lacking() -> str | None:
@@ -260,8 +257,7 @@ def main() -> int:
     if lack is not None:
         print(f"secured-bench: needs {lack}", file=sys.stderr)
         return 1
-    signals = (signal.SIGINT, signal.SIGTERM)
-    for number in signals:
+    for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: sys.exit(0))
     try:
         with contextlib.ExitStack() as cleanup:
@@ -271,7 +267,7 @@ def main() -> int:
             print(bench.describe(), flush=True)
             while True:
                 signal.pause()
-    except (BenchError, PrivatePodmanError) as error:
+    except CliError as error:
         print(f"secured-bench: {error}", file=sys.stderr)
         return 1
 

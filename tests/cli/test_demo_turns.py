@@ -1,10 +1,6 @@
 """The demo's memory peaks, told from the states that ResourceManager publishes."""
 
-import io
-from types import SimpleNamespace
-
 import pytest
-from rich.console import Console
 
 from components.tools.cli.demo import memory_peaks
 from components.tools.cli.demo.twins import Twins
@@ -13,30 +9,41 @@ from schemas.examples import EXAMPLES
 from schemas.instant import PermitStatus
 from schemas.limits import Limits
 from schemas.resources import ResourceState
+from tests.cli.demo_stage import Machine, impatient, said, staged
+
+PERMIT = EXAMPLES[PermitStatus]
+NAME = next(one.workload_id for one in PERMIT.workloads if one.most.memory_limit)
 
 
-class Replay:
-    """A session that delivers one message at each call."""
+def play(monkeypatch, played, *, survives, lives):
+    monkeypatch.setattr(memory_peaks, "TWINS", Twins((NAME,), "twin", 64))
+    monkeypatch.setattr(memory_peaks, "survives_its_peak", lambda _, name, lasting: survives and name == NAME)
+    monkeypatch.setattr(memory_peaks, "exit_code", lambda *_: None if lives else 137)
+    with played.scene("the memory peaks"):
+        return memory_peaks.MemoryPeaks(played, podman=object()).run()
 
-    def __init__(self, *messages):
-        self.messages = list(messages)
 
-    def until(self, deadline):
-        if self.messages:
-            yield SimpleNamespace(decoded=self.messages.pop(0))
+def state(mib):
+    limits = {"desired": Limits(memory_limit=mib), "actual": Limits(memory_limit=mib)}
+    changes = {"workload_id": NAME, "sync_state": SyncState.SYNCHRONIZED, **limits}
+    return EXAMPLES[ResourceState].model_copy(update=changes)
 
 
 @pytest.mark.parametrize("lives", [True, False])
 def test_a_service_has_survived_only_if_it_still_holds_its_peak_at_the_end(monkeypatch, lives):
-    monkeypatch.setattr(memory_peaks, "WITHIN_S", 1)
-    permit = EXAMPLES[PermitStatus]
-    name = next(one.workload_id for one in permit.workloads if one.most.memory_limit)
+    Machine(monkeypatch, busy=False)
+    played = staged(PERMIT, state(96), state(256))
+    result = play(monkeypatch, played, survives=True, lives=lives)
+    assert result["turns"] == [{"workload": NAME, "memory_limit": 256, "survived": lives}]
+    assert bool(played.problems) != lives
 
-    def state(sync_state, desired, actual):
-        limits = {"desired": Limits(memory_limit=desired), "actual": Limits(memory_limit=actual)}
-        return EXAMPLES[ResourceState].model_copy(update={"workload_id": name, "sync_state": sync_state, **limits})
 
-    session = Replay(permit, state(SyncState.SYNCHRONIZED, 96, 96), state(SyncState.SYNCHRONIZED, 256, 256))
-    twins = Twins((name,), "twin", 64, lambda one: one == name, lambda _: lives)
-    result, problems = memory_peaks.MemoryPeaks(Console(file=io.StringIO()), twins, session).run()
-    assert (result["turns"], not problems) == ([{"workload": name, "memory_limit": 256, "survived": lives}], lives)
+def test_on_a_busy_machine_a_missing_permit_and_a_kill_are_told_as_they_were(monkeypatch):
+    Machine(monkeypatch, busy=True)
+    impatient(monkeypatch)
+    played = staged()
+    result = play(monkeypatch, played, survives=False, lives=False)
+    assert (result["turns"], played.problems) == ([{"workload": NAME, "memory_limit": 64, "survived": False}], [])
+    assert f"{NAME} was OOM-killed" in said(played)
+    assert "has granted" not in said(played)
+    assert said(played).endswith("the machine was busy: the agent got no permit\n")

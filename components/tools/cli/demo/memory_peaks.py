@@ -4,22 +4,13 @@ A twin of both services has fixed limits, and is killed by the same peak. A simu
 counters the watcher could read. So there the demo shows preallocation instead, and says so.
 """
 
-import time
-from collections.abc import Callable
-from typing import Any, Final
+from typing import Any
 
-from rich.console import Console
-
-from components.tools.cli.connection import Session
-from components.tools.cli.demo.twins import FREE_MIB, LABEL, LOOK_S, Twins
-from components.tools.cli.errors import CliError
-from components.tools.overview.instant import reason_of
+from components.tools.cli.demo.private_podman import PrivatePodman
+from components.tools.cli.demo.stage import Stage
+from components.tools.cli.demo.twins import FREE_MIB, LABEL, SIMULATED_TWINS, TWINS, exit_code, survives_its_peak
 from schemas.instant import InstantChange, PermitStatus
 from schemas.resources import ResourceState
-
-MESSAGES: Final = (PermitStatus, InstantChange, ResourceState)
-"""The session of `MemoryPeaks` subscribes to these."""
-WITHIN_S: Final = 90.0
 
 _Fate = dict[str, Any]
 """What a peak did to one container, as `--json` prints it."""
@@ -28,60 +19,65 @@ _Fate = dict[str, Any]
 class MemoryPeaks:
     """Gives each container its peak, and prints what piriscale and the kernel do."""
 
-    def __init__(self, screen: Console, twins: Twins, session: Session) -> None:
-        self._screen, self._twins, self._session = screen, twins, session
-        self._permit: PermitStatus | None = None
+    def __init__(self, stage: Stage, podman: PrivatePodman | None) -> None:
+        """Without Podman, the twins are simulated."""
+        self._stage, self._say, self._podman = stage, stage.screen.print, podman
+        self._twins = twins = TWINS if podman else SIMULATED_TWINS
         self._donors: dict[str, str] = {}
         """For each service, the neighbour that was lowered for it."""
         self._most_mib = dict.fromkeys(twins.names, twins.created_mib)
         """The highest limit of each container that was both recorded and in force."""
+        stage.follow = self._follow
+        for name in twins.names:  # a preallocation may be older than this scene
+            self._follow(stage.latest(ResourceState, name))
 
-    def run(self) -> tuple[dict[str, Any], list[str]]:
-        """Returns the result for `--json`, and the problems. Raises CliError and PrivatePodmanError."""
-        twins = self._twins
-        *turns, fixed = self._overlapping(twins.survives) if twins.survives else self._by_preallocation()
-        result = {
-            "created_mib": twins.created_mib,
-            "peak_mib": twins.peak_mib,
-            "instant": twins.survives is not None,
+    def run(self) -> dict[str, Any]:
+        """Returns the result for `--json`."""
+        *turns, fixed = self._overlapping(self._podman) if self._podman else self._by_preallocation()
+        lost = [one["workload"] for one in turns if not one["survived"]]
+        self._stage.missed += [f"{name} did not survive its memory peak" for name in lost]
+        return {
+            "created_mib": self._twins.created_mib,
+            "peak_mib": self._twins.peak_mib,
+            "instant": self._podman is not None,
             "turns": turns,
             "preallocated": turns[0],  # the key that release 0.5.0 gave to the scaled service
             "plain": fixed,
         }
-        lost = [one["workload"] for one in turns if not one["survived"]]
-        return result, [f"{name} did not survive its memory peak" for name in lost]
 
-    def _overlapping(self, survives: Callable[[str], bool]) -> list[_Fate]:
-        twins, say = self._twins, self._screen.print
-        say(f"• {' and '.join(twins.services)} have {twins.created_mib} MiB each, and the label {LABEL}")
+    def _overlapping(self, podman: PrivatePodman) -> list[_Fate]:
+        twins, say = self._twins, self._say
+        say(
+            f"• {' and '.join(twins.services)} began with {twins.created_mib} MiB each, and have the label {LABEL}"
+        )
         say(f"• each needs {twins.peak_mib} MiB in its peak, and the node has {FREE_MIB} MiB free")
-        self._await(self._why_not_permitted)
-        say("• the chain has granted the agent a permit to move both limits by itself")
-        reached = {name: self._peak(name, survives) for name in twins.services}
-        turns = [self._fate(name, survived=reached[name] and twins.runs(name)) for name in twins.services]
+        if self._stage.expect(self._why_not_permitted):
+            say("• the chain has granted the agent a permit to move both limits by itself")
+        for name in twins.services:
+            self._peak(name, podman)
+        turns = [self._fate(name, survived=exit_code(podman, name) is None) for name in twins.services]
         say(f"• the same peak in {twins.fixed}, which has no label, so its {twins.created_mib} MiB are fixed")
-        survived = survives(twins.fixed)
+        survived = survives_its_peak(podman, twins.fixed, lasting=True)
         say(f"• {twins.fixed} {'survived too' if survived else 'was OOM-killed'}", style="bold yellow")
         return [*turns, self._fate(twins.fixed, survived=survived)]
 
-    def _peak(self, name: str, survives: Callable[[str], bool]) -> bool:
-        say, peak_mib = self._screen.print, self._twins.peak_mib
+    def _peak(self, name: str, podman: PrivatePodman) -> None:
+        say, peak_mib = self._say, self._twins.peak_mib
         say(f"• memory peak of {name}")
-        if not survives(name):
-            self._listen()
-            say(f"• {name} was OOM-killed: its memory grew faster than the agent could follow", style="bold red")
-            return False
-        self._await(lambda: None if self._most_mib[name] > peak_mib else f"no raise of {name} was recorded")
-        if (donor := self._donors.get(name)) and self._twins.runs(donor):
+        if not survives_its_peak(podman, name, lasting=True):
+            self._stage.listen()
+            say(f"• {name} was OOM-killed", style="bold red")
+            return
+        self._stage.expect(lambda: None if self._most_mib[name] > peak_mib else f"no raise of {name} was recorded")
+        if (donor := self._donors.get(name)) and exit_code(podman, donor) is None:
             say(f"• {name} got the unused part of the raise of {donor}, whose peak goes on")
         say(f"• {name} survived, and keeps using {peak_mib} MiB", style="bold green")
-        return True
 
     def _by_preallocation(self) -> list[_Fate]:
-        twins, say = self._twins, self._screen.print
+        twins, say = self._twins, self._say
         (service,), created = twins.services, twins.created_mib
         say("• SIMULATED: instant raises need real containers, so this part shows preallocation instead")
-        self._await(lambda: None if self._most_mib[service] > created else f"{service} got no memory in advance")
+        self._stage.expect(lambda: None if self._most_mib[service] > created else f"{service} got no more memory")
         say(f"• {service} and {twins.fixed} were created with {created} MiB; only {service} has preallocate set")
         fates = [self._fate(name, survived=self._most_mib[name] > twins.peak_mib) for name in twins.names]
         for one in fates:
@@ -97,7 +93,7 @@ class MemoryPeaks:
         return {"workload": name, "memory_limit": self._most_mib[name], "survived": survived}
 
     def _why_not_permitted(self) -> str | None:
-        if (permit := self._permit) is None:
+        if (permit := self._stage.latest(PermitStatus)) is None:
             return "the agent got no permit"
         watched = {one.workload_id for one in permit.workloads if one.most.memory_limit}
         for name in self._twins.services:
@@ -105,33 +101,13 @@ class MemoryPeaks:
                 return f"{name} cannot be raised instantly: {permit.unwatched.get(name, 'it got no permit')}"
         return permit.problem
 
-    def _await(self, missing: Callable[[], str | None]) -> None:
-        """Listen until nothing is missing. Raises CliError with what is missing when the time is up."""
-        give_up = time.monotonic() + WITHIN_S
-        self._listen()
-        while (why := missing()) is not None:
-            if time.monotonic() > give_up:
-                raise CliError(why)
-            self._listen()
-
-    def _listen(self) -> None:
-        for delivery in self._session.until(time.monotonic() + LOOK_S):
-            match delivery.decoded:
-                case PermitStatus() as permit:
-                    self._permit = permit
-                case InstantChange(workload_id=name) as change if name in self._twins.names:
-                    self._show(change)
-                case ResourceState(workload_id=name) as state if name in self._twins.names:
-                    self._follow(state)
-
-    def _show(self, change: InstantChange) -> None:
-        text = f"{change.before.memory_limit} → {change.after.memory_limit} MiB"
-        if change.for_workload:
-            self._donors[change.for_workload] = change.workload_id
-            text += f", for {change.for_workload}"
-        self._screen.print(f"  node/{change.node}/instant  {change.workload_id} {text}: {reason_of(change)}")
-
-    def _follow(self, state: ResourceState) -> None:
-        name, mib = state.workload_id, state.actual and state.actual.memory_limit
-        if mib and state.desired and state.desired.memory_limit == mib:
-            self._most_mib[name] = max(self._most_mib[name], mib)
+    def _follow(self, message: object) -> None:
+        match message:
+            case InstantChange(workload_id=name) as change if name in self._twins.names:
+                if change.for_workload:
+                    self._donors[change.for_workload] = name
+                self._stage.show_instant(change)
+            case ResourceState(workload_id=name) as state if name in self._twins.names:
+                mib = state.actual and state.actual.memory_limit
+                if mib and state.desired and state.desired.memory_limit == mib:
+                    self._most_mib[name] = max(self._most_mib[name], mib)

@@ -16,10 +16,12 @@ from typing import Final, Self
 
 import psutil
 
+from components.tools.cli.errors import CliError
+
 IMAGE: Final = "localhost/piriscale-busybox:1"
 COMMAND_TIMEOUT_S: Final = 60.0
 REMOVE_RETRY_S: Final = 10.0
-START_TIMEOUT_S: Final = 15.0
+END_WITHIN_S: Final = 15.0
 STRAGGLERS_TIMEOUT_S: Final = 10.0
 _SBIN: Final = "/usr/local/sbin:/usr/sbin:/sbin"
 _PROGRAMS: Final = ("podman", "conmon", "runc", "crun")
@@ -34,7 +36,7 @@ lock_type = "file"
 """
 
 
-class PrivatePodmanError(Exception):
+class PrivatePodmanError(CliError):
     """Podman cannot be used here; the text says what to do."""
 
 
@@ -132,7 +134,7 @@ class PrivatePodman:
         self.socket.unlink(missing_ok=True)
         with (self.directory / "service.log").open("ab") as log:
             self._service = self.spawn("system", "service", "--time", "0", self.url, stdout=log.fileno())
-        give_up = time.monotonic() + START_TIMEOUT_S
+        give_up = time.monotonic() + COMMAND_TIMEOUT_S
         while not self.socket.exists():
             if self._service.poll() is not None or time.monotonic() > give_up:
                 raise PrivatePodmanError(f"podman system service did not start: {self.service_log()[-2000:]}")
@@ -140,20 +142,13 @@ class PrivatePodman:
 
     def service_log(self) -> str:
         """The error output of the service and of the OCI runtimes that it ran."""
-        path = self.directory / "service.log"
-        return path.read_text(encoding="utf-8", errors="replace") if path.exists() else ""
+        return (self.directory / "service.log").read_text(encoding="utf-8", errors="replace")
 
     def stop_service(self) -> None:
         """End the REST service; containers live on."""
         service, self._service = self._service, None
-        if service is None or service.poll() is not None:
-            return
-        service.terminate()
-        try:
-            service.wait(5)
-        except subprocess.TimeoutExpired:
-            service.kill()
-            service.wait(5)
+        if service is not None:
+            end(service)
 
     def _import_image(self) -> None:
         busybox = _static_busybox()
@@ -211,11 +206,21 @@ class PrivatePodman:
     def _await_stragglers(self) -> None:
         """Wait for the background cleanup of ended containers: it would create the directory again."""
         give_up = time.monotonic() + STRAGGLERS_TIMEOUT_S
-        while (left := _processes_in(self.directory)) and time.monotonic() < give_up:
+        while (left := processes_in(self.directory)) and time.monotonic() < give_up:
             time.sleep(0.05)
         for process in left:
             with suppress(psutil.NoSuchProcess):
                 process.kill()
+
+
+def end(process: "subprocess.Popen[bytes]") -> None:
+    """Ask a child process to end, and kill it if it does not."""
+    process.terminate()
+    try:
+        process.wait(END_WITHIN_S)
+    except subprocess.TimeoutExpired:
+        process.kill()
+        process.wait(END_WITHIN_S)
 
 
 def _which(program: str) -> str | None:
@@ -236,7 +241,7 @@ def _is_static(path: Path) -> bool:
     return head.startswith(b"\x7fELF") and b"/ld-" not in head
 
 
-def _processes_in(directory: Path) -> list[psutil.Process]:
+def processes_in(directory: Path) -> list[psutil.Process]:
     """Podman's own processes that work on a storage in this directory."""
     return [
         process

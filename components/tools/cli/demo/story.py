@@ -6,13 +6,10 @@ This module starts the containers and `piriscale up`. The parts are in `cpu_peak
 import contextlib
 import json
 import signal
-import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import typer
 from rich.console import Console
@@ -21,6 +18,7 @@ from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.demo import duet
 from components.tools.cli.demo.applications import (
+    CAPACITY,
     NODE,
     SIMULATED,
     THRESHOLD_MS,
@@ -29,39 +27,27 @@ from components.tools.cli.demo.applications import (
     free_port,
     last_lines,
 )
-from components.tools.cli.demo.cpu_peaks import (
-    CALM_CPU_MS,
-    PAUSE_S,
-    READY_WITHIN_S,
-    Story,
-    show_result,
-)
-from components.tools.cli.demo.memory_peaks import MESSAGES, MemoryPeaks
+from components.tools.cli.demo.cpu_peaks import CpuPeaks
+from components.tools.cli.demo.memory_peaks import MemoryPeaks
+from components.tools.cli.demo.stage import Stage
 from components.tools.cli.demo.waiting import waiting_for
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Json
 from components.tools.cli.screen import console
 from components.tools.overview.steps import CHAIN
 from schemas.allocation import WorkloadDemand
+from schemas.instant import PermitStatus
 from schemas.limits import CPU
-from schemas.metrics import ContainerMetrics
-
-T = TypeVar("T")
+from schemas.metrics import AppMetrics, ContainerMetrics
 
 CONFIGURATION: Final = """\
 [broker]
 port = {port}
-[node_agent]
-node = "{node}"
-metrics_interval_s = 0.5
-{application.agent}
 [monitoring]
 repeat_s = 5
 [[monitoring.thresholds]]
 workload = "{application.workload}"
 latency_ms = {threshold_ms}
-[resource_manager]
-reserved = {{ cpu = "{reserved}", memory = "0" }}
 [[policy]]
 workload = "{application.workload}"
 priority = 100
@@ -73,12 +59,10 @@ class = "background"
 port = 0
 [dashboard]
 port = 0
-"""
-PREALLOCATION: Final = """\
-[[policy]]
-workload = "{}"
-class = "service"
-preallocate = "memory"
+[node_agent]
+node = "{node}"
+metrics_interval_s = 0.5
+{application.settings}
 """
 
 
@@ -88,8 +72,9 @@ def demo(
 ) -> int:
     """Watch services get more CPU, and survive their memory peaks.
 
-    Exit code 0 only if the kernel's CPU limit rose to the desired one and was still enough in the second peak,
+    Exit code 0 means that the kernel's CPU limit rose to the desired one and was still enough in the second peak,
     each scaled service survived its memory peak, and most answers were in time in the peaks that overlap.
+    On a busy machine, a scene that misses its aim says so instead, and is no failure.
     """
     screen = console(sys.stderr if as_json else sys.stdout, soft_wrap=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -111,67 +96,43 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
     what = "SIMULATED: only the chain is real" if simulated else "two containers, each with 0.1 CPU"
     screen.print(f"• starting the application and a background job ({what})")
     file, port = folder / "piriscale.toml", free_port()
-    with waiting_for(screen, "Podman to start the containers"):
-        application = SIMULATED if simulated else cleanup.enter_context(contained(folder, port))
+    with waiting_for(screen, folder, "Podman to start the containers"):
+        application = SIMULATED if simulated else contained(folder, port, cleanup)
     screen.print("• starting piriscale: a broker of its own and all components")
-    reserved = f"{application.total - application.capacity}m" if application.total > application.capacity else "0"
-    text = CONFIGURATION.format(
-        port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application, reserved=reserved
-    )
-    text += PREALLOCATION.format(*application.twins.services) if simulated else ""
+    text = CONFIGURATION.format(port=port, node=NODE, threshold_ms=THRESHOLD_MS, application=application)
     file.write_text(text, encoding="utf-8")
     program, log = "from components.tools.cli.main import main; main()", folder / "piriscale.log"
     command = [sys.executable, "-P", "-c", program, "up", "--temporary", "-c", str(file)]
-    system = cleanup.enter_context(child(command, log))
-    broker, topics = BrokerSettings(port=port), subscriptions_to(*CHAIN, ContainerMetrics, WorkloadDemand)
+    system = child(command, log, cleanup)
+    broker = BrokerSettings(port=port)
+    topics = subscriptions_to(*CHAIN, AppMetrics, ContainerMetrics, PermitStatus, WorkloadDemand)
+    name, job = application.workload, application.job
+    result: dict[str, Any] = {"runtime": application.runtime, "simulated": simulated, "threshold_ms": THRESHOLD_MS}
     try:
-        session = _wait_for(screen, "the broker", system, lambda: cleanup.enter_context(Session(broker, topics)))
-        story = Story(screen, application, session)
-        _wait_for(screen, "piriscale", system, story.reported_limits)
-        screen.print(f"• {application.job} is background work; the node has {CPU.words(application.capacity)}")
-        if simulated:
-            story.starve(application.job)
-        _wait_for(screen, "the background job", system, story.borrowed_by_the_job)
-        if simulated:
-            story.starve(application.workload)
-        _wait_for(
-            screen, "the application", system, lambda: application.request(CALM_CPU_MS, story.reported_limits())
-        )
-        name = application.workload
-        who = f"{name} publishes its own latency" if application.publishes else f"the demo measures {name}"
-        screen.print(f"• {who}; late means above {THRESHOLD_MS:.0f} ms")
-        with waiting_for(screen, "the application to be in time after its CPU peaks"):
-            result = story.run()
-        show_result(screen, result, story.samples)
-        with waiting_for(screen, "the memory peaks"), Session(broker, subscriptions_to(*MESSAGES)) as session:
-            result["memory_peak"], problems = MemoryPeaks(screen, application.twins, session).run()
-        if application.duet:
-            screen.print(f"• {application.workload} goes back to its baseline, by a manual action")
-            with (
-                waiting_for(screen, "two CPU peaks"),
-                Session(broker, subscriptions_to(*duet.MESSAGES)) as session,
-            ):
-                story.starve(application.workload)
-                result["together"], late = duet.play(screen, application.duet, session)
-            problems += late
-    except CliError as error:
-        raise CliError(f"{error}\n{last_lines(log)}") from error
-    result["problems"] += problems
-    for problem in result["problems"]:
+        stage = Stage(screen, folder, system, lambda: cleanup.enter_context(Session(broker, topics)))
+        cpu_peaks = CpuPeaks(stage, application)
+        stage.await_start("the application", cpu_peaks.check_ready)
+        screen.print(f"• {job} is background work; the node has {CPU.words(CAPACITY)}")
+        with stage.scene("the background job"):
+            if simulated:
+                stage.starve(job)
+            stage.expect(cpu_peaks.why_no_loan)
+        with stage.scene("the CPU peaks"):
+            if simulated:
+                stage.starve(name)
+            who = f"the demo measures {name}" if simulated else f"{name} publishes its own latency"
+            screen.print(f"• {who}; late means above {THRESHOLD_MS:.0f} ms")
+            result |= cpu_peaks.run()
+        with stage.scene("the memory peaks"):
+            result["memory_peak"] = MemoryPeaks(stage, application.podman).run()
+        if not simulated:
+            with stage.scene("two peaks together"):
+                result["together"] = duet.play(stage, name, application.ports)
+    except (CliError, ConnectionError) as error:
+        said = application.podman.command("logs", name) if application.podman else ""
+        raise CliError(f"{error}\n{last_lines(log)}\n{said}".rstrip()) from error
+    for problem in stage.problems:
         screen.print(f"✗ {problem}", style="bold red")
-    if not result["problems"]:
+    if not stage.problems:
         screen.print('What next: README, "An example".')
-    return result
-
-
-def _wait_for(screen: Console, what: str, system: "subprocess.Popen[bytes]", attempt: Callable[[], T]) -> T:
-    """Try until it works. Raises CliError when the time is up, or `piriscale up` has ended."""
-    give_up = time.monotonic() + READY_WITHIN_S
-    with waiting_for(screen, what):
-        while True:
-            try:
-                return attempt()
-            except (CliError, OSError) as error:
-                if system.poll() is not None or time.monotonic() > give_up:
-                    raise CliError(f"{what} is not ready: {error}") from error
-                time.sleep(PAUSE_S)
+    return result | {"problems": stage.problems}

@@ -1,10 +1,7 @@
 """The containers of the demo's second part. All have the same limit and the same memory peak."""
 
 import time
-from collections.abc import Callable
-from dataclasses import dataclass
-from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from components.node_agent.simulated import AT_FIRST
 from components.tools.cli.demo.private_podman import PrivatePodman
@@ -36,16 +33,12 @@ The container ends if the kernel kills that process.
 """
 
 
-@dataclass(frozen=True)
-class Twins:
+class Twins(NamedTuple):
     """Services that piriscale scales, and an equal container whose limits are fixed."""
 
     services: tuple[str, ...]
     fixed: str
     created_mib: int
-    survives: Callable[[str], bool] | None
-    """Gives one of them the peak. None: they are simulated, so they have no peak and cannot be killed."""
-    runs: Callable[[str], bool] = lambda _name: True
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -58,37 +51,27 @@ class Twins:
         return PEAK_FACTOR * self.created_mib
 
 
-SIMULATED_TWINS: Final = Twins(("sim-3",), "sim-4", AT_FIRST.memory, None)
+TWINS: Final = Twins(("camera", "lidar"), "camera-twin", CREATED_MIB)
+SIMULATED_TWINS: Final = Twins(("sim-3",), "sim-4", AT_FIRST.memory)
 
 
-def start_twins(podman: PrivatePodman) -> Twins:
-    """Start all in real containers, without a CPU limit. Raises PrivatePodmanError."""
-
-    def runs(name: str) -> bool:
-        return podman.command("inspect", "--format", "{{.State.Running}}", name) == "true"
-
-    twins = Twins(
-        ("camera", "lidar"), "camera-twin", CREATED_MIB, partial(survives_its_peak, podman, lasting=True), runs
-    )
-    for name in twins.names:
-        options = ("--label", LABEL) if name in twins.services else ()
-        podman.run(name, "sh", "-c", SCRIPT, memory_mib=CREATED_MIB, options=options)
-    return twins
+def exit_code(podman: PrivatePodman, name: str) -> int | None:
+    """How a container has ended; None: it runs. Raises PrivatePodmanError."""
+    running, code = podman.command("inspect", "--format", "{{.State.Running}} {{.State.ExitCode}}", name).split()
+    return None if running == "true" else int(code)
 
 
 def survives_its_peak(podman: PrivatePodman, name: str, *, lasting: bool = False) -> bool:
-    """Give a container that runs `SCRIPT` one peak. Raises CliError and PrivatePodmanError."""
-    inspect = partial(podman.command, "inspect", "--format", "{{.State.Running}} {{.State.ExitCode}}", name)
+    """Give a container that runs `SCRIPT` one peak. Raises CliError and TimeoutError."""
     earlier = podman.command("logs", name).count(SURVIVED)
     podman.command("kill", "--signal", "USR2" if lasting else "USR1", name)
     give_up = time.monotonic() + ENDS_WITHIN_S
     while podman.command("logs", name).count(SURVIVED) == earlier:
-        running, code = inspect().split()
-        if running == "false":
-            if int(code) != KILLED_CODE:
+        if (code := exit_code(podman, name)) is not None:
+            if code != KILLED_CODE:
                 raise CliError(f"{name} ended with exit code {code}")
             return False
         if time.monotonic() > give_up:
-            raise CliError(f"the memory peak of {name} did not end within {ENDS_WITHIN_S:g} s")
+            raise TimeoutError(f"the memory peak of {name} did not end within {ENDS_WITHIN_S:g} s")
         time.sleep(LOOK_S)
     return True
