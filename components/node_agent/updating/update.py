@@ -159,12 +159,13 @@ class UpdateProcedure:
             container = replace(now, state=ContainerState.RESTARTING)
 
     def _update_one_run(self, order: UpdateOrder, container: Container) -> Updated:
-        """Update one run of the container. A container that restarts by itself must survive this run."""
+        """Update one run of the container. A container that restarts by itself must survive its new limits."""
         try:
             if container.restarting:
                 container = self._runtime.await_start(container, order.deadline - self._clock())
             result = self._update(order, container)
-            if not result.success or result.broken or self._runtime.keeps_running(container):
+            # Watching a run that got nothing new would keep the next command waiting until that run is lost.
+            if not (result.success and result.wrote) or result.broken or self._runtime.keeps_running(container):
                 return result
             text = f"{container.name} ended again right after it got its limits"
             return Updated(container=container, wrote=result.wrote).failed(Refusal(Reason.NOT_RUNNING, text))

@@ -108,6 +108,15 @@ class TestSimulated:
         assert (reply.reason, lives) == (Reason.NOT_RUNNING, [True])
         assert "although it had memory_limit 256Mi" in reply.message
 
+    def test_a_rollback_that_writes_nothing_does_not_keep_the_next_raise_from_the_run(self, crashing):
+        crashing.runtime.restart("app")
+        resolve, watched = crashing.runtime.resolve, []
+        crashing.runtime.resolve = lambda workload: replace(resolve(workload), restarts=True)
+        crashing.runtime.keeps_running = lambda container: watched.append(crashing.limits().memory_limit) or True
+        assert crashing.update(crashing.command(5, **FIRST.by_name)).success
+        assert crashing.update(crashing.command(6, memory_limit=256)).success
+        assert watched == [256]
+
     def test_one_that_died_though_the_runtime_does_not_know_yet_is_tried_again(
         self, crashing: AgentDriver
     ) -> None:
