@@ -106,12 +106,17 @@ def _on_action_ended(
     wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
     outdated = action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
+    is_repeat = any(refusal.reason is status.reason for refusal in earlier)
     if _is_unsupported_weight(action, status.reason):
         wait_s = UNSUPPORTED_WEIGHT_S
     elif facts.record.pending_event_id is not None or outdated:
         wait_s = 0.0  # a newer event waits, or the action is from an earlier episode or container
-    elif status.reason is Reason.SUPERSEDED and facts.node_moves_cpu and not times:
-        wait_s = 0.0  # the watcher has moved the limit meanwhile, and will do so again before a later try
+    elif (
+        status.reason is Reason.SUPERSEDED
+        and not is_repeat
+        and (facts.node_moves_cpu or facts.record.killed_at_mib)
+    ):
+        wait_s = 0.0  # before a later try, the watcher would move the limit again, or a crash loop lose a run
     elif status.reason is Reason.UNSUPPORTED and len(action.target.by_name) > 1:
         wait_s = 0.0  # each limit is now tried in its own action, and some of them may be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:

@@ -21,3 +21,17 @@ def test_a_kill_counts_although_an_earlier_event_still_waits_for_its_action(tmp_
     driver.deliver(final(first, ActionOutcome.FAILED, Reason.NOT_RUNNING))
     driver.wait(1)
     assert [one.target.memory_limit for one in of_type(driver.published, ScalingAction)] == [32, 64]
+
+
+def test_a_raise_that_crosses_the_last_rollback_is_decided_again_at_once_but_only_once(tmp_path):
+    driver = PolicyDriver(tmp_path, {"workload": "nav"})
+    driver.using = None
+    driver.deliver(state(actual=Limits(memory_limit=16)))
+    driver.deliver(final(driver.action(killed("first", 16)), ActionOutcome.FAILED, Reason.NOT_RUNNING))
+    driver.deliver(killed("second", 32))
+    for _ in range(2):
+        driver.tick()
+        last = of_type(driver.published, ScalingAction)[-1]
+        driver.deliver(final(last, ActionOutcome.REJECTED, Reason.SUPERSEDED))
+    driver.tick()
+    assert [one.target.memory_limit for one in of_type(driver.published, ScalingAction)] == [32, 64, 64]
