@@ -34,12 +34,7 @@ class Confirmation:
         """For each window with an unconfirmed bad sample, the time from which a container sample confirms it."""
         self._uses: list[tuple[float, int]] = []
         """The length and the CPU usage of the newest container samples, the oldest first."""
-        self.reset()
-
-    def reset(self) -> None:
-        """Forget what was measured under another limit."""
-        self._uses, self._at = [], NEVER
-        self._unconfirmed.clear()
+        self._at = NEVER
 
     def add_app(self, window: Window, now: float, *, suspect: bool, in_episode: bool) -> None:
         """Note that `window` has received an application sample. `suspect` says that the sample is bad.

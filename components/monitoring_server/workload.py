@@ -277,7 +277,7 @@ class Workload:
         self.changed_at = self.acted_at = now
         self._growth = self.recent = None
         if self._confirmation is not None:
-            self._confirmation.reset()
+            self._confirmation = Confirmation(self.rules.signs, self.rules.settings.stale_s)
             self._recurrence = Recurrence()
         for window in self._usage_windows:
             window.reset()
