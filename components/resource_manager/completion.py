@@ -22,7 +22,7 @@ from components.resource_manager.records import (
     replace,
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from components.resource_manager.store.volatile import Lease, Query
+from components.resource_manager.store.volatile import Query
 from schemas.enums import Reason, Verdict
 from schemas.limits import ROOMS, mismatches
 from schemas.node import ContainerReport, StatusReply, StatusRequest
@@ -169,11 +169,11 @@ def end_reconcile(work: UnitOfWork, record: WorkloadRecord, end: Ended) -> Workl
 # Leases run on this process's own clock, from its own start.
 
 
-def start_lease(work: UnitOfWork, action_id: str) -> Lease:
-    """Start or restart an action's lease."""
+def start_lease(work: UnitOfWork, action_id: str) -> float:
+    """Start or restart an action's lease. Returns when it ends."""
     _end_lease(work, action_id)
-    work.live.leases[action_id] = lease = Lease(work.now.monotonic + work.rules.lease_s)
-    return lease
+    work.live.leases[action_id] = until = work.now.monotonic + work.rules.lease_s
+    return until
 
 
 def _end_lease(work: UnitOfWork, action_id: str) -> None:
@@ -198,13 +198,13 @@ def expire_leases(work: UnitOfWork) -> None:
 
 
 def _expire_lease(work: UnitOfWork, row: ActionRow) -> None:
-    now, lease = work.now.monotonic, work.live.leases.get(row.action_id) or start_lease(work, row.action_id)
-    if now < lease.until:
+    now, until = work.now.monotonic, work.live.leases.get(row.action_id) or start_lease(work, row.action_id)
+    if now < until:
         return
     if row.stage is Stage.RESERVED:
         close_action(work, row, Refusal(Reason.EXPIRED, "nothing was recorded before its lease ended"))
-    elif not lease.queried:
-        work.live.leases[row.action_id] = Lease(now + ANSWER_WITHIN_S, queried=True)
+    elif (Query.LEASE, row.action_id) not in work.live.requests:
+        work.live.leases[row.action_id] = now + ANSWER_WITHIN_S
         question = StatusRequest(
             id=request_id(Query.LEASE, row.action_id), node=row.node, workload_id=row.workload
         )
@@ -216,7 +216,7 @@ def _expire_lease(work: UnitOfWork, row: ActionRow) -> None:
 
 def judge_expired_lease(work: UnitOfWork, report: StatusReply) -> None:
     """Confirm or roll back a row, depending on the limits that its agent reports."""
-    asked = (action_id for action_id, lease in work.live.leases.items() if lease.queried)
+    asked = (action_id for action_id in work.live.leases if (Query.LEASE, action_id) in work.live.requests)
     row = next((work.ledger.row(one) for one in asked if request_id(Query.LEASE, one) == report.in_reply_to), None)
     record = work.ledger.workloads.get(row.key) if row else None
     if row is None or row.stage is not Stage.RECORDED or record is None:

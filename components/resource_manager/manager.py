@@ -15,7 +15,7 @@ from components.common.metrics import from_zero, gauges
 from components.common.settings import Settings
 from components.resource_manager import completion
 from components.resource_manager.actions import admission, drift, recording, verification
-from components.resource_manager.records import replace
+from components.resource_manager.records import Key, replace
 from components.resource_manager.reports import (
     absent_containers,
     borrowing,
@@ -96,7 +96,9 @@ class ResourceManager(Durable):
         self._register_step(StatusReply, containers.on_status_reply)
         self._register_step(ComponentStatus, presence.on_agent_status)
         self._register_step(ResourceState, retained.on_state)
-        self._register_step(WorkloadDemand, _on_demand)
+        self._register_step(
+            WorkloadDemand, lambda work, plan: _note_plan(work, (plan.node, plan.workload_id), plan)
+        )
         self._register_step(PermitRequest, permits.on_request)
         self._register_step(VehicleMode, self._on_mode)
         self._register_step(Cleared, self._on_cleared)
@@ -217,14 +219,13 @@ class ResourceManager(Durable):
         if cleared.message is VehicleMode:
             self._settings = self._configured
         elif cleared.message is WorkloadDemand:
-            work.note_plan((cleared.values["node"], cleared.values["workload_id"]), None)
-            borrowing.drop_plan(work, cleared.values["node"], cleared.values["workload_id"])
+            _note_plan(work, (cleared.values["node"], cleared.values["workload_id"]), None)
         retained.on_cleared(work, cleared)
 
 
-def _on_demand(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    work.note_plan((plan.node, plan.workload_id), plan)
-    borrowing.note_plan(work, plan)
+def _note_plan(work: UnitOfWork, key: Key, plan: WorkloadDemand | None) -> None:
+    work.note_plan(key, plan)
+    borrowing.note_plan(work, key, plan)
 
 
 def _publish_all(work: UnitOfWork) -> None:

@@ -75,8 +75,8 @@ def _record_target(work: UnitOfWork, request: DesiredRequest) -> Result:
         return Granted()
     if request.term is not None and (request.term != str(work.live.term) or request.workload_id != row.workload):
         return _EARLY_RECORD_REFUSED
-    lease = work.live.leases.get(row.action_id)
-    if lease is not None and lease.until <= work.now.monotonic:
+    until = work.live.leases.get(row.action_id)
+    if until is not None and until <= work.now.monotonic:
         return close_action(work, row, _RESERVATION_ENDED)  # do not wait for housekeeping
     record = work.ledger.workloads.get(row.key)
     if record is None or not record.can_take(row.target):

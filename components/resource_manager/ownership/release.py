@@ -47,21 +47,17 @@ def _leave_to_owner(record: WorkloadRecord, now_ms: int) -> WorkloadRecord:
     return replace(record, left_in_force=record.left_in_force | temporary)
 
 
-def release_if_disabled(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
-    """Drop the desired limits of a container whose label forbids piriscale to change it."""
-    if not record.managed or record.policy is None or not record.policy.untouchable:
+def release_if_barred(work: UnitOfWork, record: WorkloadRecord, deployment: Deployment | None) -> WorkloadRecord:
+    """Drop the desired limits of a container whose label forbids a change, or of a pod's infra container.
+
+    The agent refuses every update of an infra container, even a rollback.
+    """
+    if record.managed and record.policy is not None and record.policy.untouchable:
+        why = record.policy.refusal(record.name)
+    elif record.managed and deployment is not None and deployment.tool == "pause":
+        why = f"{record.name} is the infra container of a pod; scale the containers in it"
+    else:
         return record
-    return _drop(work, record, record.policy.refusal(record.name))
-
-
-def release_if_infra(work: UnitOfWork, record: WorkloadRecord, deployment: Deployment | None) -> WorkloadRecord:
-    """Drop the desired limits of a pod's infra container. Its agent refuses every update, even a rollback."""
-    if not record.managed or deployment is None or deployment.tool != "pause":
-        return record
-    return _drop(work, record, f"{record.name} is the infra container of a pod; scale the containers in it")
-
-
-def _drop(work: UnitOfWork, record: WorkloadRecord, why: str) -> WorkloadRecord:
     text = f"{why}; the desired limits ({record.desired}) were dropped"
     work.notice(*record.key, text)
     return work.save(replace(release(work, cancel_open_work(work, record, text)), message=text))

@@ -7,7 +7,7 @@ from itertools import takewhile
 from typing import Final
 
 from components.common._service import is_foreground
-from components.resource_manager.records import WorkloadRecord, replace
+from components.resource_manager.records import Key, WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas._room import overlap
 from schemas.allocation import WorkloadDemand
@@ -21,20 +21,17 @@ REAL_TIME_SLICE: Final = "rt-isolated"
 PLANS_MAX: Final = 10_000
 
 
-def note_plan(work: UnitOfWork, plan: WorkloadDemand) -> None:
-    """Note whether PolicyManager wants a workload to borrow. A retained plan may arrive before its container."""
-    key = (plan.node, plan.workload_id)
-    if plan.borrowed is None:
-        drop_plan(work, *key)
+def note_plan(work: UnitOfWork, key: Key, plan: WorkloadDemand | None) -> None:
+    """Note whether PolicyManager wants a workload to borrow. If not, its whole limit counts again.
+
+    A retained plan may arrive before its container.
+    """
+    if plan is None or plan.borrowed is None:
+        work.live.borrowers.pop(key, None)
+        if (record := work.ledger.workloads.get(key)) and record.cpu_baseline is not None:
+            work.save(replace(record, cpu_baseline=None, not_borrowing=None))
     elif key in work.live.borrowers or len(work.live.borrowers) < PLANS_MAX:
         work.live.borrowers[key] = plan
-
-
-def drop_plan(work: UnitOfWork, node: str, name: str) -> None:
-    """Count a workload's whole limit again."""
-    work.live.borrowers.pop((node, name), None)
-    if (record := work.ledger.workloads.get((node, name))) and record.cpu_baseline is not None:
-        work.save(replace(record, cpu_baseline=None, not_borrowing=None))
 
 
 def review(work: UnitOfWork) -> None:

@@ -8,7 +8,7 @@ from components.resource_manager.actions.admission import why_bound_unreadable
 from components.resource_manager.actions.drift import check_drift
 from components.resource_manager.completion import cancel_open_work, judge_expired_lease, release_limits
 from components.resource_manager.ownership import creation, edits, instant
-from components.resource_manager.ownership.release import release_if_disabled, release_if_infra
+from components.resource_manager.ownership.release import release_if_barred
 from components.resource_manager.records import (
     ABSENT,
     ActionRow,
@@ -217,8 +217,8 @@ def _follow_report(
     was_running, was_dormant = record.running, record.dormant
     if _is_new_oom_kill(record, container):
         record = _hold_killed(work, record, container)
-    record = release_if_disabled(work, work.save(_merge_report(work, record, container, stamp)))
-    record = release_if_infra(work, record, container.deployment)
+    record = work.save(_merge_report(work, record, container, stamp))
+    record = release_if_barred(work, record, container.deployment)
     record = _release_unreadable_bounds(work, record)
     record = presence.recognize_unlimited(work, record)
     record = instant.follow_new_run(work, _check_fence(work, record, known))

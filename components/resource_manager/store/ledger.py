@@ -73,7 +73,7 @@ REMOVED_NAMES_MAX: Final = 10_000
 """The most names without a workload that keep a generation of their own. Jobs may have random names."""
 
 _NODE, _WORKLOAD, _ACTION = TypeAdapter(NodeRecord), TypeAdapter(WorkloadRecord), TypeAdapter(ActionRow)
-_NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
+NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -243,7 +243,7 @@ class Ledger:
     def taken(
         self,
         node: str,
-        trial: Mapping[str, Share] = _NO_TRIAL,
+        trial: Mapping[str, Share] = NO_TRIAL,
         priority_of: Callable[[str], int | Rank] = lambda _: 0,
         *,
         rank_of: Callable[[str], Rank] | None = None,

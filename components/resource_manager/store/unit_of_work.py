@@ -4,7 +4,6 @@ import math
 from collections.abc import Mapping
 from functools import partial
 from itertools import islice
-from types import MappingProxyType
 from typing import Final
 
 from prometheus_client import Counter
@@ -26,7 +25,7 @@ from components.resource_manager.records import (
     replace,
     transition,
 )
-from components.resource_manager.store.ledger import Ledger, Notice
+from components.resource_manager.store.ledger import NO_TRIAL, Ledger, Notice
 from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
 from schemas._capacity import allocatable, kept_for_host
 from schemas.allocation import WorkloadDemand
@@ -38,7 +37,6 @@ from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
 """These events clear the reason and message of an earlier failure."""
-_NO_TRIAL: Final[Mapping[str, Share]] = MappingProxyType({})
 PERMIT_ASKED_S: Final = 2.0
 """A running PolicyManager asks a new ResourceManager for its permits within this time."""
 RESERVATIONS_LISTED: Final = 32
@@ -139,7 +137,7 @@ class UnitOfWork:
         """The share of a node that is kept for the system, which does not run on isolated processors."""
         return self.rules.reserved.of(shared_part(node).total or Amount())
 
-    def shares(self, node: str, trial: Mapping[str, Share] = _NO_TRIAL) -> Mapping[str, Share]:
+    def shares(self, node: str, trial: Mapping[str, Share] = NO_TRIAL) -> Mapping[str, Share]:
         """What each workload of a node takes. `trial` overrides the shares of some."""
         return self.ledger.shares(node, trial, partial(self._rank, node))
 
@@ -156,7 +154,7 @@ class UnitOfWork:
         if _wants_cpu(before) != _wants_cpu(plan):
             self.publish_capacity(key[0])
 
-    def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = _NO_TRIAL) -> NodeCapacity:
+    def capacity(self, node: NodeRecord, trial: Mapping[str, Share] = NO_TRIAL) -> NodeCapacity:
         """The node's current capacity. `trial` overrides the shares of some workloads."""
         total, reserved = node.total or Amount(), self.reserved(node)
         taken, unlimited = self.ledger.taken(node.node, trial, partial(self._rank, node.node))

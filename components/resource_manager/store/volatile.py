@@ -100,14 +100,6 @@ class Agent:
 
 
 @dataclass(frozen=True)
-class Lease:
-    """How long an action may hold capacity; after that, how long its agent may take to report what is in force."""
-
-    until: float
-    queried: bool = False
-
-
-@dataclass(frozen=True)
 class Contest:
     """Limits that another party changed and we corrected. The other party may have changed them again."""
 
@@ -209,7 +201,8 @@ class Live:
     """The workloads whose agent wants an instant change to be reported to Podman now."""
     carries_over: Table[Key, bool] = field(default_factory=Table)
     """The containers whose agent decides how much of an instant memory raise reaches a new run."""
-    leases: Table[str, Lease] = field(default_factory=Table)
+    leases: Table[str, float] = field(default_factory=Table)
+    """Until when an action may hold capacity; after that, until when its agent may report what is in force."""
     kept: Table[Key, KeptCapacity] = field(default_factory=Table)
     """The workloads that get freed capacity first."""
     absent: Table[Key, float] = field(default_factory=Table)

@@ -108,7 +108,7 @@ RULES = {
         "a reservation never ends",
         "resource_manager/completion.py",
         "_expire_lease",
-        "now < lease.until",
+        "now < until",
         "True",
     ),
     "lost-ledger-waits": Rule(
