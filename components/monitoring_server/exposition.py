@@ -58,6 +58,8 @@ def families(fleet: Fleet, events: EventCounters, outstanding: int, health: Heal
     shown = {(workload.node, workload.name): workload for workload in islice(fleet, WORKLOADS_SHOWN_MAX)}
     yield from _workloads(shown, health)
     yield from _containers(shown, health.kill_totals)
+    guessed = islice(health.only_likely().items(), WORKLOADS_SHOWN_MAX)
+    yield gauges("piriscale_oom_kills_likely", "1 while its recent kills are all only likely", _LABELS, guessed)
 
 
 def _nodes(fleet: Fleet) -> Iterator[Metric]:

@@ -123,6 +123,10 @@ class Health:
             self._kills[key] = _Kills(number, now.monotonic, likely, ids, tuple(each[-KILLS_LISTED:]))
         return True
 
+    def only_likely(self) -> dict[Key, bool]:
+        """For each workload with recent kills, whether all of them are only likely."""
+        return {key: kills.likely for key, kills in self._kills.items()}
+
     def _remember(self, key: Key, ids: tuple[str, ...]) -> tuple[str, ...]:
         """Reports can arrive out of order, so twice as many ids are kept as an agent repeats."""
         self._counted[key] = known = (*self._counted.pop(key, ()), *ids)[-2 * KILL_REPORTS_MAX :]

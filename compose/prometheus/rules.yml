@@ -125,8 +125,7 @@ groups:
           description: At its present rate, it reaches its memory maximum in about {{ $value | humanizeDuration }}.
           runbook: components/docs/observing.md#alerts
 
-      # The counter has likely kills too. Where a dashboard is scraped, those for which it asks no attention are left out.
-      # A dashboard before 0.10.0 exports no attention, so it silences this alert.
+      # The counter also has the kills that are only likely, but a guess calls nobody.
       - alert: PiriscaleOomKills
         expr: >-
           (
@@ -134,11 +133,7 @@ groups:
             unless on (vehicle, job, instance) (process_start_time_seconds < time() - 600 unless up offset 10m == 1)
             or increase(piriscale_oom_kills_total[10m])
           ) > 0
-          unless on (vehicle, node, workload) (
-            max_over_time(piriscale_oom_kills_total[10m])
-            and on (vehicle) piriscale_component_up{component="dashboard"} == 1
-            unless on (vehicle, node, workload) max_over_time(piriscale_attention{kind="kills"}[10m])
-          )
+          unless last_over_time(piriscale_oom_kills_likely[10m]) == 1
         labels:
           severity: warning
         annotations:

@@ -101,15 +101,14 @@ def assert_firing(folder: Path, series: dict[str, str], *expected: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("dashboard", "attention", "fires"),
-    [("1x20", "_x20", False), ("1x20", "_x11 1x9", True), ("_x20", "_x20", True)],
-    ids=["a guess", "a proven kill", "no dashboard"],
+    ("likely", "fires"),
+    [("_x11 1x9", False), ("_x11 1 stale", False), ("_x11 0x9", True), ("1x10 0x10", True), ("_x20", True)],
+    ids=["a guess", "an expired guess", "a proven kill", "a proven kill after a guess", "an older release"],
 )
-def test_a_kill_that_is_only_likely_raises_no_alert(tmp_path, dashboard, attention, fires) -> None:
+def test_a_kill_that_is_only_likely_raises_no_alert(tmp_path, likely, fires) -> None:
     series = {
         'piriscale_oom_kills_total{node="n",workload="nav"}': "0x10 1x10",
-        'piriscale_component_up{component="dashboard"}': dashboard,
-        'piriscale_attention{node="n",workload="nav",kind="kills"}': attention,
+        'piriscale_oom_kills_likely{node="n",workload="nav"}': likely,
     }
     assert_firing(tmp_path, series, *["OomKills"] * fires)
 

@@ -245,3 +245,10 @@ def test_a_late_metric_that_nobody_measures_any_more_does_not_stay_late_in_a_bus
         monitor.wait(0.5)
     seen = shown(monitor)
     assert (LATENCY in seen, seen[late], seen[DEGRADED, "hpc-1", "nav"]) == (False, 0, 1)
+
+
+def test_kills_are_shown_as_likely_until_one_is_proven() -> None:
+    monitor = MonitorDriver()
+    for likely, expected in ((True, 1), (None, 0), (True, 0)):
+        look(monitor, 500, oom_kills=1, oom_likely=likely)
+        assert shown(monitor)["piriscale_oom_kills_likely", "hpc-1", "nav"] == expected
