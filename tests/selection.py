@@ -15,6 +15,13 @@ ALONE = {
     "test_sources.py",
 }
 """The files of tests/system in which busy containers must get the CPU that their limits allow."""
+THOROUGH = {
+    ("integration", "test_one_label.py"),
+    ("integration", "test_preallocation.py"),
+    ("integration", "test_processor_sets.py"),
+    ("simulation", "test_simulation.py"),
+}
+"""Files whose simulated scenes together take too long for the everyday run."""
 LONG = {"test_kills.py", "test_mixes.py", "test_outages.py", "test_outputs.py", "test_working_set.py"}
 """Files that begin first with --no-loadscope-reorder, so that no worker ends long after the others."""
 REAL_PROCESS = re.compile(r"(.*/)?(mosquitto|podman|tmux)|.*cli\.main import main.*", re.DOTALL)
@@ -34,6 +41,8 @@ def pytest_collection_modifyitems(items):
             item.add_marker("alone")
         if item.get_closest_marker("alone") or item.get_closest_marker("extended"):
             item.add_marker("slow")
+        if (item.path.parent.name, item.path.name) in THOROUGH:
+            item.add_marker("thorough")
         if "real_processes" in item.fixturenames and not item.get_closest_marker("smoke"):
             item.add_marker("thorough")
 

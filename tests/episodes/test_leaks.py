@@ -21,6 +21,8 @@ from tests.integration.status import needs
 from tests.integration.test_instant import SmallNode
 from tests.integration.vehicle import NODE
 
+pytestmark = pytest.mark.thorough  # they play long scenes
+
 GAUGE = "piriscale_leak_remaining_seconds"
 OUTGROWN = "piriscale_outgrown_memory_bytes"
 HOUR_S = 3600
@@ -63,7 +65,6 @@ def test_the_rate_is_that_of_the_usage_between_peaks(car):
     assert metric(car, GAUGE) == pytest.approx(256 - 215, abs=8)
 
 
-@pytest.mark.thorough
 def test_a_peak_after_the_kill_does_not_renew_the_warning(car):
     play(car, 245, app=lambda s: 10 + s)
     kill(car)
@@ -237,7 +238,6 @@ def test_a_leak_that_has_paused_is_still_reported_after_a_restart(tmp_path):
         assert before and leak_of(car) == before
 
 
-@pytest.mark.thorough
 def test_a_leak_of_10_mib_an_hour_is_forecast_beside_a_cache_that_warms_up_and_stays():
     car = SmallNode(node_agent={"metrics_interval_s": 8}, monitoring={"stale_s": 60})
     car.serve("app", "cache")

@@ -145,6 +145,7 @@ def size_of(folder):
     return sum(path.stat().st_size for path in folder.glob("history.*"))
 
 
+@pytest.mark.thorough
 def test_a_flood_of_scalings_keeps_the_size_spares_the_episodes_and_is_told(tmp_path):
     with closing(Drive(tmp_path, 'max_size = "2Mi"')) as drive:
         drive.relieved_episode()

@@ -11,6 +11,8 @@ from components.tools.episodes.explanation import verdict_of
 from schemas.performance import PerfEffect
 from tests.episodes.truth import CAUSES, KILLS, Play, judge, main, meets_goals, oom_kill_and_restart
 
+pytestmark = pytest.mark.thorough  # they play long scenes
+
 
 @pytest.fixture
 def play():
@@ -30,13 +32,11 @@ def peak_need(play):
     return play.plan("web") and play.plan("web").peak_need
 
 
-@pytest.mark.thorough
 def test_a_seed_of_each_cause_is_judged_truly():
     counts = sum((judge(seed)[0] for seed in range(len(CAUSES))), Counter())
     assert meets_goals(counts), counts
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("seed", [437, 459], ids=["a step to a noisy level", "noise that begins at the limit"])
 def test_noise_that_has_just_begun_is_not_taken_for_help(seed):
     counts, text = judge(seed)
@@ -56,7 +56,6 @@ def test_500_seeds_are_judged_truly():
     assert main(500) == 0
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "seeds", [len(KILLS), pytest.param(100, marks=[pytest.mark.extended, pytest.mark.timeout(900)])]
 )
@@ -98,7 +97,6 @@ def test_a_spinner_with_a_random_latency_is_not_helped_and_keeps_nothing(play):
     assert (verdicts(play), play.cpu("web"), peak_need(play)) == (["DID_NOT_HELP"], 200, None)
 
 
-@pytest.mark.thorough
 def test_a_hung_workload_is_tried_again_after_five_minutes(play):
     play.spin(steady(play, sample_s=1))
     play.added_ms = lambda: 1000
@@ -106,7 +104,6 @@ def test_a_hung_workload_is_tried_again_after_five_minutes(play):
     assert play.until(lambda: play.cpu("web") > 200, RETRY_S + 35) > RETRY_S - 5
 
 
-@pytest.mark.thorough
 def test_a_raise_that_was_not_used_is_tried_again_too(play):
     steady(play, 400, load=0.34, cost_s=0.001, sample_s=1)
     play.added_ms = lambda: 1000

@@ -11,6 +11,8 @@ import pytest
 
 from components.common.pullpiri.places import FILE_BYTES_MAX
 
+pytestmark = pytest.mark.thorough  # they judge memory and CPU time
+
 CPU_S_MAX = 10
 """Most files take 1 or 2 s. Work that grows with the square of the size takes minutes."""
 MORE_MEMORY_MAX = 100 * 2**20
