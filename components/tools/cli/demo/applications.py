@@ -119,7 +119,7 @@ def request(port: int, cpu_ms: int, due: float) -> Response:
         connection.sendall(f"{cpu_ms} {due}".encode())
         words = connection.recv(4096).decode().split()
     if not words:
-        raise ConnectionError("a service closed the connection")
+        raise ConnectionResetError("a service closed the connection")
     quota, period, memory = map(int, words[:3])
     stat = dict(zip(words[3::2], map(int, words[4::2]), strict=True))
     limits = Limits(cpu_limit=quota * 1000 // period, memory_limit=memory // 2**20)

@@ -128,7 +128,7 @@ def _play(screen: Console, folder: Path, cleanup: contextlib.ExitStack, *, simul
         if not simulated:
             with stage.scene("two peaks together"):
                 result["together"] = duet.play(stage, name, application.ports)
-    except (CliError, ConnectionError) as error:
+    except (CliError, ConnectionRefusedError, ConnectionResetError) as error:
         said = application.podman.command("logs", name) if application.podman else ""
         raise CliError(f"{error}\n{last_lines(log)}\n{said}".rstrip()) from error
     for problem in stage.problems:
