@@ -17,7 +17,8 @@ from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.assembly import database_of, temporary_name
 from components.tools.cli.errors import CliError
-from components.tools.cli.past import Decision, HistoryFile, Notice, by_action, merged, read_file, remark
+from components.tools.cli.past import Decision, HistoryFile, Notice, by_action, merged, read_file
+from components.tools.cli.screen import remark
 from components.tools.episodes.store import Filter
 from components.tools.overview.actions import Action
 from components.tools.overview.instant import is_listed, marks_of

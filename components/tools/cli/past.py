@@ -2,7 +2,6 @@
 
 import heapq
 import json
-import sys
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -20,7 +19,6 @@ from components.common.database.storage import StorageError
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
-from components.tools.cli.screen import console
 from components.tools.episodes import unwritten
 from components.tools.episodes.store import (
     Filter,
@@ -207,8 +205,3 @@ def no_history(path: Path) -> str:
         f"no episodes are kept here ({path}); run this where `up` or the dashboard runs, as its user (sudo), "
         "or name a copy of its folder with --data"
     )
-
-
-def remark(text: str) -> None:
-    """Report on stderr what an answer lacks."""
-    console(sys.stderr).print(f"piriscale: {text}", soft_wrap=True)

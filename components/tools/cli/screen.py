@@ -65,6 +65,11 @@ def console(stream: TextIO | None = None, *, soft_wrap: bool = False) -> Console
     return _Screen(file=stream, width=width, highlight=False, emoji=False, markup=False, soft_wrap=soft_wrap)
 
 
+def remark(text: str) -> None:
+    """Report on stderr what a person should know beside the answer."""
+    print(printable(f"piriscale: {text}"), file=sys.stderr)
+
+
 def show_table(
     screen: Console, title: str, heads: Sequence[str], rows: Iterable[Sequence[str | Text]], *, none: str = ""
 ) -> None:

@@ -7,6 +7,7 @@ from components.common.component import Instant
 from components.common.messaging.manual_action import OpenActions
 from components.tools.dashboard.items import QueryError
 from components.tools.overview.events import Level
+from components.tools.overview.newest import Recent
 from components.tools.overview.steps import level_of_outcome
 from components.tools.overview.words import joined, lasting
 from schemas.enums import Reason
@@ -46,7 +47,7 @@ class FormActions:
 
     def __init__(self) -> None:
         self._open = OpenActions()
-        self._rows: dict[str, Row] = {}
+        self._rows: Recent[str, Row] = Recent(KEPT_MAX)
 
     @property
     def is_waiting(self) -> bool:
@@ -70,8 +71,6 @@ class FormActions:
         """The actions that are due to be repeated."""
         for action_id in self._open.give_up(now.monotonic):
             self._note(action_id, _GIVEN_UP)
-        while len(self._rows) > KEPT_MAX:
-            del self._rows[next(iter(self._rows))]
         return self._open.due(now.monotonic)
 
     def again(self, now: float) -> Iterable[Message]:

@@ -4,7 +4,6 @@ import json
 
 from components.common.measurement.signs import DEFAULT_SIGNS, rereads_its_files
 from components.tools.episodes.deployed import Remedy, give_label, switch_on
-from components.tools.overview.episode import BY_HAND
 from components.tools.overview.words import listed, within
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Limits
@@ -49,9 +48,7 @@ def missing_limits(actual: Limits | None) -> str:
     return f"it has {missing} to raise, so for CPU piriscale can only give it more weight"
 
 
-def remedies_for_unwatched(
-    name: str, own: OwnPolicy | None, deployment: Deployment = BY_HAND
-) -> tuple[Remedy, ...]:
+def remedies_for_unwatched(name: str, own: OwnPolicy | None, deployment: Deployment) -> tuple[Remedy, ...]:
     """How a running container with the labels `own` gets help when it is late, the best way first.
 
     A policy needs no restart of the container. But labels that are already there are best corrected in place.

@@ -167,19 +167,18 @@ def _without_metric(overview: Overview, key: Key, sample: ContainerUse | None, n
         )
         return Answer(key, f"{who} is a service that the kernel does not hold back", [metric, *notes])
     deployment = overview.measures.deployment_of(key) or BY_HAND
+    hindrance = hindrance_of(sample) if sample else ""
     if (demand := overview.demands.get(key)) and demand.held_for:
         twice = CPU.show(2 * (demand.baseline.cpu_limit or 0))
         remedy = give_label(deployment, "cpu-max", twice).after("choose that maximum, and")
-        cause = listed(hindrance_of(sample) if sample else "", "it does not borrow beside a Pullpiri Policy")
-        return Answer(
-            key, f"{who} is a background job", [("cause", cause), *notes, *advise(remedy)], "NO_THRESHOLD", remedy
-        )
+        lines = [("cause", listed(hindrance, "it does not borrow beside a Pullpiri Policy")), *notes]
+        return Answer(key, f"{who} is a background job", [*lines, *advise(remedy)], "NO_THRESHOLD", remedy)
     if overview.is_background(key):
         reason = for_people(overview.demands[key].not_borrowing or "it borrows the CPU that others leave idle")
-        lines = [("cause", listed(hindrance_of(sample) if sample else "", reason)), *notes]
+        lines = [("cause", listed(hindrance, reason)), *notes]
         return Answer(key, f"{who} is a background job", lines, "NO_THRESHOLD")
     cause = _WITHOUT_THRESHOLD.get(watched_by, "no threshold, so piriscale cannot see whether it is late")
     remedy, *others = remedies_for_unwatched(key[1], overview.workloads[key].policy, deployment)
-    lines = [("cause", listed(hindrance_of(sample) if sample else "", cause)), *notes, *advise(remedy)]
+    lines = [("cause", listed(hindrance, cause)), *notes, *advise(remedy)]
     lines += (line for other in others for line in advise(other, "or"))
     return Answer(key, f"{who} has no threshold on a metric of its own", lines, "NO_THRESHOLD", remedy)

@@ -6,7 +6,7 @@ from typing import Final, Self
 
 from components.tools.overview.decisions import changed, for_whom, is_observed, would
 from components.tools.overview.instant import is_instant, is_listed, marks_of
-from components.tools.overview.newest import Key, RecentIds
+from components.tools.overview.newest import Key, Recent, RecentIds
 from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -103,7 +103,7 @@ class Actions:
     """The actions that have not ended, and the last ones that have."""
 
     def __init__(self) -> None:
-        self._requested: dict[str, Action] = {}
+        self._requested: Recent[str, Action] = Recent(ENDED_MAX)
         """Those that ActionController has not answered yet."""
         self._open: dict[str, Action] = {}
         self._on: dict[Key, str] = {}
@@ -116,8 +116,6 @@ class Actions:
         """Note what an action asks for. It is under way from its first status on."""
         if request.action_id not in self._ended and request.action_id not in self._open:
             self._requested.setdefault(request.action_id, Action.of_request(request, now_ms, in_force))
-        if len(self._requested) > ENDED_MAX:
-            del self._requested[next(iter(self._requested))]
 
     def update(self, status: ScalingStatus, now_ms: int) -> Action | None:
         """Note an action's progress. Returns the action when it ends, unless it only records instant changes."""

@@ -37,10 +37,11 @@ class HeapCrash(NamedTuple):
     cause: str
     advice: str
     paste: str
+    """The command that shows its log."""
     variable: str = ""
-    """The NAME=VALUE in `paste`; empty: no size can be advised."""
+    """The NAME=VALUE of a larger heap; empty: no size can be advised."""
     memory_limit: int | None = None
-    """The MiB in `paste`."""
+    """The MiB that this heap needs."""
 
 
 def heap_crash_of(overview: Overview, key: Key) -> HeapCrash | None:
@@ -59,12 +60,9 @@ def heap_crash_of(overview: Overview, key: Key) -> HeapCrash | None:
     mib = max(2 * (heap.size or 0), round(limit * HEAP_SHARE))
     instead = f", in place of {heap.option}" if heap.option else ""
     advice = f'if its log says "{runtime.logs}", create it with a larger heap{instead}'
+    log = f"podman logs --tail 50 {key[1]}"
     if not mib:
         variable = runtime.option.partition("{")[0].rstrip("=")
-        return HeapCrash(code, cause, f"{advice}, by {variable}; see its log", f"podman logs --tail 50 {key[1]}")
-    variable, memory = (
-        runtime.option.format(mib=mib, bytes=mib * 2**20),
-        round(mib / HEAP_SHARE) if limit else None,
-    )
-    paste = f"--memory={memory}m --env {variable}" if memory else f"--env {variable}"
-    return HeapCrash(code, cause, advice, paste, variable, memory)
+        return HeapCrash(code, cause, f"{advice}, by {variable}; see its log", log)
+    variable = runtime.option.format(mib=mib, bytes=mib * 2**20)
+    return HeapCrash(code, cause, advice, log, variable, round(mib / HEAP_SHARE) if limit else None)

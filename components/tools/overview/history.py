@@ -2,14 +2,13 @@
 
 from array import array
 from bisect import bisect_right
-from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from itertools import pairwise
 from math import isnan, nan
 from typing import Final
 
 from components.common.measurement.peaks import Peaks
-from components.tools.overview.newest import Key
+from components.tools.overview.newest import Key, Recent
 from components.tools.overview.silence import longest_pause_ms
 from schemas.codec import Cleared, Decoded
 from schemas.instant import InstantChange
@@ -103,7 +102,7 @@ class History:
     ) -> None:
         self._thresholds_of = thresholds_of
         self._most = workloads
-        self._series: OrderedDict[Key, Series] = OrderedDict()
+        self._series: Recent[Key, Series] = Recent(workloads)
 
     def follow(self, node: str, workload: str) -> Series:
         """Keep the points of a workload from now on. The least recently followed workload makes room."""
@@ -111,8 +110,6 @@ class History:
         self._series.move_to_end((node, workload))
         series.needed_ms = None
         series.thresholds.update(self._thresholds_of((node, workload)))
-        while len(self._series) > self._most:
-            self._series.popitem(last=False)
         return series
 
     def expire(self, now_ms: int) -> None:

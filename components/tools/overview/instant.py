@@ -19,11 +19,6 @@ RECORDED_WITHIN_MS: Final = 120_000
 _ID: Final = "instant:"
 
 
-def verb_of(before: Limits, after: Limits) -> str:
-    """Whether an instant change was a raise or a lowering."""
-    return "raised instantly" if after.at_least(before) == after else "lowered instantly"
-
-
 def reason_of(change: InstantChange) -> str:
     """Why the agent made a change, from what it had measured."""
     if (change.after.memory_limit or 0) < (change.before.memory_limit or 0):
@@ -77,7 +72,8 @@ def describe_instant(status: ScalingStatus) -> tuple[str, str]:
     """The verb and the particulars of a status that `as_status` made."""
     before, after = status.cause.instant_from or Limits(), status.actual or Limits()
     change = for_whom(changed(before, after, after), status.cause)
-    return verb_of(before, after), listed(change, status.cause.message)
+    verb = "raised instantly" if after.at_least(before) == after else "lowered instantly"
+    return verb, listed(change, status.cause.message)
 
 
 def only_records(status: ScalingStatus) -> bool:

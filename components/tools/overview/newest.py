@@ -35,15 +35,22 @@ class ExpiringMap(dict[K, V]):
             del self[key]
 
 
-class RecentIds(OrderedDict[K, None]):
-    """The latest ids, to recognise repeated messages."""
+class Recent(OrderedDict[K, V]):
+    """A map of at most `most` keys. The oldest makes room for a new one."""
 
     def __init__(self, most: int) -> None:
         self._most = most
 
-    def add(self, one: K) -> bool:
-        """Note an id; the oldest makes room. Returns whether it is new."""
-        new, self[one] = one not in self, None
+    def __setitem__(self, key: K, value: V) -> None:
+        super().__setitem__(key, value)
         if len(self) > self._most:
             self.popitem(last=False)
+
+
+class RecentIds(Recent[K, None]):
+    """The latest ids, to recognise repeated messages."""
+
+    def add(self, one: K) -> bool:
+        """Note an id. Returns whether it is new."""
+        new, self[one] = one not in self, None
         return new

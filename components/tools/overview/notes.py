@@ -1,7 +1,7 @@
 """Notes on a workload. They need no attention and change no exit code, but they forbid saying "all is well"."""
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
 from components.common import _refusals
 from components.common.labels import LABEL_OF
@@ -10,7 +10,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.other_limits import reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
-from components.tools.overview.words import lasting
+from components.tools.overview.words import Note, lasting
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, MEMORY, ROOMS
 from schemas.node import Restarts
@@ -27,14 +27,6 @@ _NO_EFFECT_ALONE: Final = (
     *("cpu_min", "cpu_max", "memory_min", "memory_max"),
 )
 """These labels may look as if they switched scaling on, but none of them has the container watched."""
-
-
-class Note(NamedTuple):
-    """One note on a workload."""
-
-    text: str
-    why: str
-    """The text without names and numbers. Many notes with the same one are grouped."""
 
 
 def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
@@ -104,7 +96,7 @@ def on_limits(overview: Overview, key: Key) -> Iterator[Note]:
     if overview.is_service(key) and (lacks := unsupported(overview, key)):
         text = f"its {' and '.join(lacks)} cannot be scaled on this node"
         yield Note(f"{text}: {next(iter(lacks.values()))}", text)
-    yield from (Note(*one) for one in reached_limits(use))
+    yield from reached_limits(use)
     if key in overview.demands and (policy := overview.demands[key].held_for):
         yield Note(describe_risk(policy), "borrows no CPU beside a Pullpiri Policy")
     limit, real_time = state and state.actual and state.actual.cpu_limit, round((use and use.real_time_cpu) or 0)

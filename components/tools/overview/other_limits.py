@@ -1,8 +1,9 @@
 """The limits that piriscale does not scale, and that a container has reached, each with its option."""
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
+from components.tools.overview.words import Note
 from schemas.limits import MEMORY
 from schemas.metrics import ContainerUse, OtherLimit, Reached
 from schemas.node import ContainerReport
@@ -11,15 +12,7 @@ LARGER_SHM: Final = "create it with a larger --shm-size"
 ENDED_WITH_FULL_SHM: Final = f"its /dev/shm was full when it ended. If it failed for that reason, {LARGER_SHM}"
 
 
-class ReachedLimit(NamedTuple):
-    """One such limit in words."""
-
-    text: str
-    why: str
-    """The text without numbers."""
-
-
-def reached_limits(use: ContainerUse | ContainerReport | None) -> Iterator[ReachedLimit]:
+def reached_limits(use: ContainerUse | ContainerReport | None) -> Iterator[Note]:
     """The limits that a sample shows as reached. An agent that cannot see /dev/shm only knows what is shared."""
     if not isinstance(use, ContainerUse):
         return
@@ -29,12 +22,12 @@ def reached_limits(use: ContainerUse | ContainerReport | None) -> Iterator[Reach
         yield _shm(f"it holds {shared} of shared memory, which fills a /dev/shm of the default size")
 
 
-def _shm(evidence: str) -> ReachedLimit:
+def _shm(evidence: str) -> Note:
     text = f"{evidence}. If its processes die of SIGBUS or get ENOSPC (No space left on device), {LARGER_SHM}"
-    return ReachedLimit(text, "its /dev/shm may be full")
+    return Note(text, "its /dev/shm may be full")
 
 
-def _describe(reached: Reached) -> ReachedLimit | None:
+def _describe(reached: Reached) -> Note | None:
     """None: a later release has added that limit."""
     match reached.limit:
         case OtherLimit.SHM:
@@ -46,11 +39,11 @@ def _describe(reached: Reached) -> ReachedLimit | None:
                 "give that unit a higher TasksMax=" if reached.unit else "create it with a higher --pids-limit"
             )
             text = f"{whose} has lately refused it a new one. If it needs more, {remedy}"
-            return ReachedLimit(text, "it was refused a process")
+            return Note(text, "it was refused a process")
         case OtherLimit.OPEN_FILES:
             text = (
                 f"one of its processes has lately had {reached.used} of {reached.size} files open. "
                 "If it gets EMFILE (Too many open files), create it with a higher --ulimit nofile"
             )
-            return ReachedLimit(text, "it may be out of file descriptors")
+            return Note(text, "it may be out of file descriptors")
     return None

@@ -1,14 +1,12 @@
 """Preallocated capacity in words: how much of it can be reclaimed, and which workloads got none."""
 
 from collections import defaultdict
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.overview import Overview
-from components.tools.overview.words import in_order, listed
+from components.tools.overview.words import in_order, in_words, listed
 from schemas.allocation import WorkloadDemand
-from schemas.kinds import Kind
 from schemas.limits import ROOMS, Amount
 from schemas.wording import describe, for_people
 
@@ -33,7 +31,7 @@ def preallocation_by_node(overview: Overview) -> defaultdict[str, NodePreallocat
     for key in in_order(key for key, demand in overview.demands.items() if is_preallocating(demand)):
         demand, node = overview.demands[key], nodes[key[0]]
         node.reclaimable += demand.preallocated or Amount()
-        if not overview.measures.absence_of(key) and (what := _either(_got_none_of(demand))):
+        if not overview.measures.absence_of(key) and (what := _got_none_of(demand)):
             node.without[what].append(key[1])
     return nodes
 
@@ -45,7 +43,7 @@ def is_preallocating(demand: WorkloadDemand) -> bool:
 
 def describe_preallocation(demand: WorkloadDemand) -> str:
     """What a workload got: "preallocated 0.3 CPU, 192 MiB", or "no CPU preallocated"; empty: it is off."""
-    got, lacks = in_words(demand.preallocated), _either(_got_none_of(demand))
+    got, lacks = in_words(demand.preallocated), _got_none_of(demand)
     return ", ".join(filter(None, (got and f"preallocated {got}", lacks and f"no {lacks} preallocated")))
 
 
@@ -61,20 +59,11 @@ def explain_preallocation(demand: WorkloadDemand) -> str:
     )
 
 
-def in_words(amount: Amount | None) -> str:
-    """The parts of an amount that are not zero: "0.3 CPU, 192 MiB"."""
-    parts = ((kind, kind.room(amount or Amount())) for kind in ROOMS.values())
-    return ", ".join(kind.words(value) for kind, value in parts if value)
-
-
-def _got_none_of(demand: WorkloadDemand) -> Iterable[Kind]:
-    """The kinds of limit that are below their target, and have nothing preallocated."""
-    has = demand.baseline.merged(demand.given)
+def _got_none_of(demand: WorkloadDemand) -> str:
+    """The limits that are below their target, and have nothing preallocated: "CPU or memory"."""
+    has, nouns = demand.baseline.merged(demand.given), []
     for name, kind in ROOMS.items():
         target, limit = demand.preallocation_target and demand.preallocation_target.number(name), has.number(name)
         if target and limit and kind.exceeds(target, limit) and not kind.room(demand.preallocated or Amount()):
-            yield kind
-
-
-def _either(kinds: Iterable[Kind]) -> str:
-    return " or ".join(kind.noun for kind in kinds)
+            nouns.append(kind.noun)
+    return " or ".join(nouns)

@@ -14,7 +14,7 @@ from components.tools.overview.instant import is_instant
 from components.tools.overview.kills import Kill
 from components.tools.overview.measures import Measures
 from components.tools.overview.missed_raises import Kills
-from components.tools.overview.newest import WORKLOADS_MAX, Key
+from components.tools.overview.newest import WORKLOADS_MAX, Key, Recent
 from components.tools.overview.silence import Silence
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Decoded
@@ -91,7 +91,7 @@ class Record:
         self._measures, self._demands, self._find = measures, demands, find
         self._workloads: dict[Key, _Workload] = {}
         self._open: dict[Key, Episode] = {}
-        self._episode_ids: dict[str, str] = {}
+        self._episode_ids: Recent[str, str] = Recent(EVENTS_MAX)
         self._fixed: set[str] = set()
         """The ids of the episodes whose start was corrected after a step of the clock."""
         self._now = Instant(0.0, 0)
@@ -226,7 +226,8 @@ class Record:
 
     def _served(self, key: Key, event_id: str | None) -> Episode | None:
         """The episode of the event that an action names, even if it has ended. Otherwise the open episode."""
-        named = self._by_id(key, self._episode_ids[event_id]) if event_id in self._episode_ids else None
+        episode_id = self._episode_ids.get(event_id) if event_id else None
+        named = self._by_id(key, episode_id) if episode_id else None
         return named if named is not None and (named.node, named.workload_id) == key else self._open.get(key)
 
     def _on_snapshot(self, snapshot: NodeSnapshot) -> None:
@@ -316,8 +317,6 @@ class Record:
         self._changed(episode, is_news=episode.add_event(event))
         episode.heap = self._measures.report_of((episode.node, episode.workload_id)).heap or episode.heap
         self._episode_ids[event.event_id] = episode.episode_id
-        if len(self._episode_ids) > EVENTS_MAX:
-            del self._episode_ids[next(iter(self._episode_ids))]
 
     def _measure(self, workload: _Workload, episode: Episode, message: PerfDegraded | PerfState) -> None:
         """Choose the episode's metric: the application's own, as soon as that misses its threshold."""

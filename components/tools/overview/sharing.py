@@ -6,8 +6,8 @@ from typing import Final, Literal, NamedTuple
 
 from components.common._refusals import unbound
 from components.tools.overview.overview import Overview
-from components.tools.overview.preallocation import describe_preallocation, explain_preallocation, in_words
-from components.tools.overview.words import dotted, listed, natural
+from components.tools.overview.preallocation import describe_preallocation, explain_preallocation
+from components.tools.overview.words import dotted, in_words, listed, natural
 from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
 from schemas.kinds import Kind
@@ -142,7 +142,7 @@ class _Parts(NamedTuple):
 def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """The slices of each node, for each kind in `ROOMS`. They add up to what the node has, with its overcommit."""
     parts = {name: _parts(overview, name) for name in ROOMS}
-    real_time = _with_real_time(overview)
+    real_time = {node for (node, _), use in overview.measures.uses.items() if use.real_time_cpu}
     return {
         node: {name: _stack(kind, capacity, parts[name][node], real_time) for name, kind in ROOMS.items()}
         for node, capacity in overview.nodes.items()
@@ -151,17 +151,13 @@ def stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
 
 def cpu_stacks_of(overview: Overview) -> dict[str, dict[str, list[Slice]]]:
     """Each node's CPU twice: as it is allocated, and as it is used, with what is borrowed."""
-    parts, real_time = _parts(overview, "cpu_limit"), _with_real_time(overview)
     uses: defaultdict[str, dict[str, int]] = defaultdict(dict)
     for node, name in overview.workloads:
         if use := overview.measures.uses.get((node, name)):
             uses[node][name] = use.usage.cpu
     return {
-        node: {
-            "allocated": _stack(CPU, capacity, parts[node], real_time),
-            "used": _used(overview, node, uses[node]),
-        }
-        for node, capacity in overview.nodes.items()
+        node: {"allocated": stacks["cpu_limit"], "used": _used(overview, node, uses[node])}
+        for node, stacks in stacks_of(overview).items()
     }
 
 
@@ -191,10 +187,6 @@ def _used(overview: Overview, node: str, uses: dict[str, int]) -> list[Slice]:
 def busy_millicores(load: NodeMetrics) -> int:
     """What the whole machine uses."""
     return round(min(load.cpu_usage, 100) * load.cpu_count) * 10
-
-
-def _with_real_time(overview: Overview) -> set[str]:
-    return {node for (node, _), use in overview.measures.uses.items() if use.real_time_cpu}
 
 
 def _parts(overview: Overview, name: str) -> defaultdict[str, dict[str, _Parts]]:

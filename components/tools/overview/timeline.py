@@ -4,7 +4,6 @@ Messages belong together by event_id and action_id. An answer belongs to its req
 A state of the workload belongs to the action that is running on it. What was changed is said by `Action`.
 """
 
-from collections import OrderedDict
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -113,7 +112,7 @@ class Timelines:
 
     def __init__(self, most: int = TIMELINES_MAX) -> None:
         self._most = most
-        self._lines: OrderedDict[str, Timeline] = OrderedDict()
+        self._lines: dict[str, Timeline] = {}
         self._by_id: dict[tuple[str, str], Timeline] = {}
         self._running: dict[tuple[str, str], Timeline] = {}
         """The action under way on each workload."""

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from schemas.limits import ROOMS, Amount, Limits
 from schemas.metrics import Strain
@@ -24,11 +24,25 @@ _MEASURE: Final = {
 """What stands before and after the value of a metric."""
 
 
+class Note(NamedTuple):
+    """One note on a workload."""
+
+    text: str
+    why: str
+    """The text without names and numbers. Many notes with the same one are grouped."""
+
+
+def in_words(amount: Amount | None) -> str:
+    """The parts of an amount that are not zero: "0.3 CPU, 192 MiB"."""
+    parts = ((kind, kind.room(amount or Amount())) for kind in ROOMS.values())
+    return ", ".join(kind.words(value) for kind, value in parts if value)
+
+
 def describe_loans(loans: NodeLoans | None, workload: str) -> str | None:
     """Who lends to a workload, and to whom it lends: "lends 0.9 CPU to navigation"; None: nobody."""
     parts = []
     for loan in loans.loans if loans else ():
-        lent = ", ".join(kind.words(value) for kind in ROOMS.values() if (value := kind.room(loan.lent)))
+        lent = in_words(loan.lent)
         if loan.lender == workload:
             parts.append(f"lends {lent} to {'the node' if loan.borrower == workload else loan.borrower}")
         elif loan.borrower == workload:

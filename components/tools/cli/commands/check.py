@@ -276,13 +276,8 @@ def _as_written(own: OwnPolicy) -> Iterator[tuple[str, str]]:
     values: Mapping[str, object] = own.model_dump(exclude=_NO_LABELS, exclude_none=True)
     for field, value in values.items():
         text = ",".join(value) if isinstance(value, tuple) else str(value)
-        text = (
-            text.lower()
-            if isinstance(value, bool)
-            else text.removesuffix(".0")
-            if isinstance(value, float)
-            else text
-        )
+        if isinstance(value, bool | float):
+            text = text.lower().removesuffix(".0")
         yield field.removeprefix("workload_").replace("_", "-"), text + _UNITS.get(field, "")
 
 

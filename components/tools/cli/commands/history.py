@@ -15,8 +15,8 @@ from components.common.settings import Settings
 from components.tools.cli.errors import CliError
 from components.tools.cli.journals import Past, as_kept, read_notices, read_past
 from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
-from components.tools.cli.past import HistoryFile, ListedKill, Notice, Since, Until, no_history, read_file, remark
-from components.tools.cli.screen import console, show_table, styled
+from components.tools.cli.past import HistoryFile, ListedKill, Notice, Since, Until, no_history, read_file
+from components.tools.cli.screen import console, remark, show_table, styled
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.explanation import (
     describe_cause,

@@ -1,7 +1,6 @@
 """`scale` and `own`: publish one action, and show its phases until it ends."""
 
 import inspect
-import sys
 import time
 import uuid
 from collections.abc import Callable
@@ -22,7 +21,7 @@ from components.tools.cli.errors import (
 )
 from components.tools.cli.options import Configured, Json, Node, Workload
 from components.tools.cli.restoring.plan import changes, without_loans
-from components.tools.cli.screen import console, styled
+from components.tools.cli.screen import console, remark, styled
 from components.tools.overview.words import joined
 from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, CauseType, Phase
@@ -108,7 +107,7 @@ def scale(
 
     action(node or "unknown")  # mistakes first, before anything is connected
     for warning in warnings_about(written):
-        print(f"piriscale: {warning}", file=sys.stderr)
+        remark(warning)
     with Session(settings.broker, subscriptions_to(*_FOLLOWED)) as session:
         chosen = action(node or node_of(session.overview(), None))
         return _follow(session, chosen, wait_s, as_json=as_json)
@@ -168,7 +167,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
                 last = (status.phase, status.message)
                 show(f"  {status.phase:<11}{elapsed_ms:>7} ms  {status.message}".rstrip())
     except KeyboardInterrupt:
-        print(f"piriscale: the action {action.action_id} goes on; see `piriscale status`", file=sys.stderr)
+        remark(f"the action {action.action_id} goes on; see `piriscale status`")
         raise
     raise CliError(_timeout_text(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
 

@@ -61,7 +61,7 @@ def sources(
     nodes, workload = nodes or _Nodes(settings), workload or url
     rows, published = (
         [(name, one) for name, one in found if node in (None, name) and workload in (None, one.workload_id)]
-        for found in (nodes.sources(settings), nodes.published())
+        for found in (nodes.sources(settings), nodes.published)
     )
     warnings = list(nodes.warnings(node))
     if as_json:
@@ -83,14 +83,16 @@ class _Nodes:
 
     def __init__(self, settings: Settings) -> None:
         """Listen for a moment. Raises CliError."""
-        self._overview, self._published = Overview(), Published()
+        self._overview, heard = Overview(), Published()
         states, own = (NodeSources, NodeSnapshot, ComponentStatus), (AppMetrics, AppValue, WorkloadHealth)
         optional = (Subscription(topic_of(one).filter(), 0, optional=True) for one in own)
         with Session(settings.broker, (*subscriptions_to(*states), *optional)) as session:
             for delivery in chain(session.retained(), session.until(time.monotonic() + LISTEN_S)):
-                self._published.hear(delivery.decoded, delivery.topic, now_ms(), retained=delivery.retained)
+                heard.hear(delivery.decoded, delivery.topic, now_ms(), retained=delivery.retained)
                 if isinstance(delivery.decoded, (*states, WorkloadHealth)):
                     self._overview.update(delivery.decoded, now_ms(), retained=delivery.retained)
+        self.published = heard.statuses(self._overview)
+        self._left_out = heard.left_out
         self._reports, self._snapshots = self._overview.sources, self._overview.measures.nodes
         adapters = self._overview.instances(Role.METRICS_ADAPTER)
         self._running = {node: status for node, status in adapters.items() if not away(status)}
@@ -115,23 +117,19 @@ class _Nodes:
             )
             yield entry.node or "", status.model_copy(update={"workload_id": entry.workload})  # may be a pattern
 
-    def published(self) -> list[tuple[str, SourceStatus]]:
-        """Each metric that an application publishes, or that a threshold without a source waits for."""
-        return self._published.statuses(self._overview)
-
     def knows(self, workload: str) -> bool:
         """Whether a container, a source or a publishing application has this name."""
         containers = (one for node in self._snapshots.values() for one in node.reports.values())
         sourced = (one for report in self._reports.values() for one in report.sources)
-        published = (one for _, one in self.published())
+        published = (one for _, one in self.published)
         return any(one.workload_id == workload for each in (containers, sourced, published) for one in each)
 
     def warnings(self, only: str | None) -> Iterator[str]:
         """Why the list may not be whole."""
         servers = self._overview.instances(Role.MONITORING_SERVER).values()
         yield from (one.misread for one in servers if one.misread and not away(one))
-        if more := self._published.left_out:
-            yield f"{more} samples of further metrics are not listed"
+        if self._left_out:
+            yield f"{self._left_out} samples of further metrics are not listed"
         for node in sorted(self._snapshots.keys() | self._reports.keys()):
             if only not in (None, node):
                 continue

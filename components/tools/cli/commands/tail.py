@@ -1,7 +1,6 @@
 """`tail`: messages as they pass, decoded."""
 
 import json
-import sys
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Annotated, Final
@@ -13,7 +12,7 @@ from broker.bus import Delivery, Subscription
 from components.tools.cli.connection import Session
 from components.tools.cli.errors import UsageError
 from components.tools.cli.options import Configured, Json
-from components.tools.cli.screen import STYLE_OF, console, printable
+from components.tools.cli.screen import STYLE_OF, console, printable, remark
 from components.tools.debug_tap.rendering import body_of
 from schemas.topics import DEBUG_PREFIX
 
@@ -46,7 +45,7 @@ def tail(
             _follow(session, pattern, as_json=as_json)
         except KeyboardInterrupt:
             if session.dropped:
-                print(f"piriscale: {session.dropped} messages came too fast to be shown", file=sys.stderr)
+                remark(f"{session.dropped} messages came too fast to be shown")
 
 
 def _follow(session: Session, pattern: str, *, as_json: bool) -> None:
@@ -57,7 +56,7 @@ def _follow(session: Session, pattern: str, *, as_json: bool) -> None:
         delivery = session.receive(WAIT_S)
         if session.connected != connected:
             connected = session.connected
-            print(f"piriscale: {'connected again' if connected else printable(session.problem)}", file=sys.stderr)
+            remark("connected again" if connected else session.problem)
         if delivery is None or (delivery.topic.startswith(DEBUG_PREFIX) and not wants_debug):
             continue
         if as_json:

@@ -4,8 +4,6 @@ import contextlib
 import logging
 import os
 import signal
-import sys
-from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -25,6 +23,7 @@ from components.common.shell.exposition import CertificateCollector
 from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
+from components.common.shell.shell import Build
 from components.common.shell.status import client_id_of, version
 from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
@@ -32,6 +31,7 @@ from components.tools.cli.identity import connector_for, options_of
 from components.tools.cli.options import Configured, load
 from components.tools.cli.skipping import Tell, run_skippable
 from components.tools.overview.events import Event, Level
+from components.tools.overview.newest import Recent
 from components.tools.overview.steps import event_of
 from schemas.instant import InstantChange
 from schemas.message import Message
@@ -230,9 +230,7 @@ def _keep_components(process: Process, roles: Sequence[Role], settings: Settings
         if role in roles_of(settings):
             process.keep(role, builder_of(role, settings))
         elif _may_record(settings):  # the page is switched off
-            from components.tools.episodes import recorder
-
-            process.keep(role, partial(recorder.build, settings))
+            process.keep(role, _recorder(settings))
     if not process.shells:
         process.stop()
         raise CliError("; ".join(process.problems()))
@@ -250,18 +248,17 @@ def _add_components(process: Process, roles: Sequence[Role], settings: Settings)
         _add(process, role, settings, optional=role in OPTIONAL and len(roles) > 1)
     has_page = any(shell.role is Role.DASHBOARD for shell in process.shells)
     if len(roles) > 1 and not has_page and _may_record(settings):
-        _add_recorder(process, settings)
+        try:
+            process.add(_recorder(settings), needed=False)
+        except Exception as error:  # noqa: BLE001 - scaling goes on without it, whatever the cause
+            _log.warning("no history is recorded: %s", error)
 
 
 def _give_back(settings: Settings, skipped_by: Sequence[signal.Signals], *, in_log: bool) -> None:
     """End loans and preallocation while the components still run."""
-    from components.tools.cli.screen import printable  # loads rich
+    from components.tools.cli.screen import remark  # loads rich
 
-    def tell(text: str) -> None:
-        if in_log:
-            _log.warning("%s", text)
-        else:
-            print(printable(f"piriscale: {text}"), file=sys.stderr)
+    tell: Tell = partial(_log.warning, "%s") if in_log else remark
 
     def work(progress: Tell) -> None:
         from components.tools.cli.restoring.temporary import give_back  # it would stay in memory for the whole run
@@ -280,7 +277,7 @@ class EventLog:
     """Logs each event in a component's messages once, even if repeated. The rest is logged at debug level."""
 
     def __init__(self) -> None:
-        self._newest: OrderedDict[tuple[str, str | None, str | None], tuple[str, str | None]] = OrderedDict()
+        self._newest: Recent[tuple[str, str | None, str | None], tuple[str, str | None]] = Recent(SUBJECTS_MAX)
 
     def __call__(self, message: Message, topic: str) -> None:
         """Log a message that was sent."""
@@ -302,8 +299,6 @@ class EventLog:
         line = (event.text, cause)
         repeated = self._newest.pop(subject, None) == line
         self._newest[subject] = line
-        if len(self._newest) > SUBJECTS_MAX:
-            self._newest.popitem(last=False)
         in_progress = isinstance(message, ResourceState) and event.level not in _TROUBLE
         return None if repeated or in_progress else event
 
@@ -335,14 +330,11 @@ def _add(process: Process, role: Role, settings: Settings, *, optional: bool) ->
         raise CliError(f"{role} cannot start: {error}") from error
 
 
-def _add_recorder(process: Process, settings: Settings) -> None:
+def _recorder(settings: Settings) -> Build:
     """The page records the history. Without a page, the recorder runs alone."""
     from components.tools.episodes import recorder
 
-    try:
-        process.add(lambda post: recorder.build(settings, post), needed=False)
-    except Exception as error:  # noqa: BLE001 - scaling goes on without it, whatever the cause
-        _log.warning("no history is recorded: %s", error)
+    return partial(recorder.build, settings)
 
 
 @contextlib.contextmanager

@@ -21,8 +21,8 @@ from components.tools.cli.connection import now_ms
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
-from components.tools.cli.past import HistoryFile, Until, no_history, read_file, remark
-from components.tools.cli.screen import console, printable
+from components.tools.cli.past import HistoryFile, Until, no_history, read_file
+from components.tools.cli.screen import console, printable, remark
 from components.tools.episodes.answers import render
 from components.tools.episodes.causes import Facts, find_cause
 from components.tools.episodes.explanation import Line, utc

@@ -1,7 +1,7 @@
 """Whether there is a broker, whether it lets us in, and what it promises."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Iterator
 from functools import partial
 from typing import Final
 
@@ -26,32 +26,6 @@ PACKET_NEEDED: Final = MESSAGE_BYTES_MAX + 1024
 SESSION_S_MIN: Final = 3600
 """A component may be away for this long without losing the requests that wait for it."""
 _OF_TLS: Final = ("CERTIFICATE", "SSL", "refuses us", "does not let")
-
-_NEEDED: Final[tuple[tuple[Callable[[BrokerLimits], bool], str, str], ...]] = (
-    (lambda broker: broker.qos_max > 0, "has no QoS 1: messages are lost unnoticed", "set max_qos 2"),
-    (
-        lambda broker: broker.retains,
-        "keeps no retained messages: a client that starts later never gets any state",
-        "set retain_available true",
-    ),
-    (lambda broker: broker.wildcards, "refuses wildcards in subscriptions", "allow them"),
-    (
-        lambda broker: (broker.packet_max or PACKET_NEEDED) >= PACKET_NEEDED,
-        f"refuses packets of {PACKET_NEEDED} bytes, which large snapshots need",
-        f"set max_packet_size {PACKET_MAX}",
-    ),
-    (
-        lambda broker: broker.session_expiry_s != 0,
-        "keeps no session: requests for a component that is away are lost",
-        "let it keep sessions for a day",
-    ),
-    (
-        lambda broker: not 0 < (broker.session_expiry_s or 0) < SESSION_S_MIN,
-        "keeps sessions for less than an hour: requests for a component that is away longer are lost",
-        "let it keep sessions for a day",
-    ),
-)
-"""What a broker must promise, what it means when it does not, and what to do."""
 
 
 def check_connection(settings: BrokerSettings) -> list[Finding]:
@@ -108,10 +82,28 @@ def judge(limits: BrokerLimits) -> list[Finding]:
     """A finding for each promise that the broker does not make."""
     lacking = [
         wrong(f"the broker {means}", f"{remedy} in its configuration, and restart it")
-        for kept, means, remedy in _NEEDED
-        if not kept(limits)
+        for means, remedy in _lacks(limits)
     ]
     return lacking or [ok("the broker has all the features that are needed")]
+
+
+def _lacks(broker: BrokerLimits) -> Iterator[tuple[str, str]]:
+    """For each promise that is missing: what that means, and what to do."""
+    if broker.qos_max == 0:
+        yield "has no QoS 1: messages are lost unnoticed", "set max_qos 2"
+    if not broker.retains:
+        means = "keeps no retained messages: a client that starts later never gets any state"
+        yield means, "set retain_available true"
+    if not broker.wildcards:
+        yield "refuses wildcards in subscriptions", "allow them"
+    if broker.packet_max and broker.packet_max < PACKET_NEEDED:
+        means = f"refuses packets of {PACKET_NEEDED} bytes, which large snapshots need"
+        yield means, f"set max_packet_size {PACKET_MAX}"
+    if broker.session_expiry_s == 0:
+        yield "keeps no session: requests for a component that is away are lost", "let it keep sessions for a day"
+    elif broker.session_expiry_s and broker.session_expiry_s < SESSION_S_MIN:
+        means = "keeps sessions for less than an hour: requests for a component that is away longer are lost"
+        yield means, "let it keep sessions for a day"
 
 
 def check_cluster(settings: BrokerSettings) -> list[Finding]:

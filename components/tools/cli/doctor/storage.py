@@ -1,9 +1,10 @@
 """Whether the databases can be written."""
 
 import os
-import pwd
 from pathlib import Path
 from typing import Final
+
+import psutil
 
 from components.common.settings import Settings, state_directory
 from components.tools.cli.assembly import WITH_DATABASE, database_of
@@ -37,17 +38,10 @@ def _check(directory: Path, free_mib_min: int) -> Finding:
         remedy = f"mount -o remount,rw {mount}, or name another place than {directory}"
         return wrong(f"{existing} is mounted read-only", remedy)
     if not os.access(existing, os.W_OK | os.X_OK):
-        remedy = f"run as another user, or: install -d -o {_user()} {directory}"
+        remedy = f"run as another user, or: install -d -o {psutil.Process().username()} {directory}"
         return wrong(f"{existing} cannot be written by this user", remedy)
     free_mib = usage.f_bavail * usage.f_frsize // 2**20
     if free_mib < free_mib_min or (usage.f_files and not usage.f_favail):
         what = f"{free_mib} MiB" if usage.f_favail or not usage.f_files else "no inode"
         return wrong(f"disk full: {what} free for {directory}", f"free at least {free_mib_min} MiB there")
     return ok(f"{directory} can be written, {free_mib} MiB free")
-
-
-def _user() -> str:
-    try:
-        return pwd.getpwuid(os.geteuid()).pw_name
-    except KeyError:
-        return str(os.geteuid())

@@ -12,12 +12,10 @@ import sys
 from datetime import UTC, datetime
 from typing import Final, NoReturn
 
-import typer
-
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.errors import EXIT_OK
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
-from components.tools.cli.screen import printable
+from components.tools.cli.screen import printable, remark
 from components.tools.cli.watch.live import LiveOverview
 from components.tools.overview.attention import CONNECTION, Need, all_clear, attention, notes
 from components.tools.overview.events import Event, Level
@@ -41,7 +39,7 @@ def watch(settings: Configured, name: OneWorkload = None, workload: Scope = None
         live = LiveOverview(session, settings)
         workload = workload and live.overview.name_of(workload)
         if workload and all(name != workload for _, name in live.overview.workloads):
-            typer.echo(f"piriscale: no workload is called {printable(workload)} yet; waiting for it", err=True)
+            remark(f"no workload is called {workload} yet; waiting for it")
         if as_json or not (sys.stdin.isatty() and sys.stdout.isatty()):
             follow_lines(live, workload, as_json=as_json)
         from components.tools.cli.watch.app import WatchApp  # takes half a second
