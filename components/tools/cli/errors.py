@@ -26,6 +26,15 @@ class CliError(Exception):
         super().__init__(text)
         self.code = code
 
+    @classmethod
+    @contextlib.contextmanager
+    def instead_of(cls, *errors: type[Exception], lead: str = "") -> Iterator[None]:
+        """Turn these errors into one of this class. Their text follows `lead`."""
+        try:
+            yield
+        except errors as error:
+            raise cls(f"{lead}{error}") from error
+
 
 class UsageError(CliError):
     """The command or the configuration is wrong."""

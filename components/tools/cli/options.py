@@ -16,10 +16,8 @@ def load(context: typer.Context, path: Path | None = None) -> Settings:
     The file stays in `context.obj`, so that it can be read again.
     """
     context.obj = path or context.obj
-    try:
+    with UsageError.instead_of(SettingsError):
         return load_settings(context.obj)
-    except SettingsError as error:
-        raise UsageError(str(error)) from error
 
 
 def load_if_there(context: typer.Context, path: Path | None = None) -> Settings:

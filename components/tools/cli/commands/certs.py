@@ -60,7 +60,7 @@ def certs(
         raise UsageError(
             "--host is for the broker's certificate, which exists; renew it with `broker --force --host …`"
         )
-    try:
+    with CliError.instead_of(CertificateError):
         authority = BenchAuthority(directory)
         made = []
         if BROKER in names or not authority.has(BROKER):
@@ -70,8 +70,6 @@ def certs(
         usual = [each for each in needed if not authority.has(str(each))]
         made += [authority.issue(each, days, force=force) for each in dict.fromkeys([*usual, *principals])]
         _show(console(), authority, made)
-    except CertificateError as error:
-        raise CliError(str(error)) from error
 
 
 def _hosts_of_this_machine() -> list[str]:
@@ -80,10 +78,8 @@ def _hosts_of_this_machine() -> list[str]:
 
 
 def _principal(name: str) -> Principal:
-    try:
+    with UsageError.instead_of(ValueError):
         return Principal.parse(name)
-    except ValueError as error:
-        raise UsageError(str(error)) from error
 
 
 def _show(screen: Console, authority: BenchAuthority, made: Sequence[Issued]) -> None:
@@ -149,7 +145,7 @@ def broker_config(
     more = [_principal(each) for each in identity or ()]
     prefixes = tuple(topic_prefix or [""])
     fields = {"port": port, "guests_port": guests_port, "bind": bind, "topic_prefixes": prefixes}
-    try:
+    with CliError.instead_of(ValueError, OSError):
         folder = (into or directory / BROKER).absolute()
         applications = _applications(settings)
         broker = secured_broker(
@@ -162,8 +158,6 @@ def broker_config(
             sys.stdout.write(f"\n# --- {folder / GUESTS_RULES}\n{broker.guests}\n")
         else:
             _explain(broker, broker.write(directory))
-    except (ValueError, OSError) as error:
-        raise CliError(str(error)) from error
 
 
 def _applications(settings: Settings) -> ApplicationTopics:

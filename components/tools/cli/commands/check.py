@@ -103,10 +103,8 @@ def check(
             f"{file} is not a file. Name piriscale's configuration, or nothing to check only the labels"
         )
     written = load(context, file or config)
-    try:
+    with UsageError.instead_of(ModelError, lead=f"{context.obj}: pullpiri.models: "):
         settings = with_models(written)
-    except ModelError as error:
-        raise UsageError(f"{context.obj}: pullpiri.models: {error}") from error
     warnings = [*settings.unreachable, *settings.warnings]
     notes = [note for note in settings.notes if note not in warnings]
     try:

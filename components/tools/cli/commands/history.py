@@ -50,25 +50,6 @@ _Row = tuple[Any, ...]
 """A time, a node, a workload, and further cells."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Selection(Filter):
-    """What to show."""
-
-    @property
-    def rows(self) -> int:
-        """How many rows to read from a journal."""
-        return LIMIT_MAX if self.needs or self.until_ms is not None else self.limit
-
-    @property
-    def stored(self) -> Filter:
-        """What to read from the history's file. With `needs`, some of its entries prove harmless."""
-        return replace(self, limit=LIMIT_MAX) if self.needs else self
-
-    def apply(self, found: list["Entry"]) -> list["Entry"]:
-        """The selected entries."""
-        return [one for one in found if self.has(one.at_ms) and (one.needs or not self.needs)][: self.limit]
-
-
 @dataclass(frozen=True)
 class Entry:
     """One scaling, or what was decided about one performance event."""
@@ -141,29 +122,25 @@ def history(
     """
     workload = one_workload(name, workload)
     limit = limit or (LIMIT if since is None else LIMIT_SINCE)
-    selection = Selection(
-        limit=limit, node=node, workload=workload, needs=needs, since_ms=since or 0, until_ms=until
-    )
+    wanted = Filter(limit=limit, node=node, workload=workload, needs=needs, since_ms=since or 0, until_ms=until)
     settings = as_kept(settings, data)
     file = HistoryFile(settings.history_file, is_copy=data is not None)
     if lack := file.incomplete():
         remark(lack)
-    parts: dict[str, Any] = {} if episodes else _entries(settings, selection)
+    parts: dict[str, Any] = {} if episodes else _entries(settings, wanted)
     with suppress(CliError):  # the other readers of this file report it
-        if peaks := file.peaks(selection):
+        if peaks := file.peaks(wanted):
             parts["peaks"] = peaks
-        if not episodes and (kills := file.each_kill(selection)):
+        if not episodes and (kills := file.each_kill(wanted)):
             parts["kills"] = kills
     if episodes or since is not None or until is not None:
-        found = file.episodes(selection)
+        found = file.episodes(wanted)
         if found is None and episodes:
             raise CliError(no_history(settings.history_file))
         parts["episodes"] = found
         if any(len(part or ()) == limit for part in parts.values()):
             remark(f"these are the latest {limit}; --limit, --until or --workload show others")
-        for kind, number, until_ms in (
-            read_file(file.path, lambda path: read_dropped(path, selection.since_ms)) or ()
-        ):
+        for kind, number, until_ms in read_file(file.path, lambda path: read_dropped(path, wanted.since_ms)) or ():
             remark(f"{number} {kind}s up to {utc(until_ms)} UTC were dropped to keep within [history] max_size")
     if as_json:  # null where the file is not here
         print(json.dumps(parts, default=_document))
@@ -210,19 +187,25 @@ def _episode_row(one: Episode) -> _Row:
     return one.since, one.node, one.workload_id, *cells
 
 
-def _entries(settings: Settings, selection: Selection) -> dict[str, Any]:
-    past = read_past(settings, selection.stored, selection.rows)
+def _entries(settings: Settings, wanted: Filter) -> dict[str, Any]:
+    """With `needs`, some entries prove harmless, so more are read. Journals cannot select by time, either."""
+    rows = LIMIT_MAX if wanted.needs or wanted.until_ms is not None else wanted.limit
+    past = read_past(settings, replace(wanted, limit=rows) if wanted.needs else wanted, rows)
     by_event = {effect.event_id: effect for effect in past.effects.values()}
     actions = [_entry_of(one, past) for one in past.actions or ()]
     decisions = [
         Entry(at_ms, one, by_event.get(one.event_id), why=proposal_of(one), observed=bool(proposal_of(one)))
         for at_ms, one in past.decisions or ()
     ]
-    notices = [] if selection.needs else read_notices(settings, selection, selection.rows)
+    notices = [] if wanted.needs else read_notices(settings, wanted, rows)
     return {
-        "actions": past.actions and selection.apply(actions),
-        "decisions": past.decisions and selection.apply(decisions),
+        "actions": past.actions and _selected(actions, wanted),
+        "decisions": past.decisions and _selected(decisions, wanted),
     } | ({"notices": notices} if notices else {})
+
+
+def _selected(found: list[Entry], wanted: Filter) -> list[Entry]:
+    return [one for one in found if wanted.has(one.at_ms) and (one.needs or not wanted.needs)][: wanted.limit]
 
 
 def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None) -> None:

@@ -100,10 +100,8 @@ def scale(
     def action(on_node: str) -> ScalingAction:
         patience_s = max(wait_s - ANSWER_MARGIN_S, wait_s * 0.8)
         fields = {**written, **how, "node": on_node, "wait_s": patience_s}
-        try:
+        with UsageError.instead_of(ValueError):
             return action_of(fields, f"cli-{uuid.uuid4().hex}", CauseType.CLI)
-        except ValueError as error:
-            raise UsageError(str(error)) from error
 
     action(node or "unknown")  # mistakes first, before anything is connected
     for warning in warnings_about(written):

@@ -139,10 +139,8 @@ def _with(settings: Settings, section: str, **keys: object) -> Settings:
 
 
 def _start_logging(level: str, as_json: bool) -> None:
-    try:
+    with UsageError.instead_of(ValueError, lead="--log-level: "):
         start_logging(level, as_json=as_json)
-    except ValueError as error:
-        raise UsageError(f"--log-level: {error}") from error
 
 
 def _managed_broker(settings: Settings) -> "ManagedBroker":
@@ -150,10 +148,8 @@ def _managed_broker(settings: Settings) -> "ManagedBroker":
 
     directory = settings.broker.data_dir or state_directory() / f"broker-{settings.broker.port}"
     managed = ManagedBroker(directory, MosquittoConfiguration(port=settings.broker.port))
-    try:
+    with CliError.instead_of(BrokerError, OSError, lead="the broker cannot be started: "):
         managed.start()
-    except (BrokerError, OSError) as error:
-        raise CliError(f"the broker cannot be started: {error}") from error
     return managed
 
 
@@ -179,7 +175,7 @@ def _serve(
     with contextlib.suppress(UsageError):  # MonitoringServer needs the same files, and reports what is wrong
         statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
     certificates: dict[str, Path] = {}
-    try:
+    with CliError.instead_of(PortTakenError):
         process = Process(
             connector_for(settings.broker, certificates),
             topic_prefix=settings.broker.topic_prefix,
@@ -192,8 +188,6 @@ def _serve(
             new_log=EventLog,
             also=lambda: f"broker: {managed.problem}" if managed and managed.problem else None,
         )
-    except PortTakenError as error:
-        raise CliError(str(error)) from error
     (_keep_components if keep else _add_components)(process, roles, settings)
     with _signals_handled(process, context) as ends, contextlib.ExitStack() as listening:
         listening.enter_context(statistics or contextlib.nullcontext())
