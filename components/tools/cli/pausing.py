@@ -25,7 +25,7 @@ ECHO_WITHIN_S: Final = 5.0
 REFUSAL_WITHIN_S: Final = 0.5
 PERMITS_END_WITHIN_S: Final = 5.0
 FOR_PAUSING: Final = (ScalingControl, ComponentStatus, DeadLetter, PermitStatus, InstantChange, NodeSnapshot)
-"""The messages that a session must subscribe to before it calls `switch` and `await_end_of_permits`."""
+"""The messages that a session must subscribe to before it calls `switch`."""
 
 
 def control_of(node: str | None, workload: str | None, *, paused: bool) -> ScalingControl:
@@ -48,9 +48,10 @@ def policy_manager_ready(overview: Overview) -> bool:
     return any(one.state is ConnectionState.READY for one in overview.instances(Role.POLICY_MANAGER).values())
 
 
-def switch(session: Session, overview: Overview, wanted: ScalingControl) -> None:
+def switch(session: Session, overview: Overview, wanted: ScalingControl) -> str | None:
     """Publish the retained `control/scaling`, and keep `overview` up to date meanwhile.
 
+    After a pause, returns a warning if the agents have not confirmed the end of their instant raises.
     Raises CliError if the broker does not accept the message, or if PolicyManager refuses it. PolicyManager does
     that at once, with a dead letter.
     """
@@ -60,9 +61,10 @@ def switch(session: Session, overview: Overview, wanted: ScalingControl) -> None
         overview.update(letter := delivery.decoded, now_ms())
         if isinstance(letter, DeadLetter) and letter.head == head:
             raise CliError(f"nothing has changed: {letter.message}")
+    return _await_end_of_permits(session, overview, wanted) if wanted.paused else None
 
 
-def await_end_of_permits(session: Session, overview: Overview, pause: ScalingControl) -> str | None:
+def _await_end_of_permits(session: Session, overview: Overview, pause: ScalingControl) -> str | None:
     """Wait until the agents change no paused workload by themselves, and have no change of one left to record.
 
     Returns a warning if they have not confirmed that.

@@ -9,10 +9,11 @@ from typing import Any, Final
 from components.tools.episodes.causes import Cause, Kind, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.remedies import remedy_for, second_remedy
-from components.tools.episodes.switches import switches_for, too_early_for_brake, what_it_had
+from components.tools.episodes.switches import TOO_EARLY, switches_for, what_it_had, why_no_brake
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import LISTED_MAX, name_bottleneck, some_of
 from components.tools.overview.episode import Change, Episode, EpisodeState
+from components.tools.overview.kills import NoBrake
 from components.tools.overview.pullpiri import NO_NEXT_RUN
 from components.tools.overview.silence import MAY_HANG, longest_pause_ms
 from components.tools.overview.words import lasting, listed, measure
@@ -137,8 +138,8 @@ def advice_on(episode: Episode, cause: Cause) -> Iterator[Line]:
         yield "note", f"{describe_switch(deployment)}, so its memory is not raised"
     if episode.killed and deployment.tool == "pullpiri":
         yield "note", NO_NEXT_RUN
-    if too_early := too_early_for_brake(episode, cause):
-        yield "note", too_early
+    if why_no_brake(episode, cause) is NoBrake.NOT_YET:
+        yield "note", TOO_EARLY
     yield from advise(remedy_for(episode, cause))
     for other in filter(None, (second_remedy(episode, cause), *switches_for(episode, cause))):
         yield from advise(other, "or")

@@ -1,6 +1,7 @@
 """The history's file: episodes, and the scalings, decisions and effects that the journals keep only briefly."""
 
 import json
+import math
 import sqlite3
 from collections.abc import Iterable
 from contextlib import suppress
@@ -37,8 +38,8 @@ _MIGRATIONS: Final = (
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
-    " AND at_ms >= ? AND ifnull(node = ?, 1)"
-    " AND (ifnull(at_ms < ?, 1) OR kind IN ('episode', 'peak') AND json_extract(body, '$.since') < ?)"
+    " AND ifnull(node = ?, 1) AND at_ms >= ?"
+    " AND (at_ms < ? OR kind IN ('episode', 'peak') AND json_extract(body, '$.since') < ?)"
     " AND ({}) ORDER BY seq DESC LIMIT ?"
 )
 _LAST_SEQ: Final = "SELECT ifnull(max(seq), 0) FROM entry"
@@ -118,26 +119,19 @@ class Filter:
     """Selects only the entries that may need attention, and so leaves out scalings that were done and helped."""
 
     @property
-    def before_ms(self) -> int | None:
+    def before_ms(self) -> float:
         """The first moment that is too late."""
-        return None if self.until_ms is None else self.until_ms + 1000
+        return math.inf if self.until_ms is None else self.until_ms + 1000
 
     def has(self, at_ms: int) -> bool:
         """Whether a moment is within the wanted time."""
-        return at_ms >= self.since_ms and (self.before_ms is None or at_ms < self.before_ms)
+        return self.since_ms <= at_ms < self.before_ms
 
     def query(self, kind: Kind) -> tuple[str, tuple[object, ...]]:
         """The statement and its parameters."""
         statement = _SELECT.format(_MAY_NEED_ATTENTION[kind] if self.needs else 1)
-        return statement, (
-            kind,
-            self.workload,
-            self.since_ms,
-            self.node,
-            self.before_ms,
-            self.before_ms,
-            self.limit,
-        )
+        period = (self.since_ms, self.before_ms, self.before_ms)
+        return statement, (kind, self.workload, self.node, *period, self.limit)
 
 
 class Store:

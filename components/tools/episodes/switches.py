@@ -104,20 +104,15 @@ def _raise_on(episode: Episode, cause: Cause, preallocation: Remedy | None) -> R
     return label_for(episode, RAISE_ON, RaiseOn.THROTTLING).after(f"{text}: set a policy key, or")
 
 
-def too_early_for_brake(episode: Episode, cause: Cause) -> str:
-    """The note that a kill came too early in its run for the brake; empty: it did not."""
-    return TOO_EARLY if _no_brake(episode, cause) is NoBrake.NOT_YET else ""
-
-
 def _brake(episode: Episode, cause: Cause) -> Remedy | None:
     """The advice to switch the brake on, if it would probably have prevented the kill."""
-    if _no_brake(episode, cause) is not NoBrake.OFF:
+    if why_no_brake(episode, cause) is not NoBrake.OFF:
         return None
     text = f"let such a peak wait for its raise: add this to [node_agent] on {episode.node}, and restart the agent"
     return Remedy(text, "brake = true")
 
 
-def _no_brake(episode: Episode, cause: Cause) -> NoBrake | None:
+def why_no_brake(episode: Episode, cause: Cause) -> NoBrake | None:
     """Why no brake held the peak. None also for a leak, which fills whatever limit it gets."""
     missed = episode.missed_raise
     return missed.no_brake if missed and cause.kind is not Kind.LEAK and not episode.switched_off else None

@@ -1,6 +1,5 @@
 """`pause`, `resume`, `release` and `forget-node`: each changes retained topics, and waits for the confirmation."""
 
-import sys
 import time
 from collections.abc import Iterable, Sequence
 from typing import Annotated, Final
@@ -13,15 +12,8 @@ from components.common.settings import Settings
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import Configured, Node, OneWorkload, Scope, Workload, one_workload
-from components.tools.cli.pausing import (
-    FOR_PAUSING,
-    await_end_of_permits,
-    control_of,
-    policy_manager_ready,
-    scope_of,
-    switch,
-)
-from components.tools.cli.screen import printable
+from components.tools.cli.pausing import FOR_PAUSING, control_of, policy_manager_ready, scope_of, switch
+from components.tools.cli.screen import printable, remark
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import joined, listed
 from schemas.codec import Cleared, Decoded
@@ -58,13 +50,12 @@ def _control(settings: Settings, wanted: ScalingControl) -> None:
     named = (NodeInfo, NodeCapacity, ResourceState) if wanted.node or wanted.workload else ()
     with Session(settings.broker, subscriptions_to(*FOR_PAUSING, *named)) as session:
         overview = session.overview()
-        switch(session, overview, wanted)
-        unconfirmed = await_end_of_permits(session, overview, wanted) if wanted.paused else None
+        unconfirmed = switch(session, overview, wanted)
     print(joined("automatic scaling is", "paused" if wanted.paused else "resumed", scope_of(wanted)))
     if not policy_manager_ready(overview):
         print("policy_manager is not ready now; this takes effect when it starts")
     for warning in filter(None, (unconfirmed, _unmatched(overview, wanted))):
-        print(f"piriscale: warning: {warning}", file=sys.stderr)
+        remark(f"warning: {warning}")
 
 
 def _unmatched(overview: Overview, wanted: ScalingControl) -> str | None:

@@ -10,7 +10,7 @@ from components.node_agent.watcher.brake_files import remove_abandoned
 from components.tools.cli.connection import Session, state_of, subscriptions_to
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError, UsageError, ignore_broken_pipe
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
-from components.tools.cli.pausing import await_end_of_permits, control_of, policy_manager_ready, scope_of, switch
+from components.tools.cli.pausing import control_of, policy_manager_ready, scope_of, switch
 from components.tools.cli.restoring.plan import baselines, changes
 from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer, Result, complete_overview
 from components.tools.cli.screen import console
@@ -53,10 +53,7 @@ def restore(
         overview = complete_overview(session)
         pause = _pause_for(overview, node, workload)
         resume = joined("piriscale resume", pause.workload, node and f"--node {node}")
-        unconfirmed = None
-        if not dry_run:
-            switch(session, overview, pause)
-            unconfirmed = await_end_of_permits(session, overview, pause)
+        unconfirmed = None if dry_run else switch(session, overview, pause)
         paused = joined("automatic scaling", "would be paused" if dry_run else "is paused", scope_of(pause))
         show(paused if dry_run else f"{paused}; to switch it on again, run: {resume}")
         gone = _gone(overview, pause)

@@ -5,7 +5,7 @@ from typing import Final
 
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session
-from components.tools.cli.pausing import await_end_of_permits, control_of, switch
+from components.tools.cli.pausing import control_of, switch
 from components.tools.cli.restoring.plan import changes, without_loans
 from components.tools.cli.restoring.restorer import SUBSCRIPTIONS, Restorer, complete_overview
 from components.tools.overview.newest import Key
@@ -26,8 +26,7 @@ def give_back(broker: BrokerSettings, tell: Callable[[str], None]) -> None:
         if changes(overview, filter(runs, overview.demands), without_loans):
             tell(f"giving back loans and preallocation, for at most {WITHIN_S:g} s; a second Ctrl-C skips this")
         pause = control_of(None, None, paused=True)
-        switch(session, overview, pause)
-        await_end_of_permits(session, overview, pause)  # the agent is about to end, so a warning would be void
+        switch(session, overview, pause)  # the agent is about to end, so a warning would be void
         restorer = Restorer(session, overview, runs, without_loans)
         for result in restorer.carry_out("piriscale up --temporary ends", WITHIN_S):
             tell(str(result.change) if result.restored else f"{result.change} failed: {result.message}")
