@@ -94,6 +94,7 @@ def test_peaks_cost_a_job_few_scalings_and_no_raise_waits_for_it():
         assert not any(one.cause.for_workload for one in car.actions("xz"))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     ("second", "limits"),
     [
@@ -217,6 +218,7 @@ def test_a_borrower_still_gets_memory(lent):
     lent.until(lambda: lent.changes("xz", "memory_limit") == [512], 5)
 
 
+@pytest.mark.thorough
 def test_extra_from_before_becomes_a_part_of_the_loan_and_does_not_delay_it(lent):
     lent.wait(10)
     lent.enter("parking")
@@ -235,6 +237,7 @@ def returns_after_its_hold(car):
         car.wait(7)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("event", [returns_after_its_hold, lambda car: car.enter("parking")])
 def test_the_end_of_a_loan_neither_frees_nor_takes_capacity(car, event):
     add_job(car, cpu_max="500m")

@@ -58,6 +58,7 @@ def test_services_that_are_idle_after_their_peaks_are_left_alone(queues, seed, b
     assert sum(map(car.cpu, services)) >= 1000, "they keep half of the node as headroom"
 
 
+@pytest.mark.thorough
 def test_headroom_leaves_the_margin_and_a_late_service_gets_it(queues):
     car = queues()
     car.runtime.add("xz", Limits(), Amount(cpu=400), labels={"piriscale.enabled": "false"})

@@ -29,6 +29,7 @@ def test_removed_one_offs_leave_no_retained_message_and_keep_their_advice():
     assert car.retained[f"scaling/recommendation/{NODE}/raised"].recommended.memory_limit == advised > 100
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("kills", [None, 1])
 def test_invented_names_hide_no_new_container_and_leave_few_retained_messages(kills):
     car = SmallNode()

@@ -35,6 +35,7 @@ def test_extra_comes_back_in_steps(node):
     assert vehicle.plan("app") is None
 
 
+@pytest.mark.thorough
 def test_it_comes_back_only_as_far_as_its_use_allows(node):
     vehicle = cured(node(policy=[{"restore_after_s": 5}]))
     vehicle.need("app", 400)
@@ -156,6 +157,7 @@ def test_of_a_job_only_its_use_is_told(node):
     assert vehicle.all(PerfEffect)[0].message == "now uses 500m CPU"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("undo", "ends_at"), [(True, 100), (False, 400)])
 def test_with_patience_raises_that_do_not_help_stop_and_are_taken_back(node, undo, ends_at):
     vehicle = node(policy=[{"undo": undo, "patience": 2}])
@@ -175,6 +177,7 @@ def test_patience_lasts_while_the_queue_grows(node):
     assert vehicle.changes("app") == [200, 400, 800, 1600]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("recovers", "gets"), [(False, [400]), (True, [])])
 def test_a_need_that_arose_in_a_pause_is_met_at_its_end_if_it_is_still_there(node, recovers, gets):
     vehicle = node()
@@ -227,6 +230,7 @@ def test_it_gets_no_more_cpu_than_its_cpuset_has(node):
     assert "its cpuset has only 1000m" in vehicle.all(PerfOutcome)[-1].message
 
 
+@pytest.mark.thorough
 def test_a_new_container_has_no_cooldown_and_no_episode_of_its_predecessor(node):
     vehicle = node()
     vehicle.latency["app"] = 400
@@ -261,6 +265,7 @@ def test_the_bound_on_memory_can_be_set(node, policy, most):
     assert leak(node(policy=[policy]), 20).memory("job") == most
 
 
+@pytest.mark.thorough
 @only_without_instant("Usage below seven eighths of the limit gets no raise, and a raise has no trial.")
 def test_a_memory_raise_that_proves_needless_is_taken_back_within_seconds(node):
     vehicle = node()

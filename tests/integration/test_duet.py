@@ -90,6 +90,7 @@ def test_the_chain_takes_from_a_service_that_the_watcher_may_not_lower():
     car.until(lambda: car.cpu("high") > 800, 15)
 
 
+@pytest.mark.thorough
 def test_a_service_whose_bursts_are_throttled_gets_the_headroom_of_an_idle_neighbour():
     car = Services()
     idle = car.serve("idle", labels=SERVICE, threshold_ms=None, threads=2, load=0.02)
@@ -105,6 +106,7 @@ def test_a_service_whose_bursts_are_throttled_gets_the_headroom_of_an_idle_neigh
     assert car.changes("bursts") == [400]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("priority", "gives"), [(10, False), (50, False), (100, True)])
 def test_only_the_bursts_of_a_higher_priority_get_the_slack_of_a_busy_neighbour(priority, gives):
     car = Services()
@@ -149,6 +151,7 @@ def test_a_job_gets_no_free_cpu_back_while_a_service_still_moves():
     assert car.until(lambda: car.cpu("job") > 200, 20) > 4
 
 
+@pytest.mark.thorough
 def test_the_loan_of_a_background_job_stands_still_while_a_service_moves():
     car = Services()
     car.add("neighbour", 1000, needs=800, enabled="false")
@@ -160,6 +163,7 @@ def test_the_loan_of_a_background_job_stands_still_while_a_service_moves():
     assert car.until(lambda: car.cpu("job") > before, 20) > 5
 
 
+@pytest.mark.thorough
 def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkeypatch):
     car = Services()
     car.add_job()

@@ -109,6 +109,7 @@ def test_an_event_on_a_full_node_gets_its_action_and_its_verdict(queues):
     assert [set(verdicts(vehicle, name)) for name in "ab"] == [{RaiseVerdict.HELPED}] * 2
 
 
+@pytest.mark.thorough
 def test_a_raise_that_the_watcher_makes_while_its_action_waits_gets_a_verdict(queues):
     vehicle = queues()
     vehicle.add_job()
@@ -120,6 +121,7 @@ def test_a_raise_that_the_watcher_makes_while_its_action_waits_gets_a_verdict(qu
     assert verdicts(vehicle, "app") == [RaiseVerdict.HELPED], vehicle.history()
 
 
+@pytest.mark.thorough
 def test_beside_a_container_without_limits_the_weight_follows_at_once(queues):
     vehicle = queues()
     add_hog(vehicle)
@@ -197,6 +199,7 @@ def test_a_throttled_service_that_is_in_time_is_left_alone(queues, labels):
     assert (app.throttled > 10, vehicle.cpu("app"), vehicle.all(PerfDegraded)) == (True, 200, [])
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("has_hog", [False, True])
 def test_with_raise_on_throttling_a_service_is_never_late(queues, has_hog):
     vehicle = queues()
@@ -274,6 +277,7 @@ def test_a_single_burst_gets_none(queues, apart_s):
     assert (app.throttled > 0, vehicle.all(PerfDegraded)) == (True, [])
 
 
+@pytest.mark.thorough
 @both_ways
 @pytest.mark.parametrize("every_s", [0.2, 1.0])
 def test_a_raise_under_which_a_long_queue_shrinks_stays(queues, every_s):
@@ -306,6 +310,7 @@ def test_a_raise_after_which_a_long_mean_stops_falling_stays(queues, best_fps):
     assert set(verdicts(vehicle, "app")) == {RaiseVerdict.HELPED}
 
 
+@pytest.mark.thorough
 def test_a_rate_that_drops_by_itself_and_stays_there_was_not_helped_by_more_weight(queues):
     (vehicle, app), rates = watching(queues, fps_min=25), iter([30] * 8 + [26, 22, 18, 14])
     app.load, vehicle.runtime.host_load = 0.05, 1.93
@@ -356,6 +361,7 @@ def test_a_raise_that_leaves_the_course_as_it_was_is_taken_back(queues, first_ms
     assert vehicle.cpu("app") == 200, vehicle.history()
 
 
+@pytest.mark.thorough
 def test_a_hang_on_a_busy_node_loses_its_raise_too(queues):
     vehicle = queues()
     app = vehicle.serve("app", load=0.04, cost_s=0.02)

@@ -66,6 +66,7 @@ def test_the_diagnosis_of_a_late_service_names_the_job_and_what_starved_it(starv
     assert [one.workloads for one in found] == [("writer", "xz")]
 
 
+@pytest.mark.thorough
 def test_a_job_that_the_host_starves_blames_no_service(queues):
     car = queues()
     car.serve("web", 400, load=0.3)
@@ -164,6 +165,7 @@ def test_a_service_of_a_higher_priority_gets_weight_with_a_lower_one(queues, def
     car.until(lambda: weight(car, "high") > weight(car, "low") > default, 15)
 
 
+@pytest.mark.thorough
 def test_a_start_with_one_thread_does_not_cut_a_stored_peak(queues):
     car = queues(8)
     service = car.serve("web", 500, load=2.5, threads=4)
@@ -246,6 +248,7 @@ def test_a_loan_of_which_no_record_is_left_does_not_become_a_baseline(queues):
     assert car.plan("xz").baseline == Limits(cpu_limit=200, cpu_shares=1024)
 
 
+@pytest.mark.thorough
 def test_a_starved_job_gets_no_more_than_its_own_limit(queues):
     car = queues()
     car.serve("job", 200, BACKGROUND, load=2, threads=2, threshold_ms=None)

@@ -124,6 +124,7 @@ def test_what_a_start_took_is_no_peak(queues):
     assert (vehicle.cpu("app"), vehicle.plan("app").peak_need) == (1000, None)
 
 
+@pytest.mark.thorough
 def test_raises_that_did_not_help_leave_no_peak(queues):
     vehicle = queues()
     app = vehicle.serve("app", load=CALM)
@@ -268,6 +269,7 @@ def test_services_that_search_at_once_take_nothing_from_each_other(queues, insta
     assert instant or [vehicle.changes(name)[:2] for name in vehicle.runtime.services] == [[160, 450]] * 4
 
 
+@pytest.mark.thorough
 def test_two_services_that_work_off_a_queue_do_not_pull_at_each_other(queues):
     vehicle = queues()
     vehicle.add("sleeper", 200, needs=1)

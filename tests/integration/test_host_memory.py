@@ -51,6 +51,7 @@ def board():
         yield lambda **given: made.enter_context(closing(Board(**given)))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("instant", [False, True])
 def test_a_leak_gets_only_what_the_host_leaves_even_after_its_kill(board, instant):
     car = board(instant=instant)
@@ -61,6 +62,7 @@ def test_a_leak_gets_only_what_the_host_leaves_even_after_its_kill(board, instan
     assert all((one.target.memory_limit or 0) <= 300 for one in car.all(ScalingAction, "app"))
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "given",
     [{"host": 100}, {"machine": 16_000}, {"reserved": {"memory": "10%"}}, {"overcommit": {"memory": 1.1}}],

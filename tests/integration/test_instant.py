@@ -262,6 +262,7 @@ def test_unused_memory_returns_early_only_under_a_permit_of_0_6_0(monkeypatch, o
     assert car.peak("b", 200)
 
 
+@pytest.mark.thorough
 def test_an_idle_node_only_renews_its_permit():
     car = SmallNode()
     car.serve("a", "b")

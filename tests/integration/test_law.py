@@ -82,6 +82,7 @@ def test_every_raise_of_an_episode_helped_although_the_queue_grew_meanwhile(queu
     assert vehicle.plan("app").need.cpu_limit == pytest.approx(750, rel=0.15)
 
 
+@pytest.mark.thorough
 def test_a_peak_whose_time_is_over_does_not_size_a_later_need(queues):
     vehicle = queues(8, policy=[{"restore_after_s": 2}])
     app = vehicle.serve("app", load=1.7, threads=4)
@@ -143,6 +144,7 @@ def test_more_frames_are_a_gain(node, fps, helped):
     assert (verdicts(vehicle, "camera"), vehicle.cpu("camera") > 100) == ([helped], helped)
 
 
+@pytest.mark.thorough
 def test_a_busy_container_without_limits_takes_nothing_from_a_higher_priority(queues):
     vehicle = queues()
     app = vehicle.serve("app", labels=FIRST, load=0.5, threads=2)
@@ -174,6 +176,7 @@ def test_a_raise_for_a_backlog_of_old_samples_is_not_called_helpful(node):
     assert (vehicle.changes("app"), verdicts(vehicle, "app")) == ([400], [False])
 
 
+@pytest.mark.thorough
 def test_a_limit_follows_a_rising_load_before_the_application_is_late_again(queues):
     vehicle = queues()
     vehicle.add_job()
@@ -242,6 +245,7 @@ def test_memory_that_is_in_use_is_not_taken_for_a_higher_priority(node, instant)
     assert instant or vehicle.changes("job-low", "memory_limit")[:2] == [2400, 1632]
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("sleeper", "lends"), [(600, True), (800, False)])
 def test_nobody_lends_while_the_baselines_exceed_the_node(node, sleeper, lends):
     vehicle = node()
@@ -263,6 +267,7 @@ def chain(vehicle, front, **tiles):
     vehicle.wait(8)
 
 
+@pytest.mark.thorough
 def test_a_dependency_is_raised_for_its_caller_through_a_circle_and_with_its_priority(queues):
     vehicle = queues()
     vehicle.add("job", 200, needs=2000, priority="70")
@@ -321,6 +326,7 @@ def test_a_backlog_of_old_samples_gives_a_busy_container_one_raise(node, live_s)
     assert vehicle.changes("app") == [200]
 
 
+@pytest.mark.thorough
 def test_bursts_below_their_limit_are_a_peak_need_although_the_mean_is_low(queues):
     vehicle = queues()
     app = vehicle.serve("app", 100, load=0.3, threshold_ms=100)
@@ -360,6 +366,7 @@ def test_the_weight_of_a_stopped_container_is_left_alone(node):
     assert "REJECTED" not in vehicle.history()
 
 
+@pytest.mark.thorough
 def test_a_service_that_the_host_starves_is_not_called_hung(queues):
     vehicle = queues()
     vehicle.runtime.host_load = 1.7

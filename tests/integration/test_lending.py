@@ -44,6 +44,7 @@ def vehicle() -> Vehicle:
     return vehicle
 
 
+@pytest.mark.thorough
 def test_who_is_short_borrows_and_the_sleeper_has_it_back_when_it_wakes(vehicle: Vehicle) -> None:
     vehicle.need("app-busy", 1200)
     assert vehicle.until(lambda: vehicle.cpu("app-busy") == 1200, 5) < 5
@@ -96,6 +97,7 @@ def test_an_idle_lender_gets_the_minimum_of_a_mode_on_a_full_node() -> None:
     vehicle.until(lambda: vehicle.cpu("sleeper") == 650, 2)
 
 
+@pytest.mark.thorough
 def test_what_a_borrower_does_not_use_any_more_comes_back(vehicle: Vehicle) -> None:
     """Else the next one that is short finds nobody who can lend."""
     vehicle.need("app-busy", 1200)
@@ -182,6 +184,7 @@ def test_under_any_load_the_node_is_never_overcommitted_and_nobody_is_robbed(see
     assert watch.made >= 3, "else this proves nothing"
 
 
+@pytest.mark.thorough
 def test_a_lender_that_is_killed_gets_memory_as_well_as_its_cpu(vehicle):
     vehicle.need("app-busy", 1200)
     vehicle.until(lambda: vehicle.cpu("app-busy") == 1200, 5)

@@ -42,6 +42,7 @@ def lower_job(car, **fields):
     return nav
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("threshold_ms", [None, 150])
 def test_a_job_gives_for_a_service_that_waits_and_gets_it_back_without_an_action(car, threshold_ms):
     nav, began = lower_job(car, threshold_ms=threshold_ms), car.seconds
@@ -125,6 +126,7 @@ def test_a_short_sample_above_a_limit_does_not_keep_the_loan_small(car):
     assert next(filter(None, (one.target.cpu_limit for one in car.actions("xz")))) >= 5200
 
 
+@pytest.mark.thorough
 def test_no_service_is_lowered_for_what_an_overtaken_action_still_holds(car):
     serve(car, "nav", 2000, load=3.4, threads=6)
     serve(car, "media", 1000, load=1.9, threads=6)

@@ -305,6 +305,7 @@ def test_a_new_workload_starts_with_the_maximum_that_it_is_granted_later(node, l
     assert node.first_bounds.most == node.bounds("new").most and node.bounds("new").memory.floor == 32
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("how", ["restart", "re-creation", "Podman 5.1"])
 def test_a_program_that_fills_most_of_its_limit_does_not_grow_with_each_start(node, how):
     seen = [node.create("heap", 100)]
@@ -332,6 +333,7 @@ def test_a_service_that_was_killed_at_its_raised_limit_restarts_with_it(node, li
     assert {node.restart("app"), *(node.memory("app") for _ in node.run(20))} == {128}
 
 
+@pytest.mark.thorough
 def test_a_raise_that_has_stepped_back_is_not_carried_over(node):
     node.fill("db", 5)
     node.idle(150)
@@ -371,6 +373,7 @@ def test_an_action_that_a_restart_interrupts_does_not_bring_an_unused_raise_back
     assert {node.restart("heap"), *(node.memory("heap") for _ in node.run(10))} == {100}
 
 
+@pytest.mark.thorough
 def test_an_unused_raise_that_podman_has_stored_ends_with_a_restart_that_no_snapshot_saw(node):
     seen = [node.create("heap", 100)]
     for _ in range(3):

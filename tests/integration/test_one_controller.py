@@ -123,6 +123,7 @@ def test_an_owners_update_is_not_taken_while_the_control_plane_is_away():
     assert car.memory("a") == 200
 
 
+@pytest.mark.thorough
 def test_an_unused_raise_steps_back_once_a_minute_without_an_action():
     car, limits = after_a_peak(), []
     for _ in range(3):
@@ -138,6 +139,7 @@ def test_a_pause_reports_a_young_change_to_podman_at_once():
     assert car.runtime.updates == 1
 
 
+@pytest.mark.thorough
 def test_the_time_before_a_killed_job_starts_again_is_not_healthy_time(node):
     car = node()
     car.add("job", 100, 64)
@@ -194,6 +196,7 @@ def beside_a_lender():
     return car
 
 
+@pytest.mark.thorough
 def test_the_chain_frees_memory_as_soon_as_the_watcher_refuses_a_raise():
     car = beside_a_lender()
     del car.components[[type(one).__name__ for one in car.components].index("MonitoringServer")]
@@ -201,6 +204,7 @@ def test_the_chain_frees_memory_as_soon_as_the_watcher_refuses_a_raise():
     assert "the node is full: lender holds 400 MiB" in automatic(car)[-1].cause.message
 
 
+@pytest.mark.thorough
 def test_the_chain_frees_memory_for_an_agent_that_publishes_no_refusals(monkeypatch):
     monkeypatch.setattr(RecentRefusals, "all", None)
     car = beside_a_lender()

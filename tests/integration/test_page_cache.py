@@ -75,6 +75,7 @@ def test_a_recorder_gets_nothing_although_it_waits_for_memory(node):
     assert {one.reason for one in vehicle.all(PerfOutcome)} == {Reason.NO_BOTTLENECK}
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("priority", "keeps"), [("0", True), ("100", False)])
 @both_ways
 def test_only_a_higher_priority_takes_cache(node, priority, keeps):

@@ -45,6 +45,7 @@ def test_busy_services_on_one_cpu_get_no_more_than_that_cpu_together(play):
     assert "pinned to CPU 1" in str(lines) and "beside job" not in str(lines) and "--cpuset-cpus" in remedy.text
 
 
+@pytest.mark.thorough
 def test_a_service_takes_the_headroom_of_another_on_its_cpu(play):
     car = play()
     web, api = (car.serve_as(name, ON_CPU_1, {}, load=0.02) for name in ("web", "api"))
@@ -74,6 +75,7 @@ def test_preallocation_fits_the_shared_cpu(play):
     assert (car.cpu("api"), car.cpu("web")) == (800, 200)
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("others", [0, 650])
 def test_a_late_service_is_served_and_named_before_a_member_of_its_pod(play, others):
     car = play()

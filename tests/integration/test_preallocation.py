@@ -241,6 +241,7 @@ def test_cpu_in_use_is_a_need_and_others_are_lowered_instead(make):
     assert 600 < car.plan("z").peak_need < 800
 
 
+@pytest.mark.thorough
 @both_ways
 def test_memory_that_grows_beside_holders_is_raised_in_time(full, instant):
     add(full, "grows", 100, 128, **{"class": "service"})
@@ -278,6 +279,7 @@ def test_a_service_that_is_late_for_another_reason_keeps_the_cpu_that_it_uses(ca
     assert car.cpu("web") == 800
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(("most", "step"), [(1024, 8), (1024, 90), (400, 8), (4000, 40)])
 def test_a_leak_is_reported_before_it_reaches_its_maximum(make, most, step):
     car = make()

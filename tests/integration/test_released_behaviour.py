@@ -118,6 +118,7 @@ def beside_a_preallocation(node, labels):
     return node
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "labels",
     [SERVICE, JOB, PREALLOCATES | {"piriscale.priority": "10"}],
@@ -133,6 +134,7 @@ def test_a_preallocation_is_back_soon_after_a_neighbours_peak(boot, labels):
         node.wait(10)
 
 
+@pytest.mark.thorough
 def test_a_raise_that_never_returns_yields_to_a_need_but_not_to_a_preallocation(boot):
     node = beside_a_preallocation(boot(memory=320, **NEVER), SERVICE)
     assert node.fill("app", 170)

@@ -30,6 +30,7 @@ def counting(module, name):
     return patch.object(module, name, wraps=getattr(module, name))
 
 
+@pytest.mark.thorough
 def test_a_hold_does_not_make_the_node_be_planned_each_second():
     car = after_a_raised_job()
     with counting(node_pass, "reconcile") as plans, counting(permits, "_grant") as grants:

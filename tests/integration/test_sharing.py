@@ -71,6 +71,7 @@ def test_equals_share_fairly_whoever_came_first(node):
     assert len(vehicle.all(ScalingAction)) == before
 
 
+@pytest.mark.thorough
 @both_ways
 def test_among_equals_one_that_misses_its_threshold_comes_before_one_that_is_only_busy(node, instant):
     vehicle = held_by_a_job(node(), priority="100")
@@ -142,6 +143,7 @@ def test_extra_is_still_only_lent_after_a_kill(node, loses_journal):
     vehicle.until(lambda: (vehicle.cpu("camera"), vehicle.cpu("job")) == (400, 1400), 5)
 
 
+@pytest.mark.thorough
 def test_an_observed_workload_is_told_what_it_would_get_once_and_nothing_changes(node):
     vehicle = node(policy_manager={"observe": True})
     vehicle.add("camera", 200, needs=700, **APP)
@@ -224,6 +226,7 @@ def test_an_observed_workload_on_a_full_node_is_not_told_that_it_would_be_raised
     assert "node hpc-1 is full" in vehicle.all(PerfOutcome)[-1].message
 
 
+@pytest.mark.thorough
 def test_a_shortage_that_comes_and_goes_in_an_episode_is_one_dry_run(node):
     vehicle = node(policy_manager={"observe": True})
     vehicle.latency["app"] = 900
@@ -234,6 +237,7 @@ def test_a_shortage_that_comes_and_goes_in_an_episode_is_one_dry_run(node):
     assert len(vehicle.all(ScalingAction)) == 1
 
 
+@pytest.mark.thorough
 def test_unused_extra_goes_to_another_application_within_seconds(node):
     vehicle = node()
     vehicle.add("camera", 200, needs=1500, priority="100", **APP)

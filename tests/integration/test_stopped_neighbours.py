@@ -62,6 +62,7 @@ def test_the_watcher_gets_the_cpu_of_a_hold_at_once_and_without_an_action(end, b
     assert not [one for at, one in car.said if at >= began and isinstance(one, ScalingAction)], car.history()
 
 
+@pytest.mark.thorough
 def test_reclaim_false_keeps_the_hold():
     car = after_a_neighbour(reclaim="false")
     begin_peaks(car)
@@ -91,6 +92,7 @@ def test_a_full_node_names_a_removed_container_only_if_it_keeps_its_hold(reclaim
     assert ["Held by old 1400m (does not run), rear 200m" in text for text in full] == [True] * len(why)
 
 
+@pytest.mark.thorough
 def test_a_full_node_names_what_is_set_aside_for_containers_without_a_limit():
     car = Services()
     car.add("loose", None, needs=1300)
@@ -121,6 +123,7 @@ def returns(car, *, with_cpu=None):
     return seen
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("with_cpu", [None, 1400])
 def test_the_old_raise_of_a_container_that_returns_takes_no_cpu_that_is_in_use(with_cpu):
     car = after_a_neighbour()
@@ -141,6 +144,7 @@ def test_a_container_that_returns_gets_as_much_of_its_raise_as_fits():
     assert not car.actions("old", began)
 
 
+@pytest.mark.thorough
 def test_a_baseline_that_was_set_by_hand_returns_as_soon_as_the_others_are_lowered():
     car = after_a_neighbour(by_hand=True)
     begin_peaks(car)
@@ -153,6 +157,7 @@ def test_a_baseline_that_was_set_by_hand_returns_as_soon_as_the_others_are_lower
     assert not any("old" in one.starts.excluded for one in permits), "its memory is watched meanwhile"
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize("by_hand", [False, True])
 def test_a_raise_by_the_chain_gets_a_hold_and_lowers_no_running_neighbour(by_hand):
     car = after_a_neighbour(by_hand=by_hand)
@@ -167,6 +172,7 @@ def test_a_raise_by_the_chain_gets_a_hold_and_lowers_no_running_neighbour(by_han
         assert returns(car)[-1][0] < 1400 and car.cpu("job") >= 400
 
 
+@pytest.mark.thorough
 def test_the_action_of_a_service_with_a_threshold_gets_held_cpu_at_once():
     car = after_a_neighbour()
     late = car.serve("late", 100, load=0.02)
@@ -197,6 +203,7 @@ def test_a_steady_usage_without_a_limit_yields_only_to_a_service_that_is_late(th
     assert {car.cpu("front") >= 600 for _ in car.run(4)} == {is_served}, car.history()
 
 
+@pytest.mark.thorough
 def test_a_service_that_has_only_got_its_weight_holds_nothing_when_it_is_stopped():
     with closing(QueueVehicle()) as car:
         car.serve("urgent", 300, SERVICE | {"priority": "100"}, load=0.02, threshold_ms=None)
