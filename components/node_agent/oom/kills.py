@@ -6,10 +6,10 @@ container that died of SIGKILL. Three things clear a container: it was seen aliv
 sent it a signal, or no limit over it ran out.
 
 A script whose child is killed ends with an ordinary error instead. If the machine counted such a kill during its
-run, and the run was seen at its limit, the kill is reported as likely. A run that was too short to be watched is
-suspected only for the exit code 1, and only while no other container is being killed.
+run, and the run was seen at its limit, that kill is its own. For a run that was too short to be watched, it is
+reported as likely, but only for the exit code 1, and only while no other container is being killed.
 
-The same goes for a death by SIGKILL that nobody watched, such as one before the agent's start. It is reported only
+A death by SIGKILL that nobody watched, such as one before the agent's start, is likely too. It is reported only
 if the machine has counted enough unexplained kills for all such deaths.
 
 Podman's flag `OOMKilled` is never reset. It says nothing about a container whose earlier kill is known.
@@ -457,7 +457,7 @@ class OomDeaths:
             # The kill stays unclaimed, because Podman may yet report a death by SIGKILL that explains it better.
             history.killed_at = evidence.unclaimed[-1]
             kill = attributed(container, 1, limits, evidence.suspects, death.at)
-            self._kills.append(kill._replace(likely=True))
+            self._kills.append(kill._replace(likely=not evidence.seen_at_limit))
         elif _by_sigkill(death) and not evidence.run_killed_lately and self._was_missed(last, evidence):
             self._note_unwatched(container, limits, death.at)
         return container

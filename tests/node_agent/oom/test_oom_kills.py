@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from components.node_agent.observing.endings import SHOWN_S
+from components.node_agent.oom.causes import Suspect
 from components.node_agent.oom.kills import KILLED, OomDeaths
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.runtime import (
@@ -23,7 +24,7 @@ from components.node_agent.runtime import (
 )
 from components.tools.cli.demo.private_podman import PrivatePodman
 from schemas.limits import Amount, Limits
-from schemas.metrics import ContainerMetrics
+from schemas.metrics import ContainerMetrics, OomCause
 from schemas.node import NodeSnapshot
 from tests.node_agent.cgroup.test_strain import told
 from tests.node_agent.driver import AgentDriver
@@ -221,6 +222,17 @@ def test_a_script_that_fails_just_after_an_unexplained_kill_has_likely_lost_a_ch
     assert [(one.container.name, one.likely) for one in machine.deaths.kills()] == [("a", True)]
     assert (machine.dies("a", 1), machine.told()) == (None, []), "the same kill explains no second run"
     assert machine.dies("victim") is True, "and a death by SIGKILL can still claim it"
+
+
+@pytest.mark.parametrize("seen_at_limit", [True, False])
+def test_the_kill_of_a_child_is_no_guess_if_its_own_limit_was_seen_to_run_out(machine, seen_at_limit):
+    seen = {"suspects.return_value": [Suspect(OomCause.CONTAINER)], "saw_own_limit.return_value": seen_at_limit}
+    witness = Mock(**seen, **{"has_children.return_value": False})
+    machine.deaths = OomDeaths(lambda: machine.kills, lambda: machine.now, lambda _: witness)
+    machine.read("a", kills=0)
+    machine.now, machine.kills = 101, 8
+    machine.dies("a", 1)
+    assert [one.likely for one in machine.deaths.kills()] == [not seen_at_limit]
 
 
 @pytest.mark.parametrize("why", ["it began later", "it has no limit", "no limit ran out", "another was killed"])
