@@ -86,6 +86,15 @@ def test_one_that_a_maximum_holds_back_may_also_be_too_slow_to_publish(drive):
     assert other.startswith("or if it is only overloaded") and paste == "--label piriscale.cpu-max=400m"
 
 
+def test_one_that_still_sends_another_metric_is_idle_in_the_first_and_does_not_hang(drive):
+    watched = (*silent().watched, Watched(metric="fps", threshold=25, below=True, fresh=True, interval_s=1))
+    drive.say(silent().model_copy(update={"watched": watched}))
+    drive.say(PerfDegraded(**drive.ids("web"), indicators=BUSY, limits=OWN))
+    drive.say(demand("CPU_LIMIT", limit="cpu_limit"), uses(200, cpu_throttled_percent=100))
+    drive.advance(2)
+    assert "cause its own CPU limit" in drive.text("why", "web")
+
+
 def test_one_whose_samples_come_back_with_its_raise_was_only_short_of_cpu(drive):
     spin(drive, "CPU_LIMIT")
     drive.samples(20)

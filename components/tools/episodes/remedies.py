@@ -95,7 +95,7 @@ def against_hang(name: str) -> Remedy:
     """The remedy for a service whose samples have stopped while it spins."""
     text = (
         "restart it if it hangs: more CPU does not end that, and one thread cannot use more than one CPU. "
-        "If it does its work, see `piriscale sources` for its samples; see which process is busy"
+        "If it is idle or does its work, see `piriscale sources` for its samples; see which process is busy"
     )
     return Remedy(text, f"podman top {name} pid pcpu comm")
 

@@ -155,7 +155,8 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
         missed = kill.missed_raise.text if kill and kill.missed_raise else ""
         for remark in _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken)):
             hangs = remark.kind == "samples" and overview.record.may_hang(key)
-            yield replace(remark, text=f"{MAY_HANG}: restart it, or see `piriscale sources`") if hangs else remark
+            text = f"{MAY_HANG}: unless it is idle, restart it, or see `piriscale sources`"
+            yield replace(remark, text=text) if hangs else remark
     yield from _on_restarts(overview, key)
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its limits need attention")

@@ -28,12 +28,13 @@ class Silence:
     def __init__(self) -> None:
         self._heard_at: dict[str, float | None] = {}
         self._stopped: set[str] = set()
+        self._sends_any = False
         self._reported: dict[str, float] = {}
         """The time of the last sample before each silence that has needed attention."""
 
     def may_hang(self, use: object) -> bool:
-        """Whether samples have stopped, while the container's newest sample `use` shows it spinning."""
-        if not (self._stopped and isinstance(use, ContainerUse)):
+        """Whether all its samples have stopped, while the container's newest sample `use` shows it spinning."""
+        if self._sends_any or not (self._stopped and isinstance(use, ContainerUse)):
             return False
         runnable_percent = use.usage.cpu / 10 + (use.cpu_pressure_percent or 0)
         return max(runnable_percent, use.cpu_throttled_percent or 0) >= SPINS_PERCENT
@@ -42,6 +43,7 @@ class Silence:
         """Yields a notice for each silence that needs attention from now on."""
         self._heard_at = {one.metric: self._heard_at.get(one.metric) for one in health.watched}
         self._stopped = {one.metric for one in health.watched if not one.fresh and one.interval_s is not None}
+        self._sends_any = any(one.fresh for one in health.watched)
         for metric in sorted(self._stopped - self._reported.keys()):
             if health.silence and (heard_at := self._heard_at[metric]) is not None:
                 self._reported[metric] = heard_at
@@ -52,6 +54,6 @@ class Silence:
         for metric in measures:
             self._stopped.discard(metric)
             if metric in self._heard_at:
-                self._heard_at[metric] = now
+                self._heard_at[metric], self._sends_any = now, True
             if (heard_at := self._reported.pop(metric, None)) is not None:
                 yield f"it sends {metric} again, after a silence of {lasting(1000 * (now - heard_at))}"
