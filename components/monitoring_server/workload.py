@@ -342,10 +342,11 @@ class Workload:
         return now - self.began_at + self._waited_s < FIRST_SAMPLE_S
 
     def is_silent(self, window: Window, now: float) -> bool:
-        """Whether samples are overdue. Short runs may find no work, so one sample in any of them is enough."""
+        """Whether samples are overdue. Short runs may find no requests, so one sample in any of them is enough."""
         if self.may_await_first_sample(now) or window.arrives(now) or now - window.arrived_at < FIRST_SAMPLE_S:
             return False
-        return window.arrived_at < self._long_run_ended_at or now - self.began_at >= FIRST_SAMPLE_S
+        has_long_run = window.arrived_at < self._long_run_ended_at or now - self.began_at >= FIRST_SAMPLE_S
+        return has_long_run or window.threshold.metric == "fps"  # a pipeline without frames has stalled
 
     def _lacks_metric(self, now: float) -> bool:
         return self.starting(now) or (

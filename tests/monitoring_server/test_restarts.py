@@ -29,19 +29,20 @@ def test_a_loop_without_samples_is_judged_by_its_usage(exit_code):
 
 @pytest.mark.parametrize("exit_code", [0, 143])
 @pytest.mark.parametrize(
-    ("first_run_s", "is_missed"),
-    [(7, False), (60, True)],
-    ids=["it finds no more work", "it hangs after a long run"],
+    ("metric", "first_run_s", "is_missed"),
+    [("latency_ms", 7, False), ("latency_ms", 60, True), ("fps", 7, True)],
+    ids=["it finds no more work", "it hangs after a long run", "its camera is unplugged"],
 )
-def test_samples_are_missed_only_if_no_run_of_the_loop_has_had_one(exit_code, first_run_s, is_missed):
-    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=500))
+def test_only_a_loop_that_may_lack_requests_may_fall_silent(exit_code, metric, first_run_s, is_missed):
+    threshold = {"fps_min": 7} if metric == "fps" else {"latency_ms": 500}
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", **threshold))
     monitor.use(0)
     for run, run_s in enumerate([first_run_s, *[7] * 8]):
         loop = Restarts(number=run, run_ms=7000, exit_code=exit_code) if run >= 3 else None
         monitor.report(ContainerReport(workload_id="nav", started_at=1 + run, restarts=loop))
         for _ in range(run_s):
             if run == 0:
-                monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=20))
+                monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", **{metric: 20}))
             monitor.use(0, after_s=0)
             monitor.wait(1)
     assert bool(monitor.health.attention) == is_missed
