@@ -112,3 +112,19 @@ def test_a_former_name_returns_only_with_a_later_boot(away, later_by, names):
     away.snapshot(CAM)
     (up,) = (one for one in away.component.samples() if one.name == "piriscale_node_up")
     assert [one.labels["node"] for one in up.samples] == names
+
+
+@pytest.mark.parametrize(
+    ("answers", "names"),
+    [(True, {"hpc-1", "new"}), (False, {"new"})],
+    ids=["a copy of its disk with the same machine id", "its status was retained through a power cut"],
+)
+def test_a_node_whose_agent_answers_keeps_its_name(away, answers, names):
+    away.reopen()
+    away.agent_is(ConnectionState.READY)
+    if answers:
+        away.agent_says("all:hpc-1", CAM)
+    away.boot_id += 1
+    away.info(node="new")
+    away.snapshot(CAM, node="new")
+    assert {one.node for one in away.retained.values() if isinstance(one, ResourceState)} == names

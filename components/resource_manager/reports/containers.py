@@ -367,7 +367,8 @@ def _follow_node_rename(work: UnitOfWork, report: NodeSnapshot | StatusReply) ->
     for old in [one for one in work.ledger.nodes.values() if one.node != new and one.boot_id < report.boot_id]:
         records = work.ledger.workloads_of(old.node)
         is_here = old.machine and report.machine and same_machine(old.machine, report.machine)
-        if not (is_here and any(one.runtime_id in ids for one in records)):
+        is_copy = presence.agent_answers(work, old.node)  # machines that were flashed alike may share their id
+        if is_copy or not (is_here and any(one.runtime_id in ids for one in records)):
             continue
         for record in records:
             left = _vacate_name(work, record, f"{record.name} on {new}")

@@ -225,6 +225,12 @@ def _reset_node(work: UnitOfWork, node: NodeRecord, machine: str) -> None:
         work.live.agents[name] = replace(work.agent(name), notice=text, notice_until=work.now.monotonic + NOTICE_S)
 
 
+def agent_answers(work: UnitOfWork, node: str) -> bool:
+    """Whether a node's agent runs. After a power cut, the broker may retain the status of one that does not."""
+    agent = work.agent(node)
+    return agent.connected and not agent.silent and (Query.ALL, node) not in work.live.requests
+
+
 def has_former_name(work: UnitOfWork, report: NodeInfo | NodeSnapshot) -> bool:
     """Whether a report is from before its node was renamed. It must not bring the old name back."""
     return report.node not in work.ledger.nodes and any(
