@@ -117,6 +117,22 @@ def test_a_higher_priority_gets_its_weight_before_its_peak_once_the_node_is_gett
         assert car.cpu("low-0") > 100 and car.runtime.limits_of("urgent").cpu_shares == shares
 
 
+@pytest.mark.thorough
+def test_the_weight_of_a_container_that_is_gone_brings_nobody_a_weight():
+    with closing(QueueVehicle()) as car:
+        serve(car, "gone", 100, load=0.02, threads=1, priority="100")
+        lows = [serve(car, f"low-{number}", 100, load=0.7, threads=1, priority="10") for number in range(2)]
+        car.until(lambda: car.runtime.limits_of("gone").cpu_shares, 10)
+        car.runtime.remove("gone")
+        car.changed()
+        for low in lows:
+            low.load = 0.3
+        car.wait(310)  # its hold has ended, and only its record is left
+        serve(car, "urgent", 100, load=0.02, threads=1, priority="100")
+        car.wait(4)
+        assert car.runtime.limits_of("urgent").cpu_shares is None
+
+
 def test_a_short_sample_above_a_limit_does_not_keep_the_loan_small(car):
     serve(car, "nav", 2000)
     add_job(car, needs=8000, cpu=500)

@@ -30,7 +30,7 @@ def _filling(node: Node, size: int, members: Collection[Workload]) -> Workload |
     raised = {one.priority: one for one in members if _uses_raise(one) and node.moves_cpu(one)}
     if not raised:
         return None
-    running = [one for one in members if not (one.stopped or one.policy.background)]
+    running = [one for one in members if one.runs and not one.policy.background]
     used = [(one.priority, one.used.cpu) for one in running if one.used]
     # Without this hysteresis, a usage near the bound would take the weights back and give them again each minute.
     enough = FILLING_SHARE * size / (2 if any(map(_has_more_weight, running)) else 1)
