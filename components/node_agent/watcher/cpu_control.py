@@ -221,8 +221,7 @@ class CpuControl:
             for part, full_at in self._full_at.items()
         ):
             return 0, waiting
-        borrows = "most_borrowed" in one.member  # a service may have all that the higher ranks really leave idle
-        used = self._usages(now, WINDOW_S, lambda other: borrows and _party(other.member).rank > own)
+        used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
         for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
             used[key] = min(used[key], self._watched[key].member["least"][CPU])
         loads = self._loads(used, one, waiting)

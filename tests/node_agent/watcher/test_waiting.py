@@ -349,19 +349,6 @@ def test_a_lower_priority_gives_for_load_outside_containers_only_if_that_lasts(n
     assert (low.limits[CPU] < 3400) == gives
 
 
-@pytest.mark.parametrize("seed", [1, 6, 7])
-def test_a_lower_priority_that_gave_gets_back_what_the_higher_one_leaves_idle(node, seed):
-    chance, node.cpu.host_load = Random(seed), 0.3
-    nav = serve(node, "nav", 2000, 80, threads=6, frames_hz=30, load=1000, seed=seed, has_psi=False)
-    low = serve(node, "map", 1000, 30, threads=16, requests_hz=200, load=500, seed=seed, has_psi=False)
-    node.run(3)
-    nav.load = 3400 * chance.uniform(0.95, 1.05)
-    node.run(chance.uniform(0.7, 1.3))
-    low.load = 2400 * chance.uniform(0.95, 1.05)
-    node.run(5.8)
-    assert nav.late_s + low.late_s <= 0.5
-
-
 def test_a_little_throttling_of_many_threads_does_not_hide_their_waiting():
     """Four busy processors are throttled for 5 % of the time, and the service waits for 25 % more."""
     pressure = Pressure()
