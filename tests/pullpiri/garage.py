@@ -3,6 +3,7 @@
 import json
 from contextlib import redirect_stdout
 from io import StringIO
+from types import SimpleNamespace
 
 from components.tools.cli.commands import check
 from components.tools.overview.overview import Overview
@@ -158,5 +159,5 @@ def run_check(car, monkeypatch):
     monkeypatch.setattr(check, "load", lambda *_: written)
     monkeypatch.setattr(check, "_containers", lambda _: car.runtime.containers(fresh=True))
     with redirect_stdout(StringIO()) as printed:
-        check.check(None, as_json=True)
+        check.check(SimpleNamespace(obj="piriscale.toml"), as_json=True)
     return json.loads(printed.getvalue())
