@@ -91,10 +91,8 @@ def _workloads(shown: dict[Key, Workload], health: Health) -> Iterator[Metric]:
 
 
 def _is_late(workload: Workload, silent: tuple[str, ...]) -> bool:
-    """High usage and single late samples are no lateness, although they can keep an episode open."""
-    if (episode := workload.episode) is None:
-        return False
-    about = (window.threshold for window in episode.windows if not (episode.sporadic and window.sporadic))
+    """Whether the workload is late. High usage does not count, although it can keep an episode open."""
+    about = (window.threshold for window in workload.episode.windows) if workload.episode else ()
     return any((one.is_app_metric and one.metric not in silent) or one.from_kernel for one in about)
 
 

@@ -6,7 +6,6 @@ from components.common.settings import ThresholdSettings
 from schemas.metrics import AppMetrics
 from schemas.performance import PerfRecovered
 from tests.monitoring_server.driver import MonitorDriver
-from tests.monitoring_server.test_exposition import shown
 
 
 def play(throttled_ms, is_slow):
@@ -51,17 +50,6 @@ def test_an_episode_is_no_longer_sporadic_once_enough_samples_are_late(slow, spo
     events, states = play(lambda _: 160, slow.__contains__)
     assert (states[0].sporadic, states[-1].sporadic) == (True, sporadic)
     assert [one.sporadic for one in events if isinstance(one, PerfRecovered)] == [sporadic]
-
-
-@pytest.mark.parametrize(("slow", "late"), [({6, 13}, 0), ({6, 13, 14, 15}, 1)], ids=["outliers", "a series"])
-def test_outliers_do_not_feed_the_alert_for_lasting_lateness(slow, late):
-    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=100))
-    for second in range(16):
-        monitor.clock.sleep(0.999)
-        monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=900 if second in slow else 10))
-        monitor.use(300, after_s=0.001, cpu_throttled_ms=160, cpu_throttled_percent=20)
-    series = shown(monitor)
-    assert [series[f"piriscale_workload_{one}", "hpc-1", "nav"] for one in ("degraded", "late")] == [1, late]
 
 
 @pytest.mark.parametrize(("between", "sporadic"), [(300, True), (1000, None)])
