@@ -47,7 +47,7 @@ def test_what_ended_is_not_under_way_whatever_comes_late() -> None:
     for phase in (Phase.UPDATING, Phase.DONE, Phase.DONE, Phase.CONFIRMING):
         actions.update(status(phase), 5)
 
-    assert len(actions) == 0
+    assert actions.present() == []
     assert actions.on(("n", "cam")) is None
 
 
@@ -79,14 +79,14 @@ def test_what_a_journal_knows_is_shown_until_its_end_is_heard() -> None:
     (waits,) = actions.present()
     assert (waits.target, waits.began_ms) == (TARGET, 50)
     actions.update(status(Phase.DONE), 60)
-    assert len(actions) == 0
+    assert actions.present() == []
 
 
 def test_it_is_bounded() -> None:
     actions = Actions()
     for number in range(OPEN_MAX + 10):
         actions.update(status(Phase.UPDATING, str(number)), 0)
-    assert len(actions) == OPEN_MAX
+    assert len(actions.present()) == OPEN_MAX
     for number in range(OPEN_MAX):
         actions.update(status(Phase.DONE, str(number)), 1)
     assert len(actions._ended) == ENDED_MAX

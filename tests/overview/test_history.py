@@ -21,6 +21,10 @@ def app(name: str = "cam", latency_ms: float = 10.0) -> AppMetrics:
     return AppMetrics(node="n", workload_id=name, latency_ms=latency_ms)
 
 
+def count(points: Points) -> int:
+    return len(points.since(-1)["at"])
+
+
 def used(*names: str) -> ContainerMetrics:
     one = Amount(cpu=100, memory=64)
     limits = Limits(cpu_limit=500)
@@ -64,7 +68,7 @@ def test_an_application_that_measures_itself_under_its_container_id_has_its_poin
 
     series = kept(seen.history, "cam")
     assert series is not None
-    assert (len(series.measured), len(series.used), len(seen.history._series)) == (1, 1, 1)
+    assert (count(series.measured), count(series.used), len(seen.history._series)) == (1, 1, 1)
 
 
 def test_nodes_that_went_away_during_an_outage_give_room_for_the_names_on_others() -> None:
@@ -90,7 +94,7 @@ def test_what_degrades_is_followed_with_its_threshold() -> None:
     series = kept(history, "cam")
     assert series is not None
     assert series.thresholds == {"latency_ms": 300}
-    assert len(series.used) == 1
+    assert count(series.used) == 1
 
 
 def test_what_is_scaled_or_followed_takes_the_place_of_what_nobody_cared_for_longest() -> None:
@@ -114,7 +118,7 @@ def test_old_points_give_way_and_what_is_gone_is_forgotten() -> None:
         history.update(app(), 1000 * number)
     series = kept(history, "cam")
     assert series is not None
-    assert (len(series.measured), series.measured.since()["at"][0]) == (POINTS_MAX, 5000)
+    assert (count(series.measured), series.measured.since()["at"][0]) == (POINTS_MAX, 5000)
     assert series.measured.since(1000 * (POINTS_MAX + 2))["at"] == [1000 * (POINTS_MAX + more) for more in (3, 4)]
 
     history.update(Cleared(ResourceState, {"node": "n", "workload_id": "cam"}), 1)
@@ -130,7 +134,7 @@ def test_points_do_not_pile_up_while_ever_other_workloads_are_scaled() -> None:
         kept[number] = len(overview.history._series)
 
     assert kept[239] == kept[60] < 50
-    assert len(overview.history.follow("n", "measured").measured) == 240
+    assert count(overview.history.follow("n", "measured").measured) == 240
 
 
 @pytest.mark.parametrize("per_second", [1, 10, 150])

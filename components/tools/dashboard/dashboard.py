@@ -219,14 +219,11 @@ class Dashboard(Component):
         return []
 
     def _series(self, node: str, workload: str, after_ms: int) -> Document:
-        if (node, workload) not in self._overview.workloads:
+        if (key := (node, workload)) not in self._overview.workloads:
             raise QueryError(f"{workload} on {node} is not known", 404)
-        marks = map(timeline_row, self._timelines.of(node, workload))
-        series, health = self._overview.history.follow(node, workload), self._overview.health.get((node, workload))
-        demand, advice = (
-            self._overview.demands.get((node, workload)),
-            self._overview.recommendations.get((node, workload)),
-        )
+        marks = map(timeline_row, self._timelines.of(*key))
+        series, health = self._overview.history.follow(*key), self._overview.health.get(key)
+        demand, advice = self._overview.demands.get(key), self._overview.recommendations.get(key)
         return {
             "measured": series.measured.since(after_ms),
             "used": series.used.since(after_ms),

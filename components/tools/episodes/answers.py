@@ -3,17 +3,7 @@
 from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.episodes.causes import RECENT_KILL_MS, Cause, Facts, Subject, cause_of, coincides, is_part_of
 from components.tools.episodes.deployed import Remedy, give_heap
-from components.tools.episodes.explanation import (
-    advice_on,
-    advise,
-    cause_lines,
-    describe_cause,
-    headline,
-    how_long,
-    lines_of,
-    next_run,
-    utc,
-)
+from components.tools.episodes.explanation import advise, describe_cause, headline, how_long, lines_of, utc
 from components.tools.episodes.peaks import describe_peak, lines_of_peak
 from components.tools.episodes.present import Answer, is_seen, notes_on_limits, present_answer
 from components.tools.episodes.remedies import LEVELS_OFF, against_leak, mend_leak, raise_maximum, remedy_for
@@ -76,17 +66,14 @@ def _add_bursts(found: Answer, crowded: CrowdedBursts) -> None:
 
 def _of_cause(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_ms: int) -> Answer:
     rising = demand.rising if overview and (demand := overview.demands.get(key)) else None
-    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
-    memory_limit = desired.memory_limit if desired else None
+    explained = facts.kill if cause.subject is Subject.KILL else cause.episode
     match cause.subject:
         case Subject.CRASH if facts.crash and overview:
             return _of_crash(key, facts.crash, cause.episode, overview, now_ms)
         case Subject.PEAK if facts.peak:
             found = _of_peak(key, facts.peak, cause)
-        case Subject.KILL if facts.kill:
-            found = _of_kill(key, facts.kill, cause, memory_limit)
-        case Subject.EPISODE if cause.episode:
-            found = _of_episode(key, cause.episode, cause, memory_limit)
+        case Subject.KILL | Subject.EPISODE if explained:
+            found = _of_episode(key, explained, cause, overview)
         case _ if overview:
             return present_answer(overview, key, now_ms)
         case _:
@@ -155,15 +142,7 @@ def _of_peak(key: Key, peak: MemoryPeak, cause: Cause) -> Answer:
     return Answer(key, title, [*lines, *advise(remedy)], cause.bottleneck, remedy, episode, peak)
 
 
-def _of_kill(key: Key, kill: Episode, cause: Cause, memory_limit: int | None) -> Answer:
-    done = [("done", raised)] if (raised := next_run(kill, memory_limit)) else []
-    lines = [("killed", kill.reported_as or kill.kills_in_words), *cause_lines(kill, cause, brief=True), *done]
-    remedy = remedy_for(kill, cause)
-    return Answer(key, headline(kill), [*lines, *advice_on(kill, cause)], cause.bottleneck, remedy, cause.episode)
-
-
-def _of_episode(key: Key, episode: Episode, cause: Cause, memory_limit: int | None) -> Answer:
-    lines = list(lines_of(episode, cause, memory_limit))
-    if kill := cause.earlier_kill:
-        lines.insert(0, ("killed", f"before that, by {utc(kill.since)} UTC, {kill.kills_in_words}"))
-    return Answer(key, headline(episode), lines, cause.bottleneck, remedy_for(episode, cause), episode)
+def _of_episode(key: Key, episode: Episode, cause: Cause, overview: Overview | None) -> Answer:
+    desired = overview.workloads[key].desired if overview and key in overview.workloads else None
+    lines = list(lines_of(episode, cause, desired.memory_limit if desired else None))
+    return Answer(key, headline(episode), lines, cause.bottleneck, remedy_for(episode, cause), cause.episode)

@@ -115,7 +115,7 @@ def find_cause(facts: Facts) -> Cause:
     episode, kill, peak = facts.episode, facts.kill, facts.peak
     if facts.crash:
         return Cause(Subject.CRASH, Kind.HEAP, episode)
-    if facts.starving or not (episode or kill or (peak and not peak.oom_kills)):
+    if facts.starving:
         return Cause(Subject.PRESENT, Kind.NOT_RECORDED)
     relevant = None if episode is None or (kill and _is_outdated(episode, kill)) else episode
     if peak and _rescue_comes_first(peak, facts):
@@ -254,10 +254,6 @@ def _is_measured(episode: Episode) -> bool:
     return cause.bottleneck not in (None, Bottleneck.NONE) and not contradicted
 
 
-def _has_app_metric(episode: Episode) -> bool:
-    return episode.worst is not None and episode.worst.is_app_metric
-
-
 def _precedes(kill: Episode, episode: Episode) -> bool:
     return not episode.killed and episode.since - kill.since <= RECENT_KILL_MS
 
@@ -275,7 +271,7 @@ def _is_outdated(episode: Episode, kill: Episode) -> bool:
 def _follows_from(episode: Episode, kill: Episode, peak: MemoryPeak | None) -> bool:
     """Whether an episode only shows the run after a kill as it starts, or as it fills its memory again."""
     refills = peak is not None and _precedes(kill, episode) and is_part_of(episode, peak)
-    return refills or (_is_restart(episode, kill) and not _has_app_metric(episode))
+    return refills or (_is_restart(episode, kill) and not episode.has_app_metric)
 
 
 def _rescue_comes_first(peak: MemoryPeak, facts: Facts) -> bool:
@@ -292,7 +288,7 @@ def _rescue_comes_first(peak: MemoryPeak, facts: Facts) -> bool:
     if episode.state is EpisodeState.OPEN:
         return False
     if episode.covers(peak.since):
-        suffered = _has_app_metric(episode) and _is_measured(episode)
+        suffered = episode.has_app_metric and _is_measured(episode)
         return not (episode.killed or suffered or cause_of(episode).kind is Kind.COLLECTOR)
     return episode.since < peak.since
 

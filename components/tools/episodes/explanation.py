@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any, Final
 
-from components.tools.episodes.causes import Cause, Kind, cause_of
+from components.tools.episodes.causes import Cause, Kind, Subject, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.remedies import remedy_for, second_remedy
 from components.tools.episodes.switches import TOO_EARLY, switches_for, what_it_had, why_no_brake
@@ -111,8 +111,8 @@ def sparkline(episode: Episode) -> str:
         return ""
     scale = max(map(abs, known.values())) or 1
     low, high = min(0, *known.values()) / scale, max(0, *known.values()) / scale
-    is_sampled = episode.worst is not None and episode.worst.is_app_metric  # the kernel's come only with events
-    pause_ms = longest_pause_ms([step * chart.step_ms for step in known]) if is_sampled else math.inf
+    # The values of the kernel's metrics come only with events, so their charts have no gaps.
+    pause_ms = longest_pause_ms([step * chart.step_ms for step in known]) if episode.has_app_metric else math.inf
     bars = ""
     for step, until in pairwise((*known, len(chart.values))):
         bar = BARS[round((known[step] / scale - low) / (high - low or 1) * (len(BARS) - 1))]
@@ -122,12 +122,17 @@ def sparkline(episode: Episode) -> str:
 
 def lines_of(episode: Episode, cause: Cause, memory_limit: int | None = None) -> Iterator[Line]:
     """The answer of `why`, below its headline. `memory_limit` is the present one, if that is known."""
+    if kill := cause.earlier_kill:
+        yield "killed", f"before that, by {utc(kill.since)} UTC, {kill.kills_in_words}"
     if episode.killed:
-        yield "killed", episode.kills_in_words
+        yield "killed", episode.reported_as or episode.kills_in_words
     yield from _measurements(episode)
     yield from cause_lines(episode, cause)
-    yield from _actions(episode, memory_limit)
-    yield "result", verdict_of(episode)
+    if cause.subject is not Subject.KILL:
+        yield from _actions(episode, memory_limit)
+        yield "result", verdict_of(episode)
+    elif raised := next_run(episode, memory_limit):
+        yield "done", raised
     yield from advice_on(episode, cause)
 
 
@@ -163,8 +168,9 @@ def _measurements(episode: Episode) -> Iterator[Line]:
         yield "chart", f"{bars} {lasting(episode.recorded_ms)}"
 
 
-def cause_lines(episode: Episode, cause: Cause, *, brief: bool = False) -> Iterator[Line]:
-    """The cause, and what speaks for it. `brief` is for a kill without an episode, which has no diagnoses."""
+def cause_lines(episode: Episode, cause: Cause) -> Iterator[Line]:
+    """The cause, and what speaks for it. It is brief for a kill without an episode, which has no diagnoses."""
+    brief = cause.subject is Subject.KILL
     words, missed = describe_cause(episode, cause), episode.missed_raise
     yield "cause", words
     if cause.leak and cause.leak.held_back:

@@ -105,8 +105,8 @@ def _note_on_ending(overview: Overview, key: Key) -> list[Line]:
 
 def is_seen(overview: Overview, key: Key, now_ms: int) -> bool:
     """Whether an open episode is still measured. Its retained state stays when the measurements stop."""
-    watched = overview.health[key].watched if key in overview.health else ()
-    return not (absent_role(overview) or _absence(overview, key, now_ms)) and all(one.fresh for one in watched)
+    is_fresh = all(one.fresh for one in overview.watched_of(key))
+    return is_fresh and not (absent_role(overview) or _absence(overview, key, now_ms))
 
 
 def absent_role(overview: Overview) -> str | None:
@@ -128,7 +128,6 @@ def _absence(overview: Overview, key: Key, now_ms: int) -> str:
 def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     """How a workload is watched now. It is called "in time" only if something measures it."""
     who = f"{key[1]} on {key[0]}"
-    watched = overview.health[key].watched if key in overview.health else ()
     if absent := absent_role(overview):
         remedy = Remedy("see what is missing", "piriscale status")
         return Answer(key, f"{who} is not looked after: {absent} does not run", advise(remedy), None, remedy)
@@ -139,7 +138,7 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
     notes = [*([("kernel", evidence_of(sample))] if sample else []), *notes_on_limits(overview, key)]
     if (own := overview.workloads[key].policy) and own.untouchable:
         notes.insert(0, ("note", describe_switch(overview.measures.deployment_of(key) or BY_HAND)))
-    if not watched:
+    if not (watched := overview.watched_of(key)):
         return _without_metric(overview, key, sample, notes)
     thresholds = ("metric", f"it would count as late with {' or '.join(map(describe_threshold, watched))}")
     if silent := [one.metric for one in watched if not one.fresh]:

@@ -1,5 +1,6 @@
 """The switches that would have prevented an episode or a kill: preallocation, `raise-on` and the brake."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from components.tools.episodes.causes import Cause, Kind
@@ -19,10 +20,13 @@ RAISE_ON: Final = "raise-on"
 TOO_EARLY: Final = f"the brake cannot hold a peak in the first {START_S:g} s of a run"
 
 
-def switches_for(episode: Episode, cause: Cause) -> tuple[Remedy | None, Remedy | None]:
-    """The advice on the brake, and on a sooner raise."""
+def switches_for(episode: Episode, cause: Cause) -> Iterator[Remedy | None]:
+    """The advice on the brake, if that would probably have prevented the kill, and on a sooner raise."""
+    if why_no_brake(episode, cause) is NoBrake.OFF:
+        where = f"add this to [node_agent] on {episode.node}, and restart the agent"
+        yield Remedy(f"let such a peak wait for its raise: {where}", "brake = true")
     preallocation = _preallocation(episode, cause)
-    return _brake(episode, cause), _raise_on(episode, cause, preallocation) or preallocation
+    yield _raise_on(episode, cause, preallocation) or preallocation
 
 
 def what_it_had(episode: Episode, cause: Cause) -> str:
@@ -46,17 +50,12 @@ def what_it_had(episode: Episode, cause: Cause) -> str:
 def _preallocation(episode: Episode, cause: Cause) -> Remedy | None:
     """The advice to switch preallocation on, if it could have prevented the kill or the late first peak."""
     name = _short_limit(episode, cause)
-    if (
-        name is None
-        or name in episode.preallocation_target.numbers
-        or name in episode.needs_no_switch
-        or episode.switched_off
-        or (episode.killed and not _could_prevent_kill(episode))
-    ):
+    needless = {*episode.preallocation_target.numbers, *episode.needs_no_switch}
+    if name is None or name in needless or episode.switched_off:
         return None
     text = "let piriscale raise its limits from the node's free capacity before a peak: set a policy key, or"
     if episode.killed:
-        return label_for(episode, "preallocate", "memory").after(text)
+        return label_for(episode, "preallocate", "memory").after(text) if _could_prevent_kill(episode) else None
     if _is_first_peak(episode, name) and episode.somebody_waited and cause.bottleneck in RELIEVED_BY_A_RAISE:
         return label_for(episode, "preallocate", "true").after(text)
     return None
@@ -90,26 +89,15 @@ def _raise_on(episode: Episode, cause: Cause, preallocation: Remedy | None) -> R
 
     Preallocation prevents the same lateness, but it holds capacity between the peaks. So it is only mentioned.
     """
-    is_first_peak = _is_first_peak(episode, "cpu_limit")
-    waited_for_metric = episode.worst is not None and episode.worst.is_app_metric
+    first_peak_was_late = _is_first_peak(episode, "cpu_limit") and episode.has_app_metric
     was_throttled = cause.kind is Kind.BOTTLENECK and cause.bottleneck is Bottleneck.CPU_LIMIT
     was_cured = episode.cured and episode.raised.get(episode.workload_id, Change()).after.cpu_limit is not None
-    if RAISE_ON in episode.needs_no_switch or not (
-        is_first_peak and waited_for_metric and was_throttled and was_cured
-    ):
+    if RAISE_ON in episode.needs_no_switch or not (first_peak_was_late and was_throttled and was_cured):
         return None
     text = "let piriscale raise its CPU limit as soon as it is throttled, before it is late"
     if preallocation:
         text += f" (`{preallocation.paste}` would raise it before the peak instead)"
     return label_for(episode, RAISE_ON, RaiseOn.THROTTLING).after(f"{text}: set a policy key, or")
-
-
-def _brake(episode: Episode, cause: Cause) -> Remedy | None:
-    """The advice to switch the brake on, if it would probably have prevented the kill."""
-    if why_no_brake(episode, cause) is not NoBrake.OFF:
-        return None
-    text = f"let such a peak wait for its raise: add this to [node_agent] on {episode.node}, and restart the agent"
-    return Remedy(text, "brake = true")
 
 
 def why_no_brake(episode: Episode, cause: Cause) -> NoBrake | None:

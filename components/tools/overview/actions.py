@@ -156,9 +156,6 @@ class Actions:
                 self._forget(action.status)
         return sorted(self._open.values(), key=lambda action: (action.waiting, action.began_ms))
 
-    def __len__(self) -> int:
-        return len(self._open)
-
     def _put(self, action: Action) -> None:
         status = action.status
         self._open[status.action_id] = action

@@ -31,7 +31,7 @@ from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, Amount, Limits, mismatches
 from schemas.operations import ComponentStatus
-from schemas.performance import PerfState, WorkloadHealth
+from schemas.performance import PerfState
 from schemas.resources import ResourceState
 from schemas.topics import Role
 from schemas.wording import describe, describe_actual, for_people, override_remedy
@@ -150,13 +150,7 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     sources = overview.sources[key[0]].sources if is_read else ()
     broken = [source for source in sources if source.error and source.workload_id == key[1]]
     if key in overview.health:
-        silence = describe_silent_sources(overview, key, now_ms)
-        kill = overview.record.kills.newest.get(key)
-        missed = kill.missed_raise.text if kill and kill.missed_raise else ""
-        for remark in _on_health(overview.health[key], silence, missed, has_broken_source=bool(broken)):
-            hangs = remark.kind == "samples" and overview.record.may_hang(key)
-            text = f"{MAY_HANG}: unless it is idle, restart it, or see `piriscale sources`"
-            yield replace(remark, text=text) if hangs else remark
+        yield from _on_health(overview, key, now_ms, has_broken_source=bool(broken))
     yield from _on_restarts(overview, key)
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its limits need attention")
@@ -173,9 +167,7 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
 
 def describe_silent_sources(overview: Overview, key: Key, now_ms: int) -> str:
     """The sources of a workload's silent metrics that report no error, each with the age of its last value."""
-    silent = (
-        {one.metric for one in overview.health[key].watched if not one.fresh} if key in overview.health else ()
-    )
+    silent = {one.metric for one in overview.watched_of(key) if not one.fresh}
     texts = []
     for source in overview.sources[key[0]].sources if silent and key[0] in overview.sources else ():
         if source.workload_id == key[1] and source.metric in silent and not source.error:
@@ -184,18 +176,22 @@ def describe_silent_sources(overview: Overview, key: Key, now_ms: int) -> str:
     return some_of(texts, "; ")
 
 
-def _on_health(health: WorkloadHealth, silence: str, missed: str, *, has_broken_source: bool) -> Iterator[Remark]:
+def _on_health(overview: Overview, key: Key, now_ms: int, *, has_broken_source: bool) -> Iterator[Remark]:
+    health, kill = overview.health[key], overview.record.kills.newest.get(key)
     is_more_than_kills = health.silence or not health.oom_kills
     if health.oom_kills and not health.oom_likely:  # a guess gets a note
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
+        missed = kill.missed_raise.text if kill and kill.missed_raise else ""
         yield Remark(KILLS, for_people(dotted(health.attention or kills, missed)), "OOM kills")
     elif health.attention and health.takes_all:
         yield Remark("cpu", health.attention, "takes all CPU")
     elif health.attention and is_more_than_kills and not (has_broken_source or health.starving):
         # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
-        text = (
-            f"{silence}: unless it is idle, see `piriscale sources`" if silence else for_people(health.attention)
-        )
+        text = for_people(health.attention)
+        if overview.record.may_hang(key):
+            text = f"{MAY_HANG}: unless it is idle, restart it, or see `piriscale sources`"
+        elif silence := describe_silent_sources(overview, key, now_ms):
+            text = f"{silence}: unless it is idle, see `piriscale sources`"
         yield Remark("samples", text, "a threshold without samples")
 
 

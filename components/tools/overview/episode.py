@@ -235,6 +235,11 @@ class Episode(BaseModel):
         )
 
     @property
+    def has_app_metric(self) -> bool:
+        """Whether its metric is the application's own."""
+        return self.worst is not None and self.worst.is_app_metric
+
+    @property
     def somebody_waited(self) -> bool:
         """Whether a metric showed the workload late, and not only near a limit."""
         return not self.killed if self.worst is None else self.worst.tells_lateness and not self.worst.in_time

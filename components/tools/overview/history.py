@@ -35,9 +35,6 @@ class Points:
     def __init__(self, *columns: str) -> None:
         self._columns = {name: array("d") for name in ("at", *columns)}
 
-    def __len__(self) -> int:
-        return len(self._columns["at"])
-
     def add(self, at_ms: int, *values: float | None) -> None:
         """Add a row: its time (UTC epoch ms, own clock), and a value or None for each column."""
         for column, value in zip(self._columns.values(), (at_ms, *values), strict=True):

@@ -123,10 +123,6 @@ class Measures:
         self.uses.pop(key, None)
         self.apps.pop(key, None)
 
-    def forget_node(self, node: str) -> None:
-        """The node is gone."""
-        self.nodes.pop(node, None)
-
     def _use(self, node: str, containers: Iterable[ContainerUse | ContainerReport], now_ms: int) -> bool:
         kept = [self.uses.put((node, one.workload_id), one, now_ms) for one in containers]
         return all(kept)

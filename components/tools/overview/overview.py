@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from operator import attrgetter, itemgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from components.common._service import is_service
 from components.common.component import Instant
@@ -20,7 +20,7 @@ from components.tools.overview.history import History
 from components.tools.overview.instant import as_status
 from components.tools.overview.kills import Kill
 from components.tools.overview.measures import Measures
-from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key, RecentIds
+from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, K, Key, RecentIds, V
 from components.tools.overview.record import Changes, Record
 from components.tools.overview.steps import event_of
 from schemas.allocation import WorkloadDemand
@@ -37,6 +37,7 @@ from schemas.performance import (
     PerfOutcome,
     PerfRecovered,
     PerfState,
+    Watched,
     WatchedBy,
     WorkloadHealth,
 )
@@ -93,9 +94,6 @@ SETTLE_MS: Final = 3_000
 
 SWEEP_MS: Final = 5_000
 """How often old measures are dropped."""
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 @dataclass
@@ -299,9 +297,13 @@ class Overview:
         one = self.health.get(key)
         return self.ended_by_oom_kill(key) or bool(one and one.oom_kills and not (proven and one.oom_likely))
 
+    def watched_of(self, key: Key) -> tuple[Watched, ...]:
+        """A workload's own metrics that have a threshold."""
+        return self.health[key].watched if key in self.health else ()
+
     def thresholds_of(self, key: Key) -> dict[str, float]:
         """The thresholds on a workload's own metrics, by metric."""
-        return {one.metric: one.threshold for one in self.health[key].watched} if key in self.health else {}
+        return {one.metric: one.threshold for one in self.watched_of(key)}
 
     def document(self) -> dict[str, list[dict[str, object]]]:
         """The picture as JSON for scripts: nodes, workloads, actions, components."""
@@ -382,7 +384,7 @@ class Overview:
         elif kind is PerfState:
             self.record.end_open(key)
         elif kind is NodeInfo:
-            self.measures.forget_node(key)
+            self.measures.nodes.pop(key, None)
         if not any(key in kept for kept in (self.workloads, self.health, self.demands, self.degraded)):
             self.record.forget(key)
 

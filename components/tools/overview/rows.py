@@ -177,8 +177,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     strain = describe_strain(use) if isinstance(use, Strain) else ""
     share = share_of(overview.demands.get(key), actual)
     remarks, holds = list(remarks_on(overview, key, now_ms)), _holds(overview, key, share)
-    watched = overview.health[key].watched if key in overview.health else ()
-    advice = overview.recommendations.get(key)
+    watched, advice = overview.watched_of(key), overview.recommendations.get(key)
     return WorkloadRow(
         *key,
         condition.word,
