@@ -28,12 +28,12 @@ class CliError(Exception):
 
     @classmethod
     @contextlib.contextmanager
-    def instead_of(cls, *errors: type[Exception], lead: str = "") -> Iterator[None]:
-        """Turn these errors into one of this class. Their text follows `lead`."""
+    def instead_of(cls, *errors: type[Exception], lead: str = "", hint: str = "") -> Iterator[None]:
+        """Turn these errors into one of this class. Their text stands between `lead` and `hint`."""
         try:
             yield
         except errors as error:
-            raise cls(f"{lead}{error}") from error
+            raise cls(f"{lead}{error}{hint}") from error
 
 
 class UsageError(CliError):

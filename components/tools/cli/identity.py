@@ -48,11 +48,9 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
     tls = None
     if settings.tls is not None:
         tls = TlsFiles(settings.tls.ca_file, settings.tls.cert_file, settings.tls.key_file, settings.tls.alpn)
-        try:
+        hint = "" if identity or named == settings else _HINT.format(identity=person())
+        with UsageError.instead_of(ValueError, lead="broker.tls: ", hint=hint):
             tls.context()
-        except ValueError as error:
-            hint = "" if identity or named == settings else _HINT.format(identity=person())
-            raise UsageError(f"broker.tls: {error}{hint}") from error
     password = _password(settings)
     for address in settings.addresses:
         if password is not None and tls is None and address[1] and not is_loopback(address[0]):
@@ -77,10 +75,9 @@ def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerO
 def _password(settings: BrokerSettings) -> str | None:
     if settings.password_file is None:
         return None
-    try:
+    lead = f"broker.password_file = {str(settings.password_file)!r}: "
+    with UsageError.instead_of(OSError, UnicodeDecodeError, lead=lead):
         return settings.password_file.read_text(encoding="utf-8").rstrip("\r\n")
-    except (OSError, UnicodeDecodeError) as error:
-        raise UsageError(f"broker.password_file = {str(settings.password_file)!r}: {error}") from error
 
 
 def connector_for(settings: BrokerSettings, certificates: dict[str, Path] | None = None) -> Connect:

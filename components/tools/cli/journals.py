@@ -93,10 +93,9 @@ def add_journals(overview: Overview, settings: Settings) -> None:
     if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
         with suppress(CliError):
             _add_history(overview, HistoryFile(settings.history_file))
-    with suppress(StorageError, ValueError, PermissionError):  # `history` says why
-        path = database_of(Role.ACTION_CONTROLLER, settings)
-        if belongs_to_broker(settings, settings.action_controller.database) and path.exists():
-            _add_actions(overview, path)
+    if belongs_to_broker(settings, settings.action_controller.database):
+        with suppress(CliError):  # `history` says why
+            read_file(database_of(Role.ACTION_CONTROLLER, settings), lambda path: _add_actions(overview, path))
     if (
         belongs_to_broker(settings, settings.policy_manager.database)
         and (pauses := kept_pauses(settings)) is not None

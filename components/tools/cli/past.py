@@ -99,9 +99,8 @@ Until = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", 
 def read_file(path: Path | None, read: Callable[[Path], T]) -> T | None:
     """What `read` gives; None when there is no such file here. Raises CliError when it cannot be read."""
     try:
-        return read(path) if path and path.exists() else None
-    except (StorageError, PermissionError) as error:
-        raise CliError(str(error)) from error
+        with CliError.instead_of(StorageError, PermissionError):
+            return read(path) if path and path.exists() else None
     except ValueError as error:
         why = " ".join(str(error).split())
         raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error

@@ -127,12 +127,9 @@ def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
             if not belongs_to_broker(settings, settings.policy_manager.database) or not os.access(path, os.R_OK):
                 raise
         print(printable(f"no connection to the broker; this is from {path}"), file=sys.stderr)
-    try:
+    hint = "; --data takes the folder of policy_manager's files"
+    with CliError.instead_of(sqlite3.Error, StorageError, lead=f"cannot read {path}: ", hint=hint):
         return read_recommendations(path)
-    except (sqlite3.Error, StorageError) as error:
-        raise CliError(
-            f"cannot read {path}: {error}; --data takes the folder of policy_manager's files"
-        ) from error
 
 
 def _with_one_offs(settings: Settings, retained: dict[str, object]) -> list[object]:
