@@ -16,9 +16,9 @@ from typing import Any, Final
 
 import yaml
 
-from components.tools.cli.advice.fit import Nodes
+from components.tools.cli.advice.fit import Nodes, combined
 from components.tools.cli.advice.spelling import UNKNOWN, comment, cpus, mebibytes, quota_us
-from schemas.limits import ROOMS, Limits
+from schemas.limits import Limits
 from schemas.node import Deployment
 from schemas.sizing import Recommendation
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
@@ -79,13 +79,9 @@ def _override_file(members: Sequence[Recommendation], nodes: Nodes) -> Iterator[
         every = list(group)  # what `compose run` has started is usually another program than the service
         replicas = [one for one in every if not (one.deployment or UNKNOWN).generated_name] or every
         yield from (f"  {comment(f'{one.workload_id}: {one.message}')}" for one in replicas)
-        keys = _keys(_highest(replicas), replicas[0].deployment or UNKNOWN, _part(written, name))
+        limits = combined(replicas, max)  # the replicas of a service share one set of limits
+        keys = _keys(limits, replicas[0].deployment or UNKNOWN, _part(written, name))
         yield indent(yaml.dump({name: keys}, Dumper=_Dumper, sort_keys=False), "  ").rstrip()
-
-
-def _highest(replicas: Sequence[Recommendation]) -> Limits:
-    """The replicas of a service share one set of limits."""
-    return Limits(**{name: max(one.recommended.number(name) or 0 for one in replicas) or None for name in ROOMS})
 
 
 def _services_in(file: str | None) -> Mapping[Any, Any] | None:

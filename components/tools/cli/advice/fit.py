@@ -1,9 +1,9 @@
 """Whether the advised limits fit their node."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from schemas._capacity import kept_for_host
-from schemas.limits import ROOMS
+from schemas.limits import ROOMS, Limits
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.sizing import Recommendation
 
@@ -11,6 +11,11 @@ from schemas.sizing import Recommendation
 def key_of(one: Recommendation | ResourceState) -> tuple[str, str]:
     """Node and workload."""
     return one.node, one.workload_id
+
+
+def combined(chosen: Sequence[Recommendation], how: Callable[[Iterable[int]], int]) -> Limits:
+    """The `sum` or the `max` of each advised limit."""
+    return Limits(**{name: how(one.recommended.number(name) or 0 for one in chosen) or None for name in ROOMS})
 
 
 class Nodes:

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final
 
-from components.tools.cli.advice.fit import Nodes
+from components.tools.cli.advice.fit import Nodes, combined
 from components.tools.cli.advice.remarks import without_common_remarks
 from components.tools.cli.screen import console, printable, show_table
-from components.tools.overview.words import lasting
-from schemas.limits import ROOMS, Limits
+from components.tools.overview.words import lasting, listed
+from schemas.limits import ROOMS
 from schemas.sizing import Recommendation
 from schemas.wording import describe, describe_actual
 
@@ -59,11 +59,7 @@ def _rows(chosen: Sequence[Recommendation], nodes: Nodes) -> Iterator[Sequence[s
             yield node, one.workload_id, *limits, lasting(one.observed_s * 1000), why
         counted = list(filter(nodes.runs, of_node))
         balance = _balance(counted, nodes.lack_in_words(node, counted))
-        yield node, "(together)", "", describe(_sum(counted)) if counted else "", "", balance
-
-
-def _sum(counted: Sequence[Recommendation]) -> Limits:
-    return Limits(**{name: sum(one.recommended.number(name) or 0 for one in counted) or None for name in ROOMS})
+        yield node, "(together)", "", describe(combined(counted, sum)) if counted else "", "", balance
 
 
 def _balance(counted: Sequence[Recommendation], lack: str) -> str:
@@ -74,9 +70,8 @@ def _balance(counted: Sequence[Recommendation], lack: str) -> str:
         if gain := sum(now - then for now, then in pairs if now and then):
             changes.append(f"gain {kind.words(gain)}" if gain > 0 else f"give {kind.words(-gain)} more")
     unlimited = sum(any(one.current.number(name) is None for name in ROOMS) for one in counted)
-    parts = (
+    return listed(
         f"the node would {' and '.join(changes) or 'gain nothing'}",
         f"it lacks {lack} for that" if lack else "",
         f"limits that {unlimited} of them do not have yet are not compared" if unlimited else "",
     )
-    return "; ".join(filter(None, parts))
