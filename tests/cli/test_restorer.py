@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from components.tools.cli.connection import Session
 from components.tools.cli.restoring import restorer
 from components.tools.cli.restoring.plan import baselines
 from components.tools.overview.overview import Overview
@@ -19,12 +20,14 @@ class ModelSession:
     """A session whose broker is the model. The model's time passes while the session waits for a message."""
 
     no_connection = None
+    until = Session.until
 
     def __init__(self, car):
         self.car, self.overview, self.sent = car, Overview(), []
         self.before_first_action = lambda: None
         self.ignores_plans = False
         self._read = len(car.said)
+        self._clock = lambda: car.seconds
         for message in car.retained.values():
             self.overview.update(message)
 

@@ -216,10 +216,8 @@ def subscriptions_to(*messages: type[Message], qos: int = 1) -> tuple[Subscripti
     return tuple(Subscription(topic_of(one).filter(), qos, optional=one in OF_INSTANT) for one in messages)
 
 
-def node_of(overview: Overview, named: str | None) -> str:
-    """The named node, else the only one that is known. Raises UsageError when there is none, or a choice."""
-    if named is not None:
-        return named
+def node_of(overview: Overview) -> str:
+    """The only node that is known. Raises UsageError when there is none, or a choice."""
     known = overview.node_names
     if len(known) == 1:
         return known.pop()
@@ -234,7 +232,7 @@ def node_of(overview: Overview, named: str | None) -> str:
 
 def state_of(overview: Overview, named_node: str | None, workload: str) -> ResourceState:
     """The state of a workload, named as `scale` takes it. Raises CliError."""
-    node = node_of(overview, named_node)
+    node = node_of(overview) if named_node is None else named_node
     name = workload if (node, workload) in overview.workloads else overview.measures.name_of(node, workload)
     state = overview.workloads.get((node, name))
     if state is None:

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Annotated, Final
 
 import typer
-from rich.console import Console
 
 from broker.access import COMPONENTS, GUESTS, ApplicationTopics, Principal, SourceTopic, with_adapters
 from broker.certificates import BROKER, DAYS, BenchAuthority, CertificateError, Issued, issued_in
@@ -69,7 +68,7 @@ def certs(
         needed = (*map(Principal, COMPONENTS), *with_adapters((*agents, *principals)))
         usual = [each for each in needed if not authority.has(str(each))]
         made += [authority.issue(each, days, force=force) for each in dict.fromkeys([*usual, *principals])]
-        _show(console(), authority, made)
+        _show(authority, made)
 
 
 def _hosts_of_this_machine() -> list[str]:
@@ -82,12 +81,11 @@ def _principal(name: str) -> Principal:
         return Principal.parse(name)
 
 
-def _show(screen: Console, authority: BenchAuthority, made: Sequence[Issued]) -> None:
+def _show(authority: BenchAuthority, made: Sequence[Issued]) -> None:
     if authority.made:
-        screen.print(
+        console(soft_wrap=True).print(
             f"made an authority, valid until {authority.until:%Y-%m-%d}; keep its key here, and secret: "
-            f"{authority.directory / 'ca' / 'ca.key'}",
-            soft_wrap=True,
+            f"{authority.directory / 'ca' / 'ca.key'}"
         )
     rows = []
     new = {each.name for each in made}
@@ -95,7 +93,7 @@ def _show(screen: Console, authority: BenchAuthority, made: Sequence[Issued]) ->
         hosts = f", for {', '.join(each.hosts)}" if each.hosts else ""
         mark = "new" if each.name in new else ""
         rows.append((f"{each.name}{hosts}", f"{each.until:%Y-%m-%d}", mark, str(each.folder)))
-    show_table(screen, "", ("IDENTITY", "VALID UNTIL", "", "FOLDER"), rows)
+    show_table(console(), "", ("IDENTITY", "VALID UNTIL", "", "FOLDER"), rows)
     print(_USE.format(directory=authority.directory))
 
 

@@ -87,9 +87,8 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
             print(f"{workload} on {node} has no desired limits; nothing to release{hidden}")
             return
         answer = _answer(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
-        problem = session.no_connection
     if answer is None:
-        why = problem or "is it running?"
+        why = session.no_connection or "is it running?"
         raise CliError(
             f"resource_manager did not answer; it releases the workload when it gets the request; {why}"
         )

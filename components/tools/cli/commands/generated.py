@@ -24,12 +24,8 @@ _COMMAND: Final = "/opt/piriscale/bin/piriscale"
 class _Dumper(yaml.SafeDumper):
     """Writes a text of several lines as a literal block."""
 
-
-def _text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
-    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style="|" if "\n" in text else None)
-
-
-_Dumper.add_representer(str, _text)
+    def represent_scalar(self, tag: str, value: str, style: str | None = None) -> yaml.ScalarNode:
+        return super().represent_scalar(tag, value, "|" if "\n" in value else style)
 
 
 def schema(

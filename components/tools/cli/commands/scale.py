@@ -107,7 +107,7 @@ def scale(
     for warning in warnings_about(written):
         remark(warning)
     with Session(settings.broker, subscriptions_to(*_FOLLOWED)) as session:
-        chosen = action(node or node_of(session.overview(), None))
+        chosen = action(node or node_of(session.overview()))
         return _follow(session, chosen, wait_s, as_json=as_json)
 
 

@@ -5,7 +5,6 @@ Each module holds the checks of one area. `checks` runs them at the same time, e
 
 import json
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Annotated, Final
 
 import typer
@@ -14,7 +13,7 @@ from components.tools.cli.assembly import role_of
 from components.tools.cli.doctor.brakes import check_brakes
 from components.tools.cli.doctor.broker import check_cluster, check_connection, check_promises
 from components.tools.cli.doctor.certificates import check_certificates
-from components.tools.cli.doctor.checks import Check, Finding, Level, note, run_all
+from components.tools.cli.doctor.checks import Check, Finding, Level, run_all
 from components.tools.cli.doctor.kernel import check_kernel
 from components.tools.cli.doctor.mosquitto_conf import check_configuration
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
@@ -70,7 +69,7 @@ def doctor(
         on_this_machine.append(Check("brakes", check_brakes, "see whether /sys/fs/cgroup can be read"))
     connected = all(one.level is Level.OK for one in found)
     found += run_all(on_the_bus + on_this_machine if connected else on_this_machine)
-    found += [replace(note(text), area="config") for text in settings.unreachable]
+    found += [Finding(Level.NOTE, text, area="config") for text in settings.unreachable]
     if as_json:
         print(json.dumps([{"area": one.area, **vars(one)} for one in found], ensure_ascii=False))
     else:

@@ -54,20 +54,18 @@ def _check_real_time(root: Path) -> Iterator[Finding]:
         yield note(f"this kernel has {_RT_GROUPS}, {fails}", f"{remedy}: sysctl kernel.sched_rt_runtime_us=-1")
 
 
-def check_counters(root: Path) -> list[Finding]:
+def check_counters(root: Path) -> Iterator[Finding]:
     """A note for each counter that is missing. Raises QueryFailedError if no cgroups are mounted."""
     cgroups = Cgroups(root, CONTROLLERS)
-    found = []
     has_psi = cgroups.version == 2 and text_of(root / "proc/pressure/cpu")
     if not has_psi and text_of(root / "proc/self/schedstat") in ("", "0 0 0"):
         text = "cannot see whether a container waits for a processor, so busy neighbours are not found"
-        found.append(note(text, "use cgroup v2 and boot with psi=1, or a kernel with CONFIG_SCHEDSTATS"))
+        yield note(text, "use cgroup v2 and boot with psi=1, or a kernel with CONFIG_SCHEDSTATS")
     if cgroups.version == 1:
         memory = Path(str(cgroups.root_directory("memory")))
         if "workingset_refault" not in text_of(memory / "memory.stat"):
             text = "cannot see whether a container rereads files from disk, so a starved page cache is not raised"
-            found.append(note(text, "boot with systemd.unified_cgroup_hierarchy=1, or use a newer kernel"))
-    return found
+            yield note(text, "boot with systemd.unified_cgroup_hierarchy=1, or use a newer kernel")
 
 
 def check_cores(root: Path) -> list[Finding]:

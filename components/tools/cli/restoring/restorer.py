@@ -162,9 +162,7 @@ class Restorer:
         generations = {change: self._overview.workloads[change.key].generation for change in stage}
         waiting = {self._submit(change, generations[change], why, deadline): change for change in stage}
         results = {}
-        while waiting and (left_s := deadline - time.monotonic()) > 0:
-            if (delivery := self._session.receive(left_s)) is None:
-                continue
+        while waiting and (delivery := next(self._session.until(deadline), None)):
             self._overview.update(status := delivery.decoded, now_ms())
             if isinstance(status, ScalingStatus) and status.final and status.action_id in waiting:
                 change = waiting.pop(status.action_id)
@@ -205,9 +203,8 @@ class Restorer:
             self._session.publish(StatusRequest(id=request_id, node=node))
         in_use: dict[Key, int] = {}
         deadline = time.monotonic() + SETTLE_S
-        while asked and (left_s := deadline - time.monotonic()) > 0:
-            delivery = self._session.receive(left_s)
-            if delivery and isinstance(reply := delivery.decoded, StatusReply) and reply.in_reply_to in asked:
+        while asked and (delivery := next(self._session.until(deadline), None)):
+            if isinstance(reply := delivery.decoded, StatusReply) and reply.in_reply_to in asked:
                 node = asked.pop(reply.in_reply_to)
                 in_use |= {(node, one.workload_id): one.usage.memory for one in reply.containers}
         return in_use
