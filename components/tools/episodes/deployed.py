@@ -24,14 +24,12 @@ class Remedy(NamedTuple):
 def give_label(deployment: Deployment, key: str, value: object, who: str = "it") -> Remedy:
     """How a container gets the label `piriscale.KEY`. The text may follow a clause such as "if it can wait,"."""
     label, place = f"piriscale.{key}", place_of(deployment)
+    in_yaml = f"{label}: {json.dumps(str(value))}"
     match deployment.tool:
         case "pullpiri":  # piriscale reads the model's file itself, so the container can keep running
-            text = f"add this to metadata.annotations of {place}, and run `piriscale reload`"
-            return Remedy(text, f"{label}: {json.dumps(str(value))}")
+            return Remedy(f"add this to metadata.annotations of {place}, and run `piriscale reload`", in_yaml)
         case "compose":
-            return Remedy(
-                f"add this to the labels of {place}, and create it again", f"{label}: {json.dumps(str(value))}"
-            )
+            return Remedy(f"add this to the labels of {place}, and create it again", in_yaml)
         case "quadlet":
             return Remedy(f"add this to [Container] in {place}, {_RESTART_UNIT}", f"Label={label}={value}")
     return Remedy(f"create {who} with", f"--label {label}={value}")

@@ -169,19 +169,17 @@ def _measurements(episode: Episode) -> Iterator[Line]:
 
 
 def cause_lines(episode: Episode, cause: Cause) -> Iterator[Line]:
-    """The cause, and what speaks for it. It is brief for a kill without an episode, which has no diagnoses."""
-    brief = cause.subject is Subject.KILL
+    """The cause, and what speaks for it."""
     words, missed = describe_cause(episode, cause), episode.missed_raise
     yield "cause", words
     if cause.leak and cause.leak.held_back:
         yield "memory", for_people(str(cause.leak))
     elif cause.leak:
         yield "leak", for_people(cause.leak.evidence)
-    if not brief:
-        yield from _evidence(episode, cause)
+    yield from _evidence(episode, cause)
     if missed and missed.text != words and not episode.switched_off:
         yield "note", for_people(missed.text)
-    if not brief and (text := what_it_had(episode, cause)):
+    if text := what_it_had(episode, cause):
         yield "note", text
 
 

@@ -117,12 +117,9 @@ def absent_role(overview: Overview) -> str | None:
 def _absence(overview: Overview, key: Key, now_ms: int) -> str:
     if key not in overview.workloads:
         return "no container of that name runs"
-    condition = condition_of(overview, key, now_ms)
-    return (
-        "frozen by podman" * bool(overview.measures.report_of(key).paused)
-        if condition.in_force
-        else condition.word
-    )
+    if not (condition := condition_of(overview, key, now_ms)).in_force:
+        return condition.word
+    return "frozen by podman" if overview.measures.report_of(key).paused else ""
 
 
 def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:

@@ -127,31 +127,25 @@ def _against(episode: Episode, diagnosis: Diagnosis, *, in_vain: bool) -> Remedy
     match None if in_vain else diagnosis.bottleneck:
         case Bottleneck.CPU_LIMIT | Bottleneck.MEMORY_LIMIT | Bottleneck.PAGE_CACHE | Bottleneck.DEPENDENCY:
             short = others[0] if others and diagnosis.bottleneck is Bottleneck.DEPENDENCY else None
-            remedy = Remedy(
-                f"create {short or 'it'} with the limits that it needs", _recommend(episode, short or name)
-            )
+            return _recommend(episode, f"create {short or 'it'} with the limits that it needs", short)
         case _ if job_and_rivals := _starved(name, diagnosis):
-            remedy = _against_starving(episode, *job_and_rivals)
+            return _against_starving(episode, *job_and_rivals)
         case Bottleneck.NEIGHBOURS | Bottleneck.NODE_FULL:
-            remedy = _against_others(episode, diagnosis)
+            return _against_others(episode, diagnosis)
         case Bottleneck.OUTSIDE_LOAD:
-            remedy = Remedy(f"find that process on {node}, and limit it", _BUSIEST_PROCESSES)
+            return Remedy(f"find that process on {node}, and limit it", _BUSIEST_PROCESSES)
         case Bottleneck.PARENT_LIMIT | Bottleneck.MAXIMUM:
-            remedy = _against_bound(episode, diagnosis)
+            return _against_bound(episode, diagnosis)
         case Bottleneck.THREADS | Bottleneck.HARDWARE:
-            remedy = _against_processors(episode, diagnosis)
+            return _against_processors(episode, diagnosis)
         case Bottleneck.PAUSED:
-            remedy = _against_pause(episode)
+            return _against_pause(episode)
         case Bottleneck.OBSERVING:
-            remedy = Remedy(
-                "stop observing it, or create it with the limits that it needs", _recommend(episode, name)
-            )
+            return _recommend(episode, "stop observing it, or create it with the limits that it needs")
         case _ if others:
             remedy = label_for(episode, "depends-on", ",".join(others))
-            remedy = remedy.after(f"if it calls {'them' if others[1:] else others[0]},")
-        case _:
-            remedy = Remedy("look into the application, and what it waits for", f"podman logs --tail 50 {name}")
-    return remedy
+            return remedy.after(f"if it calls {'them' if others[1:] else others[0]},")
+    return Remedy("look into the application, and what it waits for", f"podman logs --tail 50 {name}")
 
 
 def label_for(episode: Episode, key: str, value: object, other: str | None = None) -> Remedy:
@@ -159,9 +153,10 @@ def label_for(episode: Episode, key: str, value: object, other: str | None = Non
     return give_label(episode.deployment_of(other or episode.workload_id), key, value, other or "it")
 
 
-def _recommend(episode: Episode, workload: str) -> str:
+def _recommend(episode: Episode, text: str, other: str | None = None) -> Remedy:
+    workload = other or episode.workload_id
     spelling = format_of(episode.deployment_of(workload))
-    return f"piriscale recommend --node {episode.node} --workload {workload} --format {spelling}"
+    return Remedy(text, f"piriscale recommend --node {episode.node} --workload {workload} --format {spelling}")
 
 
 def _against_processors(episode: Episode, diagnosis: Diagnosis) -> Remedy:
@@ -178,7 +173,7 @@ def _against_processors(episode: Episode, diagnosis: Diagnosis) -> Remedy:
 def _against_pause(episode: Episode) -> Remedy:
     node, name = episode.node, episode.workload_id
     if episode.pause_ended:
-        return Remedy("the pause has been ended; see the limits that it needs", _recommend(episode, name))
+        return _recommend(episode, "the pause has been ended; see the limits that it needs")
     doubt = "" if episode.state is EpisodeState.OPEN else ", if it still holds"
     return Remedy(f"end the pause{doubt}", f"piriscale resume --node {node} --workload {name}")
 
@@ -250,5 +245,5 @@ def _against_bound(
             f"piriscale recommend --node {episode.node}",
         )
     if not reached:
-        return Remedy("raise its `max` to what it needs", _recommend(episode, episode.workload_id))
+        return _recommend(episode, "raise its `max` to what it needs")
     return raise_maximum(episode.deployment_of(episode.workload_id), name, reached, doubt if killed_under else "")

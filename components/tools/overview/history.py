@@ -98,7 +98,6 @@ class History:
         self, workloads: int = WORKLOADS_MAX, thresholds_of: Callable[[Key], Mapping[str, float]] = lambda _: {}
     ) -> None:
         self._thresholds_of = thresholds_of
-        self._most = workloads
         self._series: Recent[Key, Series] = Recent(workloads)
 
     def follow(self, node: str, workload: str) -> Series:
@@ -143,7 +142,7 @@ class History:
 
     def _take_sample(self, sample: AppMetrics, now_ms: int) -> None:
         key = (sample.node, sample.workload_id)
-        if key not in self._series and len(self._series) < self._most:
+        if key not in self._series and len(self._series) < self._series.most:
             self._series[key] = Series()
         if series := self._series.get(key):
             series.needed_ms = None

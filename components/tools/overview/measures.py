@@ -137,9 +137,7 @@ def _completed(sample: AppMetrics, earlier: AppMetrics | None) -> AppMetrics:
         for name in MEASURES
         if (value := getattr(earlier, name)) is not None and getattr(sample, name) is None
     }
-    if (
-        earlier.values.keys() - sample.values.keys()
-        and len(values := earlier.values | sample.values) <= VALUES_MAX
-    ):
+    values = earlier.values | sample.values
+    if len(sample.values) < len(values) <= VALUES_MAX:
         kept["values"] = values
     return sample.model_copy(update=kept) if kept else sample

@@ -39,11 +39,11 @@ class Recent(OrderedDict[K, V]):
     """A map of at most `most` keys. The oldest makes room for a new one."""
 
     def __init__(self, most: int) -> None:
-        self._most = most
+        self.most = most
 
     def __setitem__(self, key: K, value: V) -> None:
         super().__setitem__(key, value)
-        if len(self) > self._most:
+        if len(self) > self.most:
             self.popitem(last=False)
 
 

@@ -272,8 +272,7 @@ def _watched(overview: Overview, screen: Console, keys: Iterable[Key]) -> None:
     rows = [
         (*key, describe_threshold(one), Text(describe_pace(one), "" if one.fresh else "yellow"))
         for key in keys
-        if key in overview.health
-        for one in overview.health[key].watched
+        for one in overview.watched_of(key)
     ]
     if rows:
         show_table(screen, "own metrics", ("NODE", "WORKLOAD", "DEGRADED WHEN", "PACE"), rows)
