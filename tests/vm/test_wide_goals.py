@@ -1,6 +1,7 @@
 """How late the services of the wide board may be, on the kernels that vehicles have.
 
 The board's clock counts instructions, so these times do not depend on the host. A goal is a median of three seeds.
+Where a peak nearly fills the processors, one late start takes seconds to drain, so those scenes get five.
 """
 
 from contextlib import contextmanager
@@ -31,7 +32,8 @@ def board(request, tmp_path_factory):
 
 
 def play(board, scene):
-    runs = [board.run_of(Play(SCENES[scene], seed=seed)) for seed in range(3)]
+    seeds = range(5 if scene in {"urgent", "busy-host"} else 3)
+    runs = [board.run_of(Play(SCENES[scene], seed=seed)) for seed in seeds]
     print("", *(f"{scene}, seed {run.play.seed}: {run}" for run in runs), sep="\n")
     return runs
 
