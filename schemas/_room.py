@@ -241,11 +241,6 @@ def overlap(first: Collection[int], second: Collection[int]) -> bool:
     return not (first and second and set(first).isdisjoint(second))
 
 
-def unhindered(usage: float, waiting_share: float) -> float:
-    """What a container could have used if it had not waited for a processor for this share of its time."""
-    return usage / max(0.1, 1 - waiting_share)
-
-
 def set_id(processors: str) -> str:
     """The id of a set of processors. It is no longer than a parent's."""
     return f"{SET_PREFIX}{processors}"[:256]

@@ -211,6 +211,22 @@ def test_a_neighbour_has_its_baseline_back_when_it_needs_it(board, labels):
     assert highest_sum(car, ["spinner"], 4) <= 450 and camera.queued_at < car.seconds - 1, car.history()
 
 
+@pytest.mark.parametrize(
+    ("cpuset", "threads", "camera_load", "nav_load"), [("7", 1, 0.4, 0.45), ("6-7", 2, 1.2, 0.5)]
+)
+def test_a_neighbour_that_only_waits_its_turn_takes_no_needed_raise_back(
+    board, cpuset, threads, camera_load, nav_load
+):
+    car = board()
+    camera = serve(car, "camera", 1000 * threads, cpuset, threads=threads, load=camera_load)
+    nav = serve(car, "nav", 100, cpuset, threads=threads, shares=4096)
+    camera.cost_s, nav.cost_s = 0.03, 0.012
+    car.wait(2)
+    nav.load = nav_load
+    car.wait(4)
+    assert min(car.cpu("nav") for _ in car.run(10)) >= 1000 * nav_load, car.history()
+
+
 def test_the_baseline_of_a_neighbour_with_headroom_blocks_no_raise_either(board):
     car = board()
     updater, nav = serve(car, "updater", 800, "7", threads=1), serve(car, "nav", 100, "7", threads=1)

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from typing import Final
 
 from components.node_agent.watcher.plan import MEMORY, Cgroup, Member, Memory
-from schemas._room import unhindered
+from schemas._contention import needed_cpu
 
 CPU_WINDOW_S: Final = 0.2
 """CPU usage is a mean over at least this time, which is two of the usual periods."""
@@ -42,7 +42,8 @@ class MemberUsage:
             if now - at >= CPU_WINDOW_S:
                 ran, waited = cgroup.cpu().used_us, ("passes" in member and cgroup.waited_us(now)) or 0
                 span_us = 1e6 * (now - at)
-                used = max(0, round(unhindered(1000 * (ran - ran_us) / span_us, (waited - waited_us) / span_us)))
+                usage, waiting_share = 1000 * (ran - ran_us) / span_us, (waited - waited_us) / span_us
+                used = max(0, needed_cpu(usage, waiting_share, len(member.get("processors", ()))))
                 self._cpu[key] = (now, ran, waited, used)
         except (OSError, ValueError):
             return None

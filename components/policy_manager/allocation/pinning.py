@@ -28,7 +28,7 @@ def takes_all(workload: Workload) -> bool:
     """Whether a workload has filled its processors, and would still do so if it did not have to wait."""
     size, used = len(runs_on(workload)) * MILLICORES_PER_CPU, workload.used.cpu if workload.used else 0
     has_filled = workload.takes_all or used >= TAKES_ALL_SHARE * size > 0
-    return has_filled and workload.unhindered_cpu >= WANTS_ALL_SHARE * size
+    return has_filled and workload.needed_cpu >= WANTS_ALL_SHARE * size
 
 
 def within_cpusets(node: Node, claims: Mapping[Plan, Claim]) -> dict[Plan, Claim]:

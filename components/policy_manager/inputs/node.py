@@ -186,7 +186,7 @@ class Node:
     def _usage(self, name: str, workload_name: str) -> int | None:
         workload = self.workloads[workload_name]
         if name == CPU_LIMIT and workload.sample:
-            return workload.unhindered_cpu
+            return workload.needed_cpu
         used = workload.used or (workload.report.usage if workload.report else None)
         return None if used is None else ROOMS[name].room(used)
 

@@ -14,7 +14,7 @@ from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas._capacity import allocation
-from schemas._room import unhindered
+from schemas._contention import needed_cpu
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState
 from schemas.instant import InstantBounds
@@ -133,10 +133,10 @@ class Workload:
         return self.sample.usage if self.sample else None
 
     @property
-    def unhindered_cpu(self) -> int:
-        """The millicores that it would have used in the newest sample, had it not waited for a processor."""
+    def needed_cpu(self) -> int:
+        """The millicores that it needed in the newest sample, in which it may have waited for a processor."""
         use = self.sample
-        return round(unhindered(use.usage.cpu, (use.cpu_pressure_percent or 0) / 100)) if use else 0
+        return needed_cpu(use.usage.cpu, (use.cpu_pressure_percent or 0) / 100, len(use.runs_on)) if use else 0
 
     @property
     def baseline_cpu(self) -> int:
