@@ -173,8 +173,8 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
     spins = CPU_LIMIT in episode.short or all_threads_run(reading.used.cpu, facts.usage.cpu.busy_threads)
     if not spins or CPU_LIMIT in episode.given_up:
         return record.with_episode(preallocation=None)
-    # The spinning itself may have been recorded as a peak, just before the episode began.
-    peaks = facts.headroom.peaks if facts.headroom else ()
+    # The spinning itself may have been recorded as a peak, during the episode or just before it began.
+    peaks = facts.headroom.at_most(episode.peak_need).peaks if facts.headroom else ()
     peak_need = next((peak.millicores for peak in peaks if facts.running_s - peak.running_s > tuning.DRAIN_S), 0)
     needed = max(facts.account(CPU_LIMIT).baseline, peak_need)
     if episode.preallocation is not None or reading.used.cpu <= needed:

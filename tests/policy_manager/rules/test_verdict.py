@@ -244,6 +244,15 @@ GROWS = latency(450, ago=30, slope=100)
         episode=episode(judged=result(step(BEFORE)), reading=HUNG, second_trial=True),
     ),
     case(
+        "a hang that only waited at first loses its instant CPU with its weight",
+        TAKEN_BACK,
+        cpu=cpu_at(400, instant_at=NOW - 30),
+        weight=weight_at(4096),
+        peak_need=400,
+        running_s=30,
+        episode=episode(steps=(step(BEFORE, WEIGHT, to=4096),), reading=HUNG, short=CPU),
+    ),
+    case(
         "a hang loses its preallocated CPU",
         TAKEN_BACK,
         cpu=cpu_at(400, preallocated=True),
@@ -275,8 +284,14 @@ def test_the_memory_of_files_that_never_fit(given, expected):
     case("an instant raise is", True, cpu=cpu_at(400, instant_at=NOW)),
     case("a raise that the event knows before the state is", True, node_moves_cpu=True),
     case(
-        "what an earlier peak needed is not", False, cpu=cpu_at(400, instant_at=NOW), peak_need=400, running_s=60
+        "what an earlier peak needed is not",
+        False,
+        cpu=cpu_at(400, instant_at=NOW),
+        peak_need=400,
+        running_s=60,
+        episode=episode(reading=HUNG, short=CPU, peak_need=400),
     ),
+    case("a peak of this episode is", True, cpu=cpu_at(400, instant_at=NOW), peak_need=400, running_s=60),
     case("a lowered limit is not", False, cpu=cpu_at(100, instant_at=NOW, cause=CauseType.LEND)),
     case(
         "CPU that is not used up is not", False, cpu=cpu_at(800, preallocated=True), episode=episode(reading=HUNG)
