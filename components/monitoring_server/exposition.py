@@ -91,8 +91,10 @@ def _workloads(shown: dict[Key, Workload], health: Health) -> Iterator[Metric]:
 
 
 def _is_late(workload: Workload, silent: tuple[str, ...]) -> bool:
-    """Whether the workload is late. High usage does not count, although it can keep an episode open."""
-    about = (window.threshold for window in workload.episode.windows) if workload.episode else ()
+    """Whether the workload is late. High usage and outliers do not count, although they keep an episode open."""
+    if (episode := workload.episode) is None:
+        return False
+    about = (window.threshold for window in episode.windows if not (episode.sporadic and window.sporadic))
     return any((one.is_app_metric and one.metric not in silent) or one.from_kernel for one in about)
 
 

@@ -3,31 +3,33 @@
 Each burst spoils only a sample or two, so the window never has enough bad ones. A service is late nevertheless if
 its metric turns bad twice within ten seconds, and each time after throttling. A single burst does not count.
 
-Outliers of a service that is throttled anyway look the same. Both get their raise, and the episode is *sporadic*.
+Outliers of a service that is throttled anyway look the same. Both get their raise, and the episode is *sporadic*,
+unless each burst has its miss, or the service stays saturated, or its window is not calm once in a minute.
 """
 
 from typing import Final
 
-from components.common.measurement.signs import exhausts_limit
+from components.common.measurement.signs import CpuSigns, exhausts_limit
 from components.monitoring_server.confirmation import BEFORE_S
 from components.monitoring_server.pace import NEVER
-from components.monitoring_server.window import Window
+from components.monitoring_server.window import MISSES_WITHIN_S, Window
 from schemas.metrics import ContainerUse
 
 RECURS_WITHIN_S: Final = 10.0
+PAUSE_S: Final = 1.5 * BEFORE_S
 
 
 class Recurrence:
     """Pairs the bad samples of one workload with the throttling under its present limit."""
-
-    __slots__ = ("_delayed_at", "_stays_saturated", "_throttled", "_throttled_at", "_unpaired")
 
     def __init__(self) -> None:
         self._throttled: ContainerUse | None = None
         """The newest container sample with throttling, unless it is paired with a bad sample already."""
         self._unpaired: tuple[Window, float] | None = None
         """A bad sample whose throttling the next container sample may still report."""
-        self._throttled_at = self._delayed_at = NEVER
+        self._throttled_at = self._held_back_at = self._delayed_at = NEVER
+        self._bursts = (0, 0)
+        """How often it was held back after a pause: before the last pair, and since then."""
         self._stays_saturated = False
         """Whether it has used up its limit ever since the last pair. Its misses are no outliers then."""
 
@@ -36,10 +38,13 @@ class Recurrence:
         self._unpaired = (window, value)
         return self._pair(now) if now - self._throttled_at <= BEFORE_S + (window.interval_s or 0) else None
 
-    def add_use(self, use: ContainerUse, now: float, *, is_throttled: bool) -> ContainerUse | None:
+    def add_use(self, use: ContainerUse, now: float, signs: CpuSigns) -> ContainerUse | None:
         """Add a container sample. Returns the same as `add_bad`."""
-        self._stays_saturated &= exhausts_limit(use.usage.cpu, use.limits.cpu_limit, throttled=is_throttled)
-        if not is_throttled:
+        self._stays_saturated &= exhausts_limit(use.usage.cpu, use.limits.cpu_limit, throttled=signs.throttled)
+        if signs.throttled or signs.waits:  # on a busy node, waiting replaces throttling, which is no pause
+            self._bursts = (self._bursts[0], self._bursts[1] + (now - self._held_back_at > PAUSE_S))
+            self._held_back_at = now
+        if not signs.throttled:
             self._unpaired = None
             return None
         self._throttled, self._throttled_at = use, now
@@ -51,7 +56,8 @@ class Recurrence:
         (window, value), evidence = self._unpaired, self._throttled
         recurs = now - self._delayed_at <= RECURS_WITHIN_S and window.fresh(now)
         self._unpaired, self._throttled, self._delayed_at = None, None, now
-        was_saturated, self._stays_saturated = self._stays_saturated, True
+        is_proved = self._bursts == (1, 1) or self._stays_saturated or now - window.first_bad_at > MISSES_WITHIN_S
+        self._bursts, self._stays_saturated = (self._bursts[1], 0), True
         if recurs:
-            window.fill(value, is_proved=was_saturated)
+            window.fill(value, is_proved=is_proved)
         return evidence if recurs else None

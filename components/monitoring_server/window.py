@@ -101,10 +101,8 @@ class Window:
         if lacks_margin and signed > self._bad:
             self._within_count, self.within_since = 0, math.inf
         else:
-            self._within_count, self.within_since = (
-                self._within_count + 1,
-                self.within_since if self._within_count else now,
-            )
+            self.within_since = self.within_since if self._within_count else now
+            self._within_count += 1
         self.new_count += 1
         self._unreported = 0 if already_reported else self._unreported + 1
         self._renewed = 0 if already_reported else self._renewed + 1

@@ -165,7 +165,7 @@ class Workload:
         if self.memory_window is not None and limits.memory_limit:
             self._add_memory(self.memory_window, before, use, span, now)
         if self._recurrence is not None and self.app_windows and not self._repeats_throttling(use):
-            burst = self._recurrence.add_use(use, now, is_throttled=self.rules.signs.cpu_in(use).throttled)
+            burst = self._recurrence.add_use(use, now, self.rules.signs.cpu_in(use))
             if self._show_burst(burst, now):
                 return True
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):

@@ -6,16 +6,17 @@ from components.common.settings import ThresholdSettings
 from schemas.metrics import AppMetrics
 from schemas.performance import PerfRecovered
 from tests.monitoring_server.driver import MonitorDriver
+from tests.monitoring_server.test_exposition import shown
 
 
-def play(throttled_ms, is_slow):
+def play(throttled_ms, is_slow, seconds=36, **strain):
     """Both get the number of the second. Returns the events, and for each second of an episode its state."""
     monitor, events, states = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=100)), [], []
-    for second in range(36):
+    for second in range(seconds):
         monitor.clock.sleep(0.999)
         new = monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=900 if is_slow(second) else 10))
         ms = throttled_ms(second)
-        new += monitor.use(300, after_s=0.001, cpu_throttled_ms=ms, cpu_throttled_percent=20 * bool(ms))
+        new += monitor.use(300, after_s=0.001, cpu_throttled_ms=ms, cpu_throttled_percent=20 * bool(ms), **strain)
         for event in new:
             monitor.answer(event)
         events += new
@@ -50,6 +51,41 @@ def test_an_episode_is_no_longer_sporadic_once_enough_samples_are_late(slow, spo
     events, states = play(lambda _: 160, slow.__contains__)
     assert (states[0].sporadic, states[-1].sporadic) == (True, sporadic)
     assert [one.sporadic for one in events if isinstance(one, PerfRecovered)] == [sporadic]
+
+
+@pytest.mark.parametrize(("apart_s", "ahead_s"), [(3, 0), (3, 1), (3, 2), (7, 0), (7, 1)])
+def test_misses_are_no_outliers_if_each_burst_has_one(apart_s, ahead_s):
+    is_slow = one_in(apart_s)
+    _, states = play(lambda second: 160 * is_slow(second + ahead_s), is_slow)
+    assert states[-1].sporadic is None
+
+
+@pytest.mark.parametrize("bursts_apart_s", [2, 3])
+def test_misses_may_be_outliers_if_other_bursts_do_no_harm(bursts_apart_s):
+    _, states = play(lambda second: 160 * one_in(bursts_apart_s)(second), one_in(7), seconds=90)
+    assert {one.sporadic for one in states} == {True}
+
+
+def test_a_service_that_waits_between_its_throttlings_has_no_bursts():
+    _, states = play(lambda second: 160 * one_in(7)(second), one_in(7), cpu_pressure_percent=60)
+    assert {one.sporadic for one in states} == {True}
+
+
+@pytest.mark.parametrize(("apart_s", "sporadic"), [(3, None), (5, None), (7, True)])
+def test_misses_that_allow_no_recovery_for_a_minute_are_no_outliers(apart_s, sporadic):
+    _, states = play(lambda _: 160, one_in(apart_s), seconds=75)
+    assert states[-1].sporadic is sporadic
+
+
+@pytest.mark.parametrize(("slow", "late"), [({6, 13}, 0), ({6, 13, 14, 15}, 1)], ids=["outliers", "a series"])
+def test_outliers_do_not_feed_the_alert_for_lasting_lateness(slow, late):
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=100))
+    for second in range(16):
+        monitor.clock.sleep(0.999)
+        monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=900 if second in slow else 10))
+        monitor.use(300, after_s=0.001, cpu_throttled_ms=160, cpu_throttled_percent=20)
+    series = shown(monitor)
+    assert [series[f"piriscale_workload_{one}", "hpc-1", "nav"] for one in ("degraded", "late")] == [1, late]
 
 
 @pytest.mark.parametrize(("between", "sporadic"), [(300, True), (1000, None)])
