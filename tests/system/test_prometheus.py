@@ -26,8 +26,9 @@ WITHOUT_SAMPLES = {
     "piriscale_workload_needs_attention",
     "piriscale_leak_remaining_seconds",
     "piriscale_outgrown_memory_bytes",
+    "piriscale_oom_kills_likely",
 }
-"""There is no certificate here, no leak, no bound but a `max`, and no workload above its created limit."""
+"""There is no certificate here, no leak or kill, no bound but a `max`, and no workload above its own limit."""
 OURS = re.compile(r"\b(piriscale_[a-z_]+|process_[a-z_]+)")
 
 
