@@ -102,7 +102,7 @@ class CpuMeter:
         """Real-time threads use up any quota, so beside them only throttling shows a shortage."""
         self._period_s, self._deaf_until = period_s, started_at + START_S
         self._readings: deque[_Reading] = deque()
-        self._throttled_since = self._throttled_at = self._raised_at = self._short_at = self._queued_at = -math.inf
+        self._throttled_since = self._throttled_at = self._raised_at = self._short_at = -math.inf
         self._suspicion: _Suspicion | None = None
         self._granted_at = -math.inf
         """When anybody last raised its limit, unless that was a guess."""
@@ -168,7 +168,7 @@ class CpuMeter:
         if self._reach > THREAD or limit >= THREAD:
             # Several threads run. Those that wait for processors show only in the sum of their throttled times.
             self._reach = max(self._reach, _reach(limit + suspicion.throttled_ms / self._period_s))
-        self._queued_at, is_throttled = now if has_queue else self._queued_at, self._throttled_at > self._raised_at
+        is_throttled = self._throttled_at > self._raised_at
         held_s = self._throttled_at - self._throttled_since
         queued_s = now - self._throttled_since + self._period_s  # throttling is reported when its period ends
         return Shortage(
@@ -243,7 +243,7 @@ class CpuMeter:
         self._window_start, used = (now, used_us), (used_us - used_before_us) / 1000 / (now - at)
         if now - self._raised_at > WINDOW_S:
             self._windows.append(used)
-        self._bursts.add_window(WINDOW_S if used > floor or self._queued_at > at else 0.0, now)
+        self._bursts.add_window(WINDOW_S if used > floor or self._short_at > at else 0.0, now)
         if now - at > 2 * WINDOW_S:  # it has slept, and nobody looked at it meanwhile
             self._bursts.add_window(0.0, now)
         if used < self._guessed_from * (1 - WORTH):

@@ -32,7 +32,7 @@ class Actor:
         self.is_late = False
         """By its own metric, if it has one."""
         self.late_at = -math.inf
-        self._burst_at = PEAK_AT
+        self._burst_at, self.bursts = PEAK_AT, 0
         self._steps = deque([_Step(0.0, 0.0, 0.0)])
         self._sampled_at, self._worst_ms, self._wanted_us, self._used_before_us = 0.0, 0.0, 0.0, 0.0
         self._fps = deque([FPS] * MEAN_SAMPLES, maxlen=MEAN_SAMPLES)
@@ -69,7 +69,7 @@ class Actor:
     def before(self, now, step_s):
         self.program.load = self.load = self.part.load(now)
         if self.part.burst_ms and now >= self._burst_at:
-            self._burst_at += BURST_EVERY_S
+            self._burst_at, self.bursts = self._burst_at + BURST_EVERY_S, self.bursts + 1
             self.program.load += self.part.burst_ms / step_s
 
     def after(self, now, step_s):

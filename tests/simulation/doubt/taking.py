@@ -15,6 +15,8 @@ UNLABELLED = "41 (a container without labels keeps its limits, and what it may k
 PROTECTED = "41 (a protected container gives nothing)"
 REMEMBERED_S = 2.0
 """Evidence may be this old when a limit is lowered for it."""
+BURSTS_LIKE_A_PEAK, PERIOD_S = 2, 0.1
+"""A burst looks like a peak that brings the same work in each period. It may be mistaken for one this often."""
 SETTLED_S = 1.0
 """A decrease that was decided before a load could be seen is no fault."""
 FULL_SHARE, FULL_S = 0.8, 0.2
@@ -34,6 +36,7 @@ class Taking:
         """By service, its last limit, and its load with the time at which that began."""
         self._short_at, self._full_at, self._needs = {}, {}, {one: deque() for one in node.service_actors}
         self._used = deque()
+        self._taking_bursts = {one: set() for one in node.service_actors}
         self._taken_at, self._overfull_since = {}, {}
 
     def look(self, now):
@@ -65,10 +68,14 @@ class Taking:
                 self._loads[one] = one.load, now
             if one.load > one.part.limit and (one.is_late or one.program.queue_us or one.load > one.limit):
                 self._short_at[one] = now
+            load = one.load
+            mistaken = len(self._taking_bursts[one] - {one.bursts})
+            if one.bursts and one.program.queue_us and mistaken < BURSTS_LIKE_A_PEAK:
+                self._short_at[one], load = now, load + one.part.burst_ms / PERIOD_S
             if self._are_full(one.part.cpuset, usage):
                 self._full_at[one] = now
             needs = self._needs[one]
-            needs.append((now, one.load + one.program.queue_us / 1000 / DRAINS_WITHIN_S))
+            needs.append((now, load + one.program.queue_us / 1000 / DRAINS_WITHIN_S))
             while now - needs[0][0] > SETTLED_S:
                 needs.popleft()
 
@@ -88,6 +95,8 @@ class Taking:
             return
         takers = [it for it in others if it.part.priority >= donor.part.priority and is_recent(self._short_at, it)]
         self._taken_at |= dict.fromkeys(takers, now)
+        for one in takers:
+            self._taking_bursts[one].add(one.bursts)
         if not (takers or self._yields_to_unlabelled(donor)):
             raise Violation(EVIDENCE, f"{donor} had {had}m, beside {others}")
 
