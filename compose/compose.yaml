@@ -8,7 +8,7 @@
 name: piriscale
 
 x-confined: &confined
-  image: localhost/piriscale:0.10.0
+  image: localhost/piriscale:0.11.0
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
@@ -23,7 +23,7 @@ x-piriscale: &piriscale
 
 services:
   broker:
-    image: localhost/piriscale-broker:0.10.0
+    image: localhost/piriscale-broker:0.11.0
     build:
       context: ..
       dockerfile: compose/Containerfile
