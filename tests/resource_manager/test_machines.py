@@ -128,3 +128,14 @@ def test_a_node_whose_agent_answers_keeps_its_name(away, answers, names):
     away.info(node="new")
     away.snapshot(CAM, node="new")
     assert {one.node for one in away.retained.values() if isinstance(one, ResourceState)} == names
+
+
+def test_another_machine_may_take_a_former_name_although_its_agent_started_earlier(away):
+    away.boot_id += 2
+    away.info(node="new")
+    away.snapshot(CAM, node="new")
+    away.machine, away.boot_id = "b", away.boot_id - 1
+    away.info()
+    away.snapshot(NAV)
+    states = {(one.node, one.workload_id) for one in away.retained.values() if isinstance(one, ResourceState)}
+    assert ("hpc-1", "nav") in states

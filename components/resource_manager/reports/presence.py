@@ -233,9 +233,9 @@ def agent_answers(work: UnitOfWork, node: str) -> bool:
 
 def has_former_name(work: UnitOfWork, report: NodeInfo | NodeSnapshot) -> bool:
     """Whether a report is from before its node was renamed. It must not bring the old name back."""
-    return report.node not in work.ledger.nodes and any(
-        report.node in one.former_names and report.boot_id < one.boot_id for one in work.ledger.nodes.values()
-    )
+    later = (one for one in work.ledger.nodes.values() if report.boot_id < one.boot_id)
+    machines = (one.machine for one in later if report.node in one.former_names)
+    return report.node not in work.ledger.nodes and any(same_machine(one, report.machine) for one in machines)
 
 
 def describe_machine_changes(live: Live, now: Instant) -> str | None:
