@@ -5,15 +5,18 @@ from dataclasses import replace
 
 import pytest
 
+from components.node_agent.agent import NodeAgent
 from components.resource_manager.manager import ResourceManager
 from components.resource_manager.store.ledger import Ledger
 from schemas.codec import Cleared
+from schemas.enums import ConnectionState
 from schemas.limits import Amount, Limits
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingAction
-from tests.integration.vehicle import NODE, Vehicle
+from tests.fixtures.store import MemoryStore
+from tests.integration.vehicle import BOOT, NODE, Vehicle
 
 ON = {"preallocate": "memory"}
 OFF = {"mode": "plain", "preallocate": False}
@@ -189,3 +192,35 @@ def test_a_raise_that_was_decided_for_the_previous_container_is_made_good(make):
     assert car.cpu("web") == 400
 
     car.until(lambda: car.cpu("web") == 800, 2)
+
+
+def replace_agent(car, node, boot_id):
+    """The agent ends, and another one starts on the same machine."""
+    before = car.components.pop()
+    status = {"component": "node_agent", "machine": "a"}
+    car.publish(
+        ComponentStatus(instance=before.instance, state=ConnectionState.LOST, boot_id=before.boot_id, **status)
+    )
+    before.close()
+    settings = car.settings.model_copy(
+        update={"node_agent": car.settings.node_agent.model_copy(update={"node": node})}
+    )
+    parts = {"node_use": car.runtime.node_use, "clock": lambda: car.seconds, "machine": "a"}
+    agent = NodeAgent(settings, car.runtime, MemoryStore(), boot_id, **parts)
+    car.components.append(agent)
+    car._subscribed, car._filters = {}, {}
+    car._carry(agent, [*agent.start(car.now), *agent.connected(car.now)])
+    car.publish(ComponentStatus(instance=node, state=ConnectionState.READY, boot_id=boot_id, **status))
+
+
+def test_a_container_keeps_its_maximum_when_its_node_gets_a_new_name(car):
+    """Preallocation gives the maximum, so the limit shows it."""
+    one = car.runtime._named("web")
+    one.container = replace(one.container, created_with=one.limits)  # as Podman 5.1 reports it
+    replace_agent(car, NODE, BOOT + 1)  # the first agent reports no machine
+    car.wait(4)
+    replace_agent(car, "new", BOOT + 2)
+    car.wait(8)
+
+    assert car.memory("web") == 256
+    assert without_preallocation(car) == 64
