@@ -25,6 +25,7 @@ def main(parent: int, user: int, group: int, command: list[str]) -> None:
         os.setgroups([])
         os.setgid(group)
         os.setuid(user)
+    signal.pthread_sigmask(signal.SIG_SETMASK, [])  # the program would inherit what its parent blocks
     ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
     if os.getppid() == parent:
         os.execv(command[0], command)  # noqa: S606 - runs without a shell on purpose

@@ -33,6 +33,12 @@ def wait(what: Callable[[], bool]) -> None:
         time.sleep(0.02)
 
 
+def has_hangup(pid: int | None, field: str) -> bool:
+    """Whether SIGHUP is among the signals that a process handles (`SigCgt`), or that wait for it (`ShdPnd`)."""
+    mask = Path(f"/proc/{pid}/status").read_text().partition(f"{field}:")[2].split()[0]
+    return bool(int(mask, 16) & 1 << (signal.SIGHUP - 1))
+
+
 def runs(pid: int) -> bool:
     try:
         return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
@@ -196,6 +202,19 @@ class TestLiving:
         wait(lambda: managed.pid not in (None, first) and managed.problem is None)
         assert managed.pid not in (None, first)
         socket.create_connection((managed.host, managed.port)).close()
+
+    def test_it_gets_the_signals_that_its_parent_blocks(self, tmp_path: Path, real_processes: None) -> None:
+        """After a reload, `up` starts it while SIGHUP is still blocked."""
+        require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])
+        try:
+            with WatchedBroker(tmp_path / "broker", MosquittoConfiguration(port=free_port())) as broker:
+                assert broker.pid is not None
+                wait(lambda: has_hangup(broker.pid, "SigCgt"))
+                os.kill(broker.pid, signal.SIGHUP)
+                wait(lambda: not has_hangup(broker.pid, "ShdPnd"))
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
     def test_it_ends_in_order_and_its_port_is_free_again(self, managed: WatchedBroker) -> None:
         pid = managed.pid
