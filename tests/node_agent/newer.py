@@ -153,6 +153,8 @@ class _Handler(BaseHTTPRequestHandler):
                 "HostConfig": self._podman.stored,
             }
             self._answer(200, known | self._podman.inspected)
+        elif "/events?" in self.path and "stream=false" in self.path:
+            self._send(200, "\n".join(map(json.dumps, self._podman.events)).encode())
         elif "/events?" in self.path:
             self._stream()
         else:

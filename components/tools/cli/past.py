@@ -20,13 +20,7 @@ from components.common.measurement._memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.episodes import unwritten
-from components.tools.episodes.store import (
-    Filter,
-    Kind,
-    missing_log,
-    read_bodies,
-    read_entries,
-)
+from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
 from components.tools.overview.kills import Kill

@@ -160,12 +160,14 @@ class EventWatcher:
             for action, one in found
             if action == "died" and one.exit_code == KILLED and not any(_caused(signal, one) for signal in signals)
         ]
-        self._deaths.recall([(self._with_limits(one), one.started_at / 1000) for one in killed[-RECALLED_MAX:]])
+        self._deaths.recall([(self._completed(one), one.started_at / 1000) for one in killed[-RECALLED_MAX:]])
 
-    def _with_limits(self, dead: Container) -> Container:
-        """Add the limits that its runs start with, unless the container was removed."""
+    def _completed(self, dead: Container) -> Container:
+        """Add the limits that its runs start with, and Podman's `OOMKilled`, unless the container was removed."""
         with suppress(ContainerRuntimeError):
-            return replace(dead, starts_with=self._catalog.inspect(dead.id).starts_with)
+            last = self._catalog.inspect(dead.id)
+            flagged = last.oom_killed if last.started_at <= dead.started_at else None  # else it is a later run's
+            return replace(dead, starts_with=last.starts_with, oom_killed=dead.oom_killed or flagged)
         return dead
 
     def _watch(self) -> None:

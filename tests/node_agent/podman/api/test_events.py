@@ -11,10 +11,11 @@ import pytest
 
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.api import events, rest
-from components.node_agent.runtime import ContainersChanged, Notice, RuntimeFound, RuntimeLost
+from components.node_agent.runtime import ContainersChanged, CountedKills, Notice, RuntimeFound, RuntimeLost
 from components.tools.cli.demo.private_podman import PrivatePodman
 from schemas.node import NodeSnapshot
 from tests.fixtures.podman import MakeBox
+from tests.node_agent.cgroup.test_cgroups import ID
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.newer import NewerPodman
 from tests.node_agent.updater import Updater, wait_for
@@ -84,6 +85,33 @@ def test_podman_6_names_the_container_as_the_actor_and_tells_of_the_oom_kill(tmp
     podman.close()
     assert [(one.name, one.id, one.oom_killed) for one in watched.runtime.ended()] == [("job", "j1", True)]
     assert [kills.number for kills in watched.runtime.oom_kills()] == [1]
+
+
+@pytest.mark.parametrize(
+    ("state", "started_ago_s", "likely"),
+    [
+        ({"OOMKilled": True}, 50, False),
+        ({"OOMKilled": False}, 50, True),
+        ({"OOMKilled": True, "StoppedByUser": True}, 50, True),
+        ({"OOMKilled": True}, 10, True),
+    ],
+    ids=["flagged", "not flagged", "stopped after an earlier kill", "the flag is of a later run"],
+)
+def test_podmans_flag_proves_a_kill_that_no_agent_saw(tmp_path, state, started_ago_s, likely):
+    """Before Podman 6, only `inspect` has that flag. A kill that is only likely raises no alert."""
+    podman, now = NewerPodman(tmp_path, "5.4.2"), time.time()
+    podman.tree.write("proc/vmstat", "nr_free_pages 9\noom_kill 1\n")
+    died = {"ID": ID, "Attributes": {"name": "app", "containerExitCode": "137"}}
+    podman.events = [{"Actor": died, "Action": "died", "timeNano": int((now - 30) * 1e9)}]
+    started_at = datetime.fromtimestamp(now - started_ago_s, UTC).isoformat()
+    podman.inspected = {"State": {"Status": "exited", "ExitCode": 137, "StartedAt": started_at, **state}}
+    earlier = CountedKills(now - 60, now - 60, machine=0)
+    watched = Watched(PodmanRuntime(f"unix://{podman.socket}", 10.0, root=tmp_path, counted_kills=earlier))
+    watched.until(RuntimeFound)
+    watched.stop()
+    podman.close()
+    watched.runtime.ended()
+    assert [one.likely for one in watched.runtime.oom_kills()] == [likely]
 
 
 def test_a_podman_without_events_gets_its_remedy_and_new_containers_are_still_seen(own_podman, tmp_path):
