@@ -109,6 +109,8 @@ def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], 
     if not any(one.cpu_by_use for one in shares.values()):
         return shares
     limited = {rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use}
+    if any(one.needs_raise for one in limited):  # what yields to mere headroom would go to that container instead
+        limited = {one._replace(is_late=one.is_late and one.needs_raise) for one in limited}
     return {
         name: one._replace(taken=_with_cpu(one.taken, one.real_time_cpu), cpu_by_use=False)
         if one.cpu_by_use and any(map(rank_of(name).yields_to, limited))

@@ -204,6 +204,27 @@ def test_a_steady_usage_without_a_limit_yields_only_to_a_service_that_is_late(th
 
 
 @pytest.mark.thorough
+def test_what_yields_to_the_headroom_of_a_service_goes_to_no_other():
+    car = Services()
+    car.runtime.add("sleeps", Limits(cpu_limit=500))
+    car.add("loose", None, needs=700)
+    del car.needs["loose"]
+    hung = car.serve("hung", 100, SERVICE, load=0.02, threshold_ms=None)
+    front = car.serve("front", 100, load=0.02, threshold_ms=100)
+    car.wait(5)
+    front.load = 0.6
+    car.wait(6)
+    front.load = 0.02
+    car.wait(3)
+    assert car.cpu("front") >= 600, "it keeps its headroom while nobody else asks"
+    hung.load = 1
+    car.wait(4)
+    assert {450 <= car.cpu("hung") <= 550 for _ in car.run(3)} == {True}, car.history()
+    front.load = 0.6
+    car.until(lambda: car.cpu("front") >= 600, 5)
+
+
+@pytest.mark.thorough
 def test_a_service_that_has_only_got_its_weight_holds_nothing_when_it_is_stopped():
     with closing(QueueVehicle()) as car:
         car.serve("urgent", 300, SERVICE | {"priority": "100"}, load=0.02, threshold_ms=None)

@@ -68,10 +68,16 @@ def allocations(step, settings, node, uses=None):
     def is_protected(key):
         return bool(records[key].policy and records[key].policy.untouchable)
 
+    plans = {key: plan for key, plan in step.process.component.live.plans.items() if not plan.observe}
+
+    def needs_raise(key):
+        need = (plan := plans.get(key)) and plan.need and plan.need.cpu_limit
+        return need and need - (plan.headroom or 0) > (plan.baseline.cpu_limit or 0)
+
     def is_late(key):
-        plan = step.process.component.live.plans.get(key)
-        asks = plan and not plan.observe and (plan.demand.cpu_limit or 0) > (plan.baseline.cpu_limit or 0)
-        return asks and has_own_metric(settings, key[1], records[key].policy)
+        asks = (plan := plans.get(key)) and (plan.demand.cpu_limit or 0) > (plan.baseline.cpu_limit or 0)
+        counts = asks and (needs_raise(key) or not any(map(needs_raise, limited)))
+        return counts and has_own_metric(settings, key[1], records[key].policy)
 
     def yields(key, to):
         if is_protected(key) or priorities[key] < priorities[to]:

@@ -6,7 +6,6 @@ OSError or ValueError.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from components.node_agent.cgroup.paths import read_text
@@ -215,12 +214,8 @@ def throttling(directory: str) -> dict[str, int]:
 
 
 def _usage(version: int, directory: str, text: str, meminfo: str, kernel_v1: KernelMemoryV1) -> MemoryUse:
-    stat, read = text.encode(), partial(_bytes, directory)
+    stat, read = text.encode(), lambda file: read_text(f"{directory}/{file}").encode()
     return MemoryUse(unreclaimable(version, stat, read, meminfo, kernel_v1), swapped=swapped(version, stat, read))
-
-
-def _bytes(directory: str, file: str) -> bytes:
-    return read_text(f"{directory}/{file}").encode()
 
 
 def _with_cache(

@@ -22,7 +22,8 @@ def within_parents(node: Node, wanted: Mapping[Plan, int], now: float) -> dict[P
     """The memory that each workload may ask for: a raise gets what the other members leave, by priority."""
     found, plans = dict(wanted), {plan.workload: plan for plan in wanted}
     served: dict[Plan, int] = {}
-    for plan in sorted((one for one in wanted if parents_of(one.workload, MEMORY_LIMIT)), key=_rank):
+    in_parents = (one for one in wanted if parents_of(one.workload, MEMORY_LIMIT))
+    for plan in sorted(in_parents, key=lambda one: (-one.facts.policy.priority, one.facts.name)):
         least = max(plan.facts.limits[MEMORY_LIMIT], baseline_in_mode(plan.facts, MEMORY_LIMIT))
         if found[plan] > least:
             members = (one for one in node.workloads.values() if one is plan.workload or not one.stopped)
@@ -52,10 +53,6 @@ def demanded(node: Node, name: str, plans: Sequence[Plan]) -> Capacity:
         if one.reported and not one.stopped
     }
     return node.shared(name, allocated)
-
-
-def _rank(plan: Plan) -> tuple[int, str]:
-    return -plan.facts.policy.priority, plan.facts.name
 
 
 def _takes(workload: Workload, plan: Plan | None, served: Mapping[Plan, int], now: float) -> int:

@@ -49,7 +49,8 @@ def note_lacks(
         more = plan.demands[name].limit - shares[plan.facts.name]
         text = f"needs {kind.show(more)} {kind.lack}, node {node.name} is full"
         if holders:
-            named = (_holder(node.workloads[who], kind.show(allocated[who])) for who in holders)
+            notes = {who: " (does not run)" * node.workloads[who].stopped for who in holders}
+            named = (f"{who} {kind.show(allocated[who])}{notes[who]}" for who in holders)
             text += f". Held by {', '.join(named)}"
         if node.capacity and node.kept_for_host(name):
             text += f". The host uses {kind.show(node.capacity.host_usage or 0)} outside the containers"
@@ -67,10 +68,6 @@ def note_pinned_lacks(whole: Mapping[Plan, Claim], cut: Mapping[Plan, Claim]) ->
             plan.holders[CPU_LIMIT] = plan.pinned_with[:HOLDERS_NAMED]
             others = ", ".join(plan.holders[CPU_LIMIT])
             plan.lacks[CPU_LIMIT] = f"needs {CPU.show(more)} {CPU.lack}, but shares its cpuset with {others}"
-
-
-def _holder(workload: Workload, amount: str) -> str:
-    return f"{workload.name} {amount}{' (does not run)' * workload.stopped}"
 
 
 def _usage_without_limit(node: Node, name: str, limited: Mapping[str, int]) -> dict[str, int]:
