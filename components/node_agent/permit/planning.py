@@ -135,6 +135,7 @@ class Planner:
             members=members,
         )
         if permit.protection:
+            plan["usable_cpu"] = permit.protection.usable_cpu
             plan["long_waiting_share"] = permit.protection.pressure_percent / 100
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
         found = blocked(plan, used)

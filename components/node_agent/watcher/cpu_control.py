@@ -23,7 +23,7 @@ from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
 from components.node_agent.watcher.refusals import refusal_for_waiting
 from components.node_agent.watcher.watched import Watched
-from schemas._contention import is_full, waiting_for_others
+from schemas._contention import FULL_SHARE, is_full, waiting_for_others
 
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
@@ -176,7 +176,7 @@ class CpuControl:
         waits_long = waiting >= self._pool.plan.get("long_waiting_share", 1)
         taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
         used = self._usages(now, PEAK_S, lambda other: other is one)
-        full = {part: load for part, load in self._loads(used, one).items() if is_full(load / THREAD / len(part))}
+        full = {part: load for part, load in self._loads(used, one).items() if is_full(load[1] / load[0])}
         if full or (taker.rank, cpus) in self._waited:
             self._waited[taker.rank, cpus] = (now, one.key)
         if not full:
@@ -188,7 +188,7 @@ class CpuControl:
             for part, load in full.items():
                 inside = (it for it in beside if self._runs_on[it.key] <= part)
                 others = {it.key: _party(it.member, limits[it.key], floors[it.key]) for it in inside}
-                if lowered := cpu_rule.relief(taker, -cpu_rule.room(len(part), load), others, used):
+                if lowered := cpu_rule.relief(taker, -cpu_rule.room(*load), others, used):
                     return lowered
             return {}
 
@@ -224,8 +224,7 @@ class CpuControl:
         used = self._usages(now, WINDOW_S, lambda other: _party(other.member).rank > own)
         for key in (key for rank, key in self._donors if rank < own and key in used):  # those would give first
             used[key] = min(used[key], self._watched[key].member["least"][CPU])
-        loads = self._loads(used, one, waiting)
-        return min(cpu_rule.room(len(part), load, now - at) for part, load in loads.items()), waiting
+        return min(cpu_rule.room(*load, now - at) for load in self._loads(used, one, waiting).values()), waiting
 
     def _usages(self, now: float, seconds: float, with_waiting: Callable[[Watched], bool]) -> dict[str, float]:
         """A job that only its weight holds back fills whatever the others leave, so it does not count."""
@@ -238,15 +237,19 @@ class CpuControl:
             found[key] = max(used, unhindered)
         return found
 
-    def _loads(self, used: Mapping[str, float], *together: Watched) -> dict[Processors, float]:
-        """How busy the processors of these containers would be at such usages, with the load outside containers.
+    def _loads(self, used: Mapping[str, float], *together: Watched) -> dict[Processors, tuple[float, float]]:
+        """The size of these containers' processors, and their load at such usages, with that outside containers.
 
-        The same follows for their union with the processors of each rival, the smallest first.
+        The same follows for their union with the processors of each rival, the smallest first. The node's capacity
+        takes their place if it is fuller, as under a quota that the agent cannot see.
         """
         own, loads = Processors().union(*(self._runs_on[one.key] for one in together)), {}
+        capacity = (self._pool.plan.get("usable_cpu") or math.inf) / FULL_SHARE
         for part in sorted({own | its for its in self._runs_on.values() if own & its}, key=len):
             confined = [key for key in used if self._runs_on[key] <= part]
-            loads[part] = sum(used[key] for key in confined) + self._load.outside(part, confined)
+            size, load = THREAD * len(part), sum(used[key] for key in confined)
+            busy = load + self._load.outside(part, confined)
+            loads[part] = (capacity, load) if load / capacity > busy / size else (size, busy)
         return loads
 
     def _report(self, change: Change, now: float) -> Report:

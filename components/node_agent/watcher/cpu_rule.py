@@ -134,9 +134,9 @@ def claimant(service: Party, *, waits_long: bool) -> Party:
     return service if waits_long else service._replace(priority=-1)
 
 
-def room(processors: int, used: float, calm_s: float = 0.0) -> float:
-    """How much more the lower ranks may use, when a higher one last waited `calm_s` ago."""
-    return THREAD * processors * (RELIEVED_SHARE + RETURN_PER_S * calm_s) - used
+def room(size: float, used: float, calm_s: float = 0.0) -> float:
+    """How much more of `size` the lower ranks may use, when a higher one last waited `calm_s` ago."""
+    return size * (RELIEVED_SHARE + RETURN_PER_S * calm_s) - used
 
 
 def relief(waiting: Party, excess: float, neighbours: Mapping[str, Party], used: Mapping[str, float]) -> Amounts:

@@ -79,6 +79,8 @@ class Plan(TypedDict):
     """The memory within `grantable` that no automatic raise takes."""
     host_margin: int | None
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
+    usable_cpu: NotRequired[int]
+    """What the containers may use together. It is set if a member is `protected`, and so is the next."""
     long_waiting_share: NotRequired[float]
     """From this share of waiting on, all lower ranks give to a `protected` member, not only background jobs."""
     members: dict[str, Member]

@@ -15,7 +15,7 @@ USABLE, LOAN = 7200, 5700
 
 def wide_node():
     node = Node(cpu=USABLE, processors=8)
-    node.terms = {"long_waiting_share": 0.25}
+    node.terms = {"long_waiting_share": 0.25, "usable_cpu": USABLE}
     return node
 
 
@@ -64,6 +64,24 @@ def test_the_same_holds_without_psi(node):
     job = lend(node, idle=True)
     nav, media = play_wide(node, has_psi=False)
     assert nav.late_s + media.late_s <= 0.5 and job.used_us / 11.5e6 >= 1.5
+
+
+@pytest.mark.parametrize(("processors", "peak", "gives"), [(8, 2200, True), (32, 2200, True), (8, 1200, False)])
+def test_a_job_gives_when_the_capacity_is_full_although_processors_are_idle(processors, peak, gives):
+    """The capacity may be a quota around all containers, which would then throttle the service too."""
+    node = Node(cpu=3600, processors=processors)
+    node.terms = {"long_waiting_share": 0.25, "usable_cpu": 3600}
+    loan = 3000 if gives else 1000
+    job, nav = (
+        lend(node, loan=loan, most_borrowed=loan),
+        serve(node, "nav", 1000, threads=4, frames_hz=30, load=500),
+    )
+    node.run(2)
+    nav.load = peak
+    for _ in range(8):
+        node.run(0.5)
+        assert nav.limits[CPU] >= peak and job.limits[CPU] + peak <= 3600
+    assert bool(changes(node, "job")) == gives
 
 
 def test_the_weight_alone_does_not_protect_them(node):
