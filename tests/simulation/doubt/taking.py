@@ -136,7 +136,8 @@ class Taking:
         asked = steady.load + sum(min(one.load, one.limit) for one in services)
         is_overfull = asked > OVERFULL * GRANTABLE * self._node.cast.capacity
         is_using = any(one.load > one.part.limit for one in raised)
-        if not (is_overfull and is_using) or any(map(outranks_unlabelled, raised)):
+        takers = (one for one in services if one.is_raised or one.is_late)  # a higher priority may take its raise
+        if not (is_overfull and is_using) or any(map(outranks_unlabelled, takers)):
             self._overfull_since.pop(steady, None)
         elif now - self._overfull_since.setdefault(steady, now) > OVERFULL_S:
             raise Violation(UNLABELLED, f"{raised} beside its {steady.load}m")
