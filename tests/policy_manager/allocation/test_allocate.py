@@ -74,7 +74,9 @@ def test_the_order_of_workloads_does_not_matter(capacity, claims, waiting, order
 @seeded
 @given(**NODE, more=st.integers(1, 100))
 def test_a_higher_priority_never_gets_less_for_it(capacity, claims, waiting, more):
+    """Only the search of an equal makes a service ask for `busy`, so that level does depend on its priority."""
     first, *others = claims
+    first = replace(first, busy=0)
     raised = replace(first, priority=first.priority + more)
     before, after = (allocate(capacity, [one, *others], waiting)[first.name] for one in (first, raised))
     assert after >= before
