@@ -318,3 +318,11 @@ def test_an_instant_raise_ends_with_its_run_unless_an_update_may_still_restore_i
     bench.snapshot(container("cam", started_at=2, carries_over=True))
 
     assert bench.state().desired == Limits(memory_limit=2048 if reason else 1024)
+
+
+@pytest.mark.parametrize(("first", "then"), [(990, 1000), (1000, 990), (110, 105), (105, 110), (990, 1200)])
+def test_an_instant_change_is_no_drift_however_close_it_is_to_the_desired_limit(bench, first, then) -> None:
+    for cpu in (first, then):
+        bench.snapshot(container("cam", cpu, instant=Limits(cpu_limit=cpu), instant_waits=True))
+
+    assert bench.state().sync_state is SyncState.SYNCHRONIZED

@@ -138,7 +138,8 @@ def record_changes(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
     unconfirmed one instead, whose reconcile reports it to Podman.
     """
     changes, has_lasted = _desirable(record), work.live.lasted.pop(record.key, False)
-    new, is_settled = mismatches(changes, record.desired_limits), record.confirmed_generation == record.generation
+    desired, is_settled = record.desired_limits, record.confirmed_generation == record.generation
+    new = mismatches(changes, desired) or mismatches(desired.only(changes.by_name), changes)  # rounding is one-way
     if changes.empty or not (new or (has_lasted and is_settled)):
         return record
     recorded = _desiring(work, record, changes)
