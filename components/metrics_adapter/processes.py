@@ -8,8 +8,8 @@ returns to where it was. So these are the signs of several processes:
 
 1. The start time of an earlier process is back.
 2. The sum of the durations is exactly what it was.
-3. The counters decrease, but only to where an earlier scrape left them, or to more than a new process could count.
-4. They leap back to a level that they had left.
+3. One process would have had to leap: from zero after a decrease, or back to a level that the counters had left.
+4. The counters decrease, but only to where an earlier scrape left them.
 5. One counter decreases twice in a row.
 
 The last four also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
@@ -29,11 +29,9 @@ REMEMBERED_SCRAPES: Final = 120
 TRUSTED_SCRAPES: Final = (0, 3, 27, REMEMBERED_SCRAPES)
 """By the number of signs, for how many scrapes after the last one the endpoint counts as several processes."""
 SIGNS_MAX: Final = len(TRUSTED_SCRAPES) - 1
-RATES_KEPT: Final = 10
-FASTER: Final = 1.5
-"""A new process may count this much faster than the last one did."""
+RATES_KEPT: Final = 40
 LEAP: Final = 4.0
-"""An increase is a leap if it is this much faster than usual, and than the one before."""
+"""One process may count this much faster than usual, as a camera does at the start of a clip. More is a leap."""
 
 
 class Seen(NamedTuple):
@@ -50,7 +48,7 @@ class Processes:
         self._seen: list[Seen] = []
         """The newest is the last."""
         self._rates: deque[float] = deque(maxlen=RATES_KEPT)
-        """How fast the count has increased from scrape to scrape."""
+        """How fast the count has increased, each time since the scrape that it continued best."""
         self._decreased: set[Labels] = set()
         """The series that the last scrape found lower."""
         self._signs = self._scrapes_since_sign = 0
@@ -66,9 +64,9 @@ class Processes:
         return self.may_be_several and self._signs > 1
 
     @property
-    def _usual_rate(self) -> float:
-        """The median, because a step from one worker to another is no rate. It is infinite while unknown."""
-        return median_high([one for one in self._rates if one] or [math.inf])
+    def _leap_rate(self) -> float:
+        """From the median, because the first step to another worker is no rate. It is infinite while unknown."""
+        return LEAP * median_high([one for one in self._rates if one] or [math.inf])
 
     def earlier(self, new: Seen) -> Seen | None:
         """Remember a scrape, and return the one to compare it with."""
@@ -79,39 +77,39 @@ class Processes:
         )
         own = max(fits, key=lambda one: sum(one.scraped.values.values()), default=None)
         if last:
-            self._weigh(new, last, own.scraped if own and own is not last else None)
+            self._weigh(new, last, own if own is not last else None)
         self._seen = [*(one for one in self._seen if one is not own), new][-PROCESSES_MAX:]
         return own if self.may_be_several else last
 
-    def _weigh(self, new: Seen, last: Seen, resumed: Scraped | None) -> None:
-        """Count the signs. `resumed` is the scrape before the last one that the new one continues best."""
-        now, before, span_s = new.scraped, last.scraped, new.at - last.at
+    def _weigh(self, new: Seen, last: Seen, other: Seen | None) -> None:
+        """Count the signs. `other` is the scrape before the last one that the new one continues best."""
+        now, before, resumed = new.scraped, last.scraped, other.scraped if other else None
         has_decreased, signs = not _continues(now, before), 0
         decreased_before, self._decreased = self._decreased, _decreased(now, before)
         if now.started != before.started:  # some exporters compute it anew for each scrape, so it wavers
             signs = SIGNS_MAX if resumed and (has_decreased or not _continues(before, resumed)) else 0
         elif now.kind != "counter" and resumed and (resumed.values, resumed.counts) == (now.values, now.counts):
             signs = 1
-        elif not has_decreased and span_s > 0:
-            rate = (sum(_counted(now).values()) - sum(_counted(before).values())) / span_s
-            signs = bool(resumed and rate > LEAP * self._usual_rate and rate > LEAP * self._rates[-1])
-            self._rates.append(rate)
-        elif self._decreased & decreased_before:
-            signs = 1
-        elif has_decreased and not (signs := self._is_no_beginning(now, resumed, span_s)):
-            if not self._signs:  # the next runs would pass the ends of the earlier ones, and seem to continue them
-                self._seen = [last]
-            self._signs //= 1 if self._signs == SIGNS_MAX else 2
+        elif not has_decreased and new.at > last.at:
+            signs = bool(resumed and _rate(new, last) > self._leap_rate)
+            if (rate := _rate(new, other or last)) or not other:  # to reach an earlier count is no standstill
+                self._rates.append(rate)
+        elif has_decreased:
+            left = sum(_counted(now)[key] for key in self._decreased)  # each series may be reset alone
+            # Clips of one length repeat their counts exactly, as idle workers do. But only those stand still.
+            is_resumed = bool(resumed and left and (_counted(resumed) != _counted(now) or 0 in self._rates))
+            is_leap = left > self._leap_rate * (new.at - last.at)
+            if not (signs := is_leap + is_resumed + bool(self._decreased & decreased_before)):
+                if not self.may_be_several:  # a new run would pass the earlier ends, and seem to continue them
+                    self._seen = [last]
+                self._signs //= 1 if self._signs == SIGNS_MAX else 2
         self._scrapes_since_sign = 0 if signs else self._scrapes_since_sign + 1
         self._signs = min(self._signs + signs, SIGNS_MAX) if self._scrapes_since_sign < REMEMBERED_SCRAPES else 0
 
-    def _is_no_beginning(self, now: Scraped, resumed: Scraped | None, span_s: float) -> bool:
-        """Whether a decrease shows the third sign. Only the decreased series count, as each may be reset alone."""
-        counts = _counted(now)
-        left = sum(counts[key] for key in self._decreased)
-        is_too_high = left > FASTER * self._usual_rate * span_s
-        # Clips of one length repeat their counts exactly, as idle workers do. But only those stand still between.
-        return is_too_high or bool(resumed and left and (_counted(resumed) != counts or 0 in self._rates))
+
+def _rate(after: Seen, before: Seen) -> float:
+    increase = sum(_counted(after.scraped).values()) - sum(_counted(before.scraped).values())
+    return increase / (after.at - before.at)
 
 
 def _counted(scraped: Scraped) -> Series:

@@ -136,6 +136,17 @@ def test_a_counter_that_is_reset_with_each_clip_loses_only_the_sample_of_each_re
     assert list(frames(adapter, counts, tells_start)) == expected
 
 
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("first_fps", "first_s", "then_fps"), [(30, 3, 10), (100, 1, 30), (5, 2, 30)])
+def test_clips_may_begin_at_another_rate_than_they_go_on(first_fps, first_s, then_fps, seed):
+    chance, adapter = Random(seed), AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    clips = ((chance.random(), chance.randint(8, 16)) for _ in range(12))
+    ages_s = [phase + second for phase, seconds in clips for second in range(seconds)]
+    counts = [int(first_fps * min(age, first_s) + then_fps * max(0, age - first_s)) for age in ages_s]
+    expected = [None, *(after - before if after >= before else None for before, after in pairwise(counts))]
+    assert list(frames(adapter, counts)) == expected
+
+
 def test_one_camera_of_several_may_reset_its_counter():
     adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
     text = 'frames_total{{camera="front"}} {}\nframes_total{{camera="rear"}} {}\n'
