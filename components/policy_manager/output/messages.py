@@ -342,9 +342,10 @@ def _limits_not_applied(plan: Plan) -> Iterable[str]:
         yield f"the maximum of {most}Mi in the mode {mode} is not applied: it has taken up to {peak}Mi"
     for name, refused in plan.workload.refusals.items():
         cause = refused.action.cause
-        if refused.times >= ATTENTION_AFTER and cause.type is not CauseType.PERF and not cause.preallocation:
+        lasts = refused.times >= ATTENTION_AFTER and refused.reason is not Reason.SUPERSEDED
+        if lasts and cause.type is not CauseType.PERF and not cause.preallocation:
             wanted = KINDS[name].words(refused.action.target.number(name))
-            yield f"{wanted} ({refused.action.cause.message}) was refused: {refused.text}"
+            yield f"{wanted} ({cause.message}) was refused: {refused.text}"
 
 
 def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple[Loan, ...]:

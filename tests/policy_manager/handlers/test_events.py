@@ -17,7 +17,7 @@ from schemas.message import Wire
 from schemas.metrics import Strain
 from schemas.performance import PerfOutcome
 from schemas.resources import ResourceState
-from schemas.scaling import Cause, ScalingAction, ScalingStatus
+from schemas.scaling import Cause, ScalingAction, ScalingStatus, VehicleMode
 from tests.fixtures.driver import of_type
 from tests.policy_manager.driver import BUSY, IDLE, LIMITS, PolicyDriver, degraded, final, recovered, state
 
@@ -327,3 +327,16 @@ def test_a_kill_under_the_limit_of_an_open_raise_gets_the_next_raise_as_soon_as_
     driver.deliver(final(first, *ends))
     (second,) = of_type(driver.tick(), ScalingAction)
     assert (second.target.memory_limit, second.cause.event_id) == (2048, "outgrown")
+
+
+@pytest.mark.parametrize(("reason", "is_told"), [(Reason.SUPERSEDED, False), (Reason.PARENT_LIMIT, True)])
+def test_repeated_refusals_need_attention_unless_the_actions_were_only_overtaken(tmp_path, reason, is_told):
+    driver = PolicyDriver(tmp_path, {"workload": "nav", "mode": "driving", "min": {"cpu": "3000m"}})
+    driver.deliver(state())
+    driver.deliver(VehicleMode(mode="driving"))
+    for _ in range(3):
+        driver.wait(2)
+        driver.deliver(final(of_type(driver.published, ScalingAction)[-1], ActionOutcome.REJECTED, reason))
+    driver.wait(2)
+    assert len(of_type(driver.published, ScalingAction)) >= 3
+    assert ("was refused" in (driver.retained["scaling/demand/hpc-1/nav"].attention or "")) == is_told

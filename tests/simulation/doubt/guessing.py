@@ -4,6 +4,7 @@ from collections import Counter
 
 from components.tools.overview.attention import attention
 from components.tools.overview.overview import Overview
+from schemas.enums import SyncState
 from schemas.sizing import Recommendation
 from tests.simulation.bus import once
 from tests.simulation.doubt.actor import SERVED
@@ -48,13 +49,14 @@ class Guessing:
             raise Violation(ADVICE, f"{advice.workload_id} has used {load}m, and is advised {cpu}m")
 
     def at_the_end(self, now):
-        """Only a fact needs attention: a service is late or silent, or a job starves."""
+        """Only a fact needs attention: a service is late or silent, a job starves, or a write takes long."""
         overview, now_ms = Overview(), self._node.client.now().epoch_ms
         for _, frame in self._node.broker.retained.values():
             overview.update(once(frame.topic, frame.payload), now_ms, retained=True)
         services = self._node.service_actors
         known = {one.name for one in services if now - one.late_at < IN_TIME_S or one.part.silent_from < now}
         known |= self._node.background.jobs
+        known |= {name for (_, name), one in overview.workloads.items() if one.sync_state is SyncState.APPLYING}
         for need in attention(overview, now_ms):
             if need.workload is not None and need.workload not in known:
                 raise Violation(EXIT_CODE, need.text)
