@@ -19,6 +19,7 @@ class _Step(NamedTuple):
     at: float
     used_us: float
     allowed_us: float
+    throttled_periods: int
 
 
 class Actor:
@@ -33,7 +34,7 @@ class Actor:
         """By its own metric, if it has one."""
         self.late_at = -math.inf
         self._burst_at, self.bursts = PEAK_AT, 0
-        self._steps = deque([_Step(0.0, 0.0, 0.0)])
+        self._steps = deque([_Step(0.0, 0.0, 0.0, 0)])
         self._sampled_at, self._worst_ms, self._wanted_us, self._used_before_us = 0.0, 0.0, 0.0, 0.0
         self._fps = deque([FPS] * MEAN_SAMPLES, maxlen=MEAN_SAMPLES)
 
@@ -63,6 +64,10 @@ class Actor:
         first, last = self._steps[0], self._steps[-1]
         return last.used_us - first.used_us >= 0.85 * (last.allowed_us - first.allowed_us)
 
+    @property
+    def is_throttled(self):
+        return self._steps[-1].throttled_periods > self._steps[0].throttled_periods
+
     def shares_processors_with(self, other):
         return not (self.part.cpuset and other.part.cpuset) or bool(self.part.cpuset & other.part.cpuset)
 
@@ -75,7 +80,8 @@ class Actor:
     def after(self, now, step_s):
         """Returns the sample that is due; None: there is none."""
         program, steps = self.program, self._steps
-        steps.append(_Step(now, program.used_us, steps[-1].allowed_us + 1000 * step_s * (self.limit or 0)))
+        allowed_us = steps[-1].allowed_us + 1000 * step_s * (self.limit or 0)
+        steps.append(_Step(now, program.used_us, allowed_us, program.throttled))
         while now - steps[1].at >= RECENT_S:
             steps.popleft()
         runnable = program.threads if program.queue_us else min(program.threads, self.load // 1000)

@@ -20,6 +20,11 @@ def outranks_unlabelled(service):
     return service.part.metric is not None or service.part.priority > USUAL_PRIORITY
 
 
+def _hides_its_queue(service):
+    """Without throttling, a Go program with a queue looks like one whose threads only spin."""
+    return service.program.go and not service.is_throttled
+
+
 class Giving:
     def __init__(self, node):
         self._node = node
@@ -56,7 +61,7 @@ class Giving:
         if part.kind == "job":
             return part.limit
         if part.kind == "service":
-            if takes and part.priority < service.part.priority:
+            if takes and part.priority < service.part.priority and not _hides_its_queue(service):
                 return part.limit
             return max(part.limit, SLACK * other.load, other.limit if other.program.queue_us else 0)
         if part.kind == "protected" or (part.limit and not in_set):
