@@ -103,15 +103,19 @@ class SharedNode(ModelledNode):
         programs = {name: truth.program for name, truth in self.kernel.containers_by_name.items()}
         self.world.note("SCENE {}", self._drawn)
         self.start()
+        gave = set()
         for step_us in self._steps(programs):
+            had = {name: one.cpu_limit or 0 for name, one in programs.items()}
             self.step(step_us)
+            gave |= {name for name, one in programs.items() if one.cpu_limit < min(had[name], one.load)}
         ranks = sorted({one.rank for one in self._drawn.values()})
         for rank in (one for one in ranks[1:] if one > GREEDY_RANK):
             for name, fixed_s in self._late_with_fixed_limits(rank).items():
                 self.world.note(
                     "{} was late for {} s; with fixed limits, {} s", name, programs[name].late_s, fixed_s
                 )
-                if programs[name].late_s > fixed_s + REACTION_S:
+                # One that has given to a higher rank must be raised a second time.
+                if programs[name].late_s > fixed_s + REACTION_S * (1 + (name in gave and rank < ranks[-1])):
                     text = (
                         f"{name} was late for {programs[name].late_s:.2f} s, and {fixed_s:.2f} s with fixed limits"
                     )
