@@ -249,7 +249,9 @@ def _shortfall(
     unnamed = node.unnamed_yield(name)
     if name == CPU_LIMIT and node.instant:
         # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
-        unnamed += max(0, node.unexplained.get(name, 0))
+        has = {it: it.reported.state.actual for it in node.workloads.values() if it.actions and it.reported}
+        taken = (it.limits(now)[name] - own.cpu_limit for it, own in has.items() if own and own.cpu_limit)
+        unnamed += sum(max(0, cpu) for cpu in (node.unexplained.get(name, 0), *taken))
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
         overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),

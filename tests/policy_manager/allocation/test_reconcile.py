@@ -9,6 +9,7 @@ from components.policy_manager.inputs.record import CPU_LIMIT, Account, Record, 
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
 from schemas.enums import CauseType, SyncState
+from schemas.instant import InstantBounds
 from schemas.limits import Amount, Limits
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingAction
@@ -27,11 +28,11 @@ def workload(name, limit, need, *, service=True, instant_at=None, **fields):
     return Workload("n", name, record=record, reported=Reported(state, NOW)), facts
 
 
-def moves(*workloads):
+def moves(*workloads, **fields):
     capacity = NodeCapacity(
         node="n", total=Amount(cpu=2000), allocated=Amount(), reserved=Amount(), available=Amount()
     )
-    node = Node("n", {one.name: one for one, _ in workloads}, capacity)
+    node = Node("n", {one.name: one for one, _ in workloads}, capacity, **fields)
     plans = reconcile(node, dict(workloads), NOW)
     return {plan.facts.name: plan.moves[CPU_LIMIT].limit for plan in plans if plan.moves}
 
@@ -46,6 +47,17 @@ def test_headroom_waits_while_a_search_moves(ago_s, expected):
 def test_an_instant_raise_that_is_known_before_the_decrease_that_paid_for_it_lowers_nobody(ago_s, expected):
     raised = workload("raised", 1000, 1000, instant_at=NOW - ago_s)
     assert moves(raised, workload("idle", 1600, 1600)) == expected
+
+
+@pytest.mark.parametrize(("donor_has", "is_lowered"), [(1000, False), (1600, True)])
+def test_a_raise_stays_if_the_watcher_took_it_from_a_donor_whose_action_is_still_open(donor_has, is_lowered):
+    donor, facts = workload("donor", 1600, 1600)
+    donor.reported = Reported(donor.reported.state.model_copy(update={"actual": Limits(cpu_limit=donor_has)}), NOW)
+    limits = {"current": Limits(cpu_limit=1600), "target": Limits(cpu_limit=1500)}
+    donor.actions["a"] = ScalingAction(action_id="a", node="n", workload_id="donor", **limits)
+    raised = workload("raised", 1000, 1000, instant_at=NOW - 2)
+    permitted = {"raised": InstantBounds(workload_id="raised", runtime_id="r", most=Limits(cpu_limit=2000))}
+    assert bool(moves(raised, (donor, facts), instant=permitted)) == is_lowered
 
 
 @pytest.mark.parametrize("target", [800, 420], ids=["a large one", "one within the deadband"])
