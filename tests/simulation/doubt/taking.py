@@ -38,6 +38,7 @@ class Taking:
         self._used = deque()
         self._taking_bursts = {one: set() for one in node.service_actors}
         self._taken_at, self._overfull_since = {}, {}
+        self._steady_usage = 0
 
     def look(self, now):
         self._note_evidence(now)
@@ -97,7 +98,7 @@ class Taking:
         self._taken_at |= dict.fromkeys(takers, now)
         for one in takers:
             self._taking_bursts[one].add(one.bursts)
-        if not (takers or self._yields_to_unlabelled(donor)):
+        if not (takers or self._yields_to_unlabelled(donor) or self._yields_to_protected(donor, had)):
             raise Violation(EVIDENCE, f"{donor} had {had}m, beside {others}")
 
     def _must_need(self, taker):
@@ -109,6 +110,17 @@ class Taking:
         """A raise that stands on the usage of an unlabelled container ends when that usage returns."""
         busy = (one for one in self._node.actors if one.part.kind == "unlabelled" and one.part.program["load"])
         return not outranks_unlabelled(donor) and any(busy)
+
+    def _yields_to_protected(self, donor, had):
+        """A raise shrinks to what the limit of a protected container and the services leave in their set."""
+        inside = [one for one in self._sharing_a_set(donor) if one is not donor]
+        reserved = sum(one.part.limit for one in inside if one.part.kind == "protected")
+        used = sum(min(one.load, one.limit) for one in inside if one.part.kind == "service")
+        room = 1000 * len(donor.part.cpuset or ()) - reserved - used
+        return reserved and had > room and donor.limit >= SERVED * room
+
+    def _sharing_a_set(self, actor):
+        return [one for one in self._node.actors if actor.part.cpuset and one.part.cpuset == actor.part.cpuset]
 
     def _must_be_protected(self, protected):
         part = protected.part
@@ -132,9 +144,14 @@ class Taking:
             it.part.priority > USUAL_PRIORITY for it in services
         ):
             return
+        unlimited = [one for one in self._sharing_a_set(steady) if one.limit is None]
+        if unlimited and sum(one.part.program["load"] for one in unlimited) > 1000 * len(steady.part.cpuset):
+            return
         raised = [one for one in services if one.is_raised]
-        asked = steady.load + sum(min(one.load, one.limit) for one in services)
-        is_overfull = asked > OVERFULL * GRANTABLE * self._node.cast.capacity
+        asked, most = sum(min(one.load, one.limit) for one in services), GRANTABLE * node.cast.capacity
+        if asked + steady.load <= most:  # what it loses even then by waiting is never measured as its usage
+            self._steady_usage = min(steady.load, steady.usage)
+        is_overfull = asked + self._steady_usage > OVERFULL * most
         is_using = any(one.load > one.part.limit for one in raised)
         takers = (one for one in services if one.is_raised or one.is_late)  # a higher priority may take its raise
         if not (is_overfull and is_using) or any(map(outranks_unlabelled, takers)):
