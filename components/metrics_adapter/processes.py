@@ -13,7 +13,7 @@ returns to where it was. So these are the signs of several processes:
 5. One counter decreases twice in a row.
 
 The last four also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
-Three signs are proof. A beginning at zero does not refute that, because workers are replaced too.
+Three signs are proof. Workers are replaced too, so a beginning at zero refutes that only if the signs have ceased.
 """
 
 import math
@@ -29,6 +29,7 @@ REMEMBERED_SCRAPES: Final = 120
 TRUSTED_SCRAPES: Final = (0, 3, 27, REMEMBERED_SCRAPES)
 """By the number of signs, for how many scrapes after the last one the endpoint counts as several processes."""
 SIGNS_MAX: Final = len(TRUSTED_SCRAPES) - 1
+CEASED_SCRAPES: Final = 10
 RATES_KEPT: Final = 40
 LEAP: Final = 4.0
 """One process may count this much faster than usual, as a camera does at the start of a clip. More is a leap."""
@@ -65,8 +66,9 @@ class Processes:
 
     @property
     def _leap_rate(self) -> float:
-        """From the median, because the first step to another worker is no rate. It is infinite while unknown."""
-        return LEAP * median_high([one for one in self._rates if one] or [math.inf])
+        """From the median, or a lasting rate. A step to another worker is neither. Unknown is infinite."""
+        rates = [one for one in self._rates if one] or [math.inf]
+        return LEAP * max([median_high(rates), *map(min, rates, rates[1:], rates[2:])])
 
     def earlier(self, new: Seen) -> Seen | None:
         """Remember a scrape, and return the one to compare it with."""
@@ -102,7 +104,7 @@ class Processes:
             if not (signs := is_leap + is_resumed + bool(self._decreased & decreased_before)):
                 if not self.may_be_several:  # a new run would pass the earlier ends, and seem to continue them
                     self._seen = [last]
-                self._signs //= 1 if self._signs == SIGNS_MAX else 2
+                self._signs //= 1 if self._signs == SIGNS_MAX and self._scrapes_since_sign < CEASED_SCRAPES else 2
         self._scrapes_since_sign = 0 if signs else self._scrapes_since_sign + 1
         self._signs = min(self._signs + signs, SIGNS_MAX) if self._scrapes_since_sign < REMEMBERED_SCRAPES else 0
 
