@@ -54,6 +54,7 @@ class CpuControl:
         self._pool, self._load = pool, ProcessorLoad(read_ticks)
         self._watched: Mapping[str, Watched] = {}
         self._runs_on: Mapping[str, Processors] = {}
+        self._capacity = math.inf
         self._donors: list[tuple[Rank, str]] = []
         """The containers that give to a service which waits, the lowest rank first."""
         self._waited: dict[tuple[Rank, Processors], tuple[float, str]] = {}
@@ -66,6 +67,7 @@ class CpuControl:
         """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
         self._watched, members = watched, plan["members"]
         self._runs_on = {key: frozenset(it.get("processors") or self._load.online) for key, it in members.items()}
+        self._capacity = (plan.get("usable_cpu") or math.inf) / FULL_SHARE
         highest = max((_party(one).rank for one in members.values() if one.get("protected")), default=None)
         ranks = ((_party(one).rank, key) for key, one in members.items() if CPU in one["least"])
         self._donors = sorted(one for one in ranks if one[0] < highest) if highest else []
@@ -95,7 +97,7 @@ class CpuControl:
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
-            least = RETURN_SHARE * THREAD * len(self._runs_on[one.key]) / len(jobs)
+            least = RETURN_SHARE * min(THREAD * len(self._runs_on[one.key]), self._capacity) / len(jobs)
             for change in self._pool.return_borrowed(one.key, more, least, now):
                 yield self._report(change, now)
 
@@ -244,12 +246,11 @@ class CpuControl:
         takes their place if it is fuller, as under a quota that the agent cannot see.
         """
         own, loads = Processors().union(*(self._runs_on[one.key] for one in together)), {}
-        capacity = (self._pool.plan.get("usable_cpu") or math.inf) / FULL_SHARE
         for part in sorted({own | its for its in self._runs_on.values() if own & its}, key=len):
             confined = [key for key in used if self._runs_on[key] <= part]
             size, load = THREAD * len(part), sum(used[key] for key in confined)
             busy = load + self._load.outside(part, confined)
-            loads[part] = (capacity, load) if load / capacity > busy / size else (size, busy)
+            loads[part] = (self._capacity, load) if load / self._capacity > busy / size else (size, busy)
         return loads
 
     def _report(self, change: Change, now: float) -> Report:

@@ -84,6 +84,18 @@ def test_a_job_gives_when_the_capacity_is_full_although_processors_are_idle(proc
     assert bool(changes(node, "job")) == gives
 
 
+@pytest.mark.parametrize("processors", [8, 32])
+def test_a_loan_returns_in_steps_that_suit_the_capacity_however_many_processors_there_are(processors):
+    node = Node(cpu=3600, processors=processors)
+    node.terms = {"long_waiting_share": 0.25, "usable_cpu": 3600}
+    job = lend(node, loan=3000, most_borrowed=3000)
+    nav = serve(node, "nav", 1000, threads=4, frames_hz=30, load=2400)
+    node.run(4)
+    given, nav.load = job.limits[CPU], 1700
+    node.run(5)
+    assert given + 500 <= job.limits[CPU] <= 3600 - nav.load
+
+
 def test_the_weight_alone_does_not_protect_them(node):
     lend(node, least={})
     assert play_wide(node)[0].late_s > 3
