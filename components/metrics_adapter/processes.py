@@ -8,7 +8,7 @@ returns to where it was. So these are the signs of several processes:
 
 1. The start time of an earlier process is back.
 2. The sum of the durations is exactly what it was.
-3. One process would have had to leap: from zero after a decrease, or back to a level that the counters had left.
+3. One process would have had to leap: up from zero, or back to an earlier level after a decrease or another sign.
 4. The counters decrease, but only to where an earlier scrape left them.
 5. One counter decreases twice in a row.
 
@@ -31,8 +31,8 @@ TRUSTED_SCRAPES: Final = (0, 3, 27, REMEMBERED_SCRAPES)
 SIGNS_MAX: Final = len(TRUSTED_SCRAPES) - 1
 CEASED_SCRAPES: Final = 10
 RATES_KEPT: Final = 40
-LEAP: Final = 4.0
-"""One process may count this much faster than usual, as a camera does at the start of a clip. More is a leap."""
+LEAP, FASTER = 4.0, 1.5
+"""One process may count this much faster than usual, and than in its last step. More than both is a leap."""
 
 
 class Seen(NamedTuple):
@@ -50,6 +50,7 @@ class Processes:
         """The newest is the last."""
         self._rates: deque[float] = deque(maxlen=RATES_KEPT)
         """How fast the count has increased, each time since the scrape that it continued best."""
+        self._last_rate = 0.0
         self._decreased: set[Labels] = set()
         """The series that the last scrape found lower."""
         self._signs = self._scrapes_since_sign = 0
@@ -66,9 +67,8 @@ class Processes:
 
     @property
     def _leap_rate(self) -> float:
-        """From the median, or a lasting rate. A step to another worker is neither. Unknown is infinite."""
-        rates = [one for one in self._rates if one] or [math.inf]
-        return LEAP * max([median_high(rates), *map(min, rates, rates[1:], rates[2:])])
+        """The usual rate is the median, as a step to another worker is no rate. It is infinite while unknown."""
+        return max(LEAP * median_high([one for one in self._rates if one] or [math.inf]), FASTER * self._last_rate)
 
     def earlier(self, new: Seen) -> Seen | None:
         """Remember a scrape, and return the one to compare it with."""
@@ -93,7 +93,8 @@ class Processes:
         elif now.kind != "counter" and resumed and (resumed.values, resumed.counts) == (now.values, now.counts):
             signs = 1
         elif not has_decreased and new.at > last.at:
-            signs = bool(resumed and _rate(new, last) > self._leap_rate)
+            signs = bool((self._signs or decreased_before) and resumed and _rate(new, last) > self._leap_rate)
+            self._last_rate = _rate(new, last)
             if (rate := _rate(new, other or last)) or not other:  # to reach an earlier count is no standstill
                 self._rates.append(rate)
         elif has_decreased:

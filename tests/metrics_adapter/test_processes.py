@@ -147,15 +147,20 @@ def test_clips_may_begin_at_another_rate_than_they_go_on(first_fps, first_s, the
     assert list(frames(adapter, counts)) == expected
 
 
-@pytest.mark.parametrize("faster_at", range(30, 45))
-@pytest.mark.parametrize("clip_s", [8, 15])
-def test_a_camera_with_clips_has_its_rate_after_it_has_become_much_faster(clip_s, faster_at):
-    adapter, count, rates = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps"), 0, []
-    for at in range(faster_at + 60):
-        fps = 5 if at < faster_at else 30
-        count = count + fps if at % clip_s else fps - 1
-        rates += [one["fps"] for one in adapter.poll(f"frames_total {count}\n") if at >= faster_at + 30]
-    assert set(rates) == {30} and len(rates) >= 26 and NOTE not in (adapter.status.note or "")
+@pytest.mark.parametrize("clip_s", [5, 8, 10, 15])
+@pytest.mark.parametrize("fast_s", [10, 60])
+def test_a_camera_with_clips_keeps_its_rate_when_it_becomes_much_faster(clip_s, fast_s):
+    """A raise that helps can cause such a jump. At worst, it coincides with a reset and costs that clip."""
+    for faster_at in range(30, 45):
+        adapter, count, gap = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps"), 0, 0
+        for at in range(faster_at + 60):
+            fps = 30 if faster_at <= at < faster_at + fast_s else 5
+            count = count + fps if at % clip_s else fps - 1
+            samples = adapter.poll(f"frames_total {count}\n")
+            gap = 0 if samples else gap + 1
+            assert gap <= clip_s + 1, (faster_at, at)
+            assert samples in ([], [{"fps": fps}]) or at % clip_s == 0
+        assert NOTE not in (adapter.status.note or "")
 
 
 def test_one_camera_of_several_may_reset_its_counter():
