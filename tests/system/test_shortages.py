@@ -287,7 +287,8 @@ def test_a_leak_is_forecast_and_named_after_its_kill(system, podman):
     eventually(lambda: not runs(box), "it is killed")
     answer = why(system, "leak", "OOM-killed")
     print(*answer["text"], sep="\n")
-    assert "cause: likely a memory leak" in answer["text"] and "memory-max" not in str(answer)
+    assert "cause: likely a memory leak" in answer["text"]
+    assert re.search(r"if it leaks, mend it.*if it should level off.*memory-max=512Mi", str(answer))
     printed(system, "likely a memory leak", "recommend", "leak")
     assert "--memory=512m" in printed(system, "--memory", "recommend", "leak", "--format", "podman")
 

@@ -11,9 +11,9 @@ def test_memory_outside_a_programs_own_pages_is_raised_for(board, scene):
     assert found["printed"] == "all are full" and found["limit"] >= 128, found["log"]
 
 
-def test_a_service_that_rereads_its_files_is_late_and_gets_memory(board):
+def test_a_service_that_rereads_its_files_is_held_back_and_gets_memory(board):
     found = board.play("shortages.rereading")
-    assert found["limit"] == 100 and " late for " in found["why"], found["log"]
+    assert found["limit"] == 100 and " held back for " in found["why"], found["log"]
 
 
 @pytest.mark.parametrize(
@@ -30,10 +30,11 @@ def test_any_other_limit_that_refuses_something_is_named_with_its_option(board, 
 
 
 @pytest.mark.parametrize(("program", "leaks"), [("LEAKS", True), ("RAMP", False)])
-def test_a_higher_maximum_is_advised_for_a_short_ramp_but_not_for_a_leak(board, program, leaks):
+def test_a_higher_maximum_is_advised_after_growth_and_only_a_leak_is_called_one(board, program, leaks):
     found = board.play("shortages.growth", program=program)
     named = {"likely a memory leak" in found[command] for command in ("status", "why", "recommend")}
-    assert named == {leaks} and ("memory-max" in found["why"]) != leaks, found["log"]
+    assert named == {leaks} and "memory-max=512Mi" in found["why"], found["log"]
+    assert ("if it leaks, mend it" in found["why"]) == leaks, found["log"]
 
 
 def test_a_kill_in_a_cgroup_below_the_containers_own_is_reported(board):
