@@ -67,16 +67,16 @@ class Processes:
 
     @property
     def _leap_rate(self) -> float:
-        """The usual rate is the median, as a step to another worker is no rate. It is infinite while unknown."""
-        return max(LEAP * median_high([one for one in self._rates if one] or [math.inf]), FASTER * self._last_rate)
+        """Usual is the median rate, or one that has lasted. A step to another worker is neither."""
+        rates = [one for one in self._rates if one] or [math.inf]
+        usual = max([median_high(rates), *map(min, rates, rates[1:], rates[2:])])
+        return max(LEAP * usual, FASTER * self._last_rate)
 
     def earlier(self, new: Seen) -> Seen | None:
         """Remember a scrape, and return the one to compare it with."""
         now, last = new.scraped, self._seen[-1] if self._seen else None
         # Without a start time, several scrapes may fit. The highest counts no old slow request again.
-        fits = (
-            one for one in self._seen[::-1] if one.scraped.started == now.started and _continues(now, one.scraped)
-        )
+        fits = (it for it in self._seen[::-1] if it.scraped.started == now.started and _continues(now, it.scraped))
         own = max(fits, key=lambda one: sum(one.scraped.values.values()), default=None)
         if last:
             self._weigh(new, last, own if own is not last else None)
@@ -103,9 +103,9 @@ class Processes:
             is_resumed = bool(resumed and left and (_counted(resumed) != _counted(now) or 0 in self._rates))
             is_leap = left > self._leap_rate * (new.at - last.at)
             if not (signs := is_leap + is_resumed + bool(self._decreased & decreased_before)):
+                self._signs //= 1 if self._signs == SIGNS_MAX and self._scrapes_since_sign < CEASED_SCRAPES else 2
                 if not self.may_be_several:  # a new run would pass the earlier ends, and seem to continue them
                     self._seen = [last]
-                self._signs //= 1 if self._signs == SIGNS_MAX and self._scrapes_since_sign < CEASED_SCRAPES else 2
         self._scrapes_since_sign = 0 if signs else self._scrapes_since_sign + 1
         self._signs = min(self._signs + signs, SIGNS_MAX) if self._scrapes_since_sign < REMEMBERED_SCRAPES else 0
 

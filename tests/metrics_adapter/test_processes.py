@@ -163,6 +163,17 @@ def test_a_camera_with_clips_keeps_its_rate_when_it_becomes_much_faster(clip_s, 
         assert NOTE not in (adapter.status.note or "")
 
 
+@pytest.mark.parametrize("clip_s", [5, 10, 15])
+def test_a_camera_may_record_slow_and_fast_clips_in_turns(clip_s):
+    adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
+    counts = [int((5, 30)[at // clip_s % 2] * (at % clip_s + 0.7)) for at in range(120)]
+    for count in counts[: 4 * clip_s]:  # the first fast clip is a surprise
+        adapter.poll(f"frames_total {count}\n")
+    later = counts[4 * clip_s - 1 :]
+    expected = [after - before if after >= before else None for before, after in pairwise(later)]
+    assert list(frames(adapter, later[1:])) == expected
+
+
 def test_one_camera_of_several_may_reset_its_counter():
     adapter = AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
     text = 'frames_total{{camera="front"}} {}\nframes_total{{camera="rear"}} {}\n'
@@ -189,15 +200,16 @@ def test_workers_that_are_replaced_again_and_again_give_no_rate(workers, life_s,
 
 @pytest.mark.parametrize(("workers", "life_s"), [(3, 10), (3, 20), (4, 20), (8, 20), (8, 60)])
 def test_many_workers_that_are_replaced_are_known_after_a_few_false_rates(workers, life_s):
-    """Until then, each increase is taken for a rate."""
-    false_rates = 0
+    """Until then, each increase is taken for a rate. Rarely, the guess expires as it must for a camera."""
+    false_rates = relapses = 0
     for seed in range(10):
         chance, adapter = Random(seed), AdapterDriver(prometheus=URL, metric="frames_total", as_="fps")
         ages = ((at + 0.5 + life_s / workers * chance.randrange(workers)) % life_s for at in range(60))
         polls = [adapter.poll(f"frames_total {int(30 / workers * age)}\n") for age in ages]
         false_rates += sum(map(len, polls))
-        assert not any(polls[30:]) and NOTE in adapter.status.note
-    assert false_rates / 10 < 6
+        relapses += any(polls[30:])
+        assert NOTE in adapter.status.note
+    assert false_rates / 10 < 6 and relapses <= 1
 
 
 def test_two_cameras_may_reset_their_counters_one_after_the_other():
