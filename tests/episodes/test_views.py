@@ -135,7 +135,7 @@ class Views(truth.Play):
         words = changed(raised.before, raised.after, raised.after)
         assert words in page["done"]
         for name, limit in raised.after.numbers.items():
-            assert limit in [(one.get("actual") or one["target"]).get(name) for one in actions]
+            assert limit in [(one.get("actual") or one.get("target", {})).get(name) for one in actions]
         is_untouched_since = (
             self.in_force.only(raised.after.by_name) == raised.after and WEB in self.watch.degraded
         )

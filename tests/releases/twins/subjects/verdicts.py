@@ -200,7 +200,7 @@ PAIRS = [
         "just-enough",
         Scene(a_long_mean_whose_raise_is_just_enough, HELPED, wrong_in=(*BEFORE_0_9_0, "0.10.0")),
         Scene(a_percentile_that_stays_high_for_a_minute, UNTOLD, wrong_in=(*BEFORE_0_9_0, "0.9.0", "0.10.0")),
-        Scene(a_hang_whose_time_out_is_close_to_its_threshold, "is taken back", wrong_in=("0.9.0",)),
+        Scene(a_hang_whose_time_out_is_close_to_its_threshold, "is taken back", wrong_in=(*BEFORE_0_9_0, "0.9.0")),
     ),
     Pair(
         "worse-level",
