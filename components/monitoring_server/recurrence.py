@@ -4,7 +4,7 @@ Each burst spoils only a sample or two, so the window never has enough bad ones.
 its metric turns bad twice within ten seconds, and each time after throttling. A single burst does not count.
 
 Outliers of a service that is throttled anyway look the same. Both get their raise, and the episode is *sporadic*,
-unless each burst has its miss, or the service stays saturated, or its window is not calm once in a minute.
+unless each burst explains a miss, or the service stays saturated, or its window is not calm once in a minute.
 """
 
 from typing import Final
@@ -44,20 +44,20 @@ class Recurrence:
         if signs.throttled or signs.waits:  # on a busy node, waiting replaces throttling, which is no pause
             self._bursts = (self._bursts[0], self._bursts[1] + (now - self._held_back_at > PAUSE_S))
             self._held_back_at = now
-        if not signs.throttled:
-            self._unpaired = None
-            return None
-        self._throttled, self._throttled_at = use, now
+        if signs.throttled:
+            self._throttled, self._throttled_at = use, now
+        self._unpaired = self._unpaired if signs.throttled else None
         return self._pair(now)
 
     def _pair(self, now: float) -> ContainerUse | None:
         if self._unpaired is None or self._throttled is None:
             return None
-        (window, value), evidence = self._unpaired, self._throttled
+        (window, value), use = self._unpaired, self._throttled
         recurs = now - self._delayed_at <= RECURS_WITHIN_S and window.fresh(now)
         self._unpaired, self._throttled, self._delayed_at = None, None, now
-        is_proved = self._bursts == (1, 1) or self._stays_saturated or now - window.first_bad_at > MISSES_WITHIN_S
+        delay_ms = min(value - window.threshold.value, value / 2) if window.threshold.metric == "latency_ms" else 0
+        is_proved = self._stays_saturated or (self._bursts == (1, 1) and (use.cpu_throttled_ms or 0) >= delay_ms)
         self._bursts, self._stays_saturated = (self._bursts[1], 0), True
         if recurs:
-            window.fill(value, is_proved=is_proved)
-        return evidence if recurs else None
+            window.fill(value, is_proved=is_proved or now - window.first_bad_at > MISSES_WITHIN_S)
+        return use if recurs else None

@@ -54,10 +54,11 @@ def test_an_episode_is_no_longer_sporadic_once_enough_samples_are_late(slow, spo
 
 
 @pytest.mark.parametrize(("apart_s", "ahead_s"), [(3, 0), (3, 1), (3, 2), (7, 0), (7, 1)])
-def test_misses_are_no_outliers_if_each_burst_has_one(apart_s, ahead_s):
+@pytest.mark.parametrize(("throttled_ms", "sporadic"), [(500, None), (160, True)])
+def test_misses_are_no_outliers_if_each_burst_explains_one(apart_s, ahead_s, throttled_ms, sporadic):
     is_slow = one_in(apart_s)
-    _, states = play(lambda second: 160 * is_slow(second + ahead_s), is_slow)
-    assert states[-1].sporadic is None
+    _, states = play(lambda second: throttled_ms * is_slow(second + ahead_s), is_slow)
+    assert states[-1].sporadic is sporadic
 
 
 @pytest.mark.parametrize("bursts_apart_s", [2, 3])
