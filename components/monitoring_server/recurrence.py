@@ -28,8 +28,8 @@ class Recurrence:
         self._unpaired: tuple[Window, float] | None = None
         """A bad sample whose throttling the next container sample may still report."""
         self._throttled_at = self._held_back_at = self._delayed_at = NEVER
-        self._bursts = (0, 0)
-        """How often it was held back after a pause: before the last pair, and since then."""
+        self._bursts, self._throttled_ms = (0, 0), 0.0
+        """How often it was held back after a pause, before and since the last pair, and how long since then."""
         self._stays_saturated = False
         """Whether it has used up its limit ever since the last pair. Its misses are no outliers then."""
 
@@ -43,7 +43,7 @@ class Recurrence:
         self._stays_saturated &= exhausts_limit(use.usage.cpu, use.limits.cpu_limit, throttled=signs.throttled)
         if signs.throttled or signs.waits:  # on a busy node, waiting replaces throttling, which is no pause
             self._bursts = (self._bursts[0], self._bursts[1] + (now - self._held_back_at > PAUSE_S))
-            self._held_back_at = now
+            self._held_back_at, self._throttled_ms = now, self._throttled_ms + (use.cpu_throttled_ms or 0)
         if signs.throttled:
             self._throttled, self._throttled_at = use, now
         self._unpaired = self._unpaired if signs.throttled else None
@@ -52,12 +52,12 @@ class Recurrence:
     def _pair(self, now: float) -> ContainerUse | None:
         if self._unpaired is None or self._throttled is None:
             return None
-        (window, value), use = self._unpaired, self._throttled
+        (window, value), evidence = self._unpaired, self._throttled
         recurs = now - self._delayed_at <= RECURS_WITHIN_S and window.fresh(now)
         self._unpaired, self._throttled, self._delayed_at = None, None, now
         delay_ms = min(value - window.threshold.value, value / 2) if window.threshold.metric == "latency_ms" else 0
-        is_proved = self._stays_saturated or (self._bursts == (1, 1) and (use.cpu_throttled_ms or 0) >= delay_ms)
-        self._bursts, self._stays_saturated = (self._bursts[1], 0), True
+        is_proved = self._stays_saturated or (self._bursts == (1, 1) and self._throttled_ms >= delay_ms)
+        self._bursts, self._throttled_ms, self._stays_saturated = (self._bursts[1], 0), 0.0, True
         if recurs:
             window.fill(value, is_proved=is_proved or now - window.first_bad_at > MISSES_WITHIN_S)
-        return use if recurs else None
+        return evidence if recurs else None

@@ -61,6 +61,12 @@ def test_misses_are_no_outliers_if_each_burst_explains_one(apart_s, ahead_s, thr
     assert states[-1].sporadic is sporadic
 
 
+@pytest.mark.parametrize(("piece_ms", "sporadic"), [(170, None), (80, True)])
+def test_the_throttling_of_a_burst_may_arrive_in_several_samples(piece_ms, sporadic):
+    _, states = play(lambda second: piece_ms * (second % 7 >= 4), one_in(7))
+    assert states[-1].sporadic is sporadic
+
+
 @pytest.mark.parametrize("bursts_apart_s", [2, 3])
 def test_misses_may_be_outliers_if_other_bursts_do_no_harm(bursts_apart_s):
     _, states = play(lambda second: 160 * one_in(bursts_apart_s)(second), one_in(7), seconds=90)
