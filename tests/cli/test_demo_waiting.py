@@ -1,6 +1,7 @@
 """On a busy machine the demo says what it waits for, shows what it can, and blames piriscale only for faults."""
 
 import json
+import socket
 import subprocess
 import sys
 from types import SimpleNamespace
@@ -8,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from components.tools.cli.demo import duet, stage, story, waiting
-from components.tools.cli.demo.applications import Response
+from components.tools.cli.demo.applications import Response, free_port
 from components.tools.cli.demo.private_podman import PrivatePodmanError
 from components.tools.cli.errors import CliError
 from schemas.limits import Limits
@@ -145,3 +146,12 @@ def test_the_demo_shows_a_raise_although_the_job_gets_no_loan(monkeypatch, capsy
     assert result["job"]["borrowed"] == 0
     assert result["after"]["cpu_limit"] > result["before"]["cpu_limit"]
     assert result["memory_peak"]["turns"][0]["survived"]
+
+
+def test_a_port_of_the_demo_is_kept_from_clients_until_its_server_listens():
+    # A client that waits for the broker could otherwise get that port as its own, and connect to itself.
+    address = ("127.0.0.1", free_port())
+    with socket.socket() as client, pytest.raises(OSError, match="in use"):
+        client.bind(address)
+    with socket.create_server(address) as server, socket.create_connection(address):
+        server.accept()[0].close()
