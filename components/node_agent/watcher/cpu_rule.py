@@ -80,8 +80,8 @@ def transfer(
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
             return other.limit
-        # An equal with recurring bursts would take its raise back with the next one, so both would be late.
-        takes_back = other.usage.has_only_bursts and other.rank == taker.rank
+        # Unless it ranks lower, one with recurring bursts takes its raise back at the next, so both would be late.
+        takes_back = other.usage.has_only_bursts and other.rank >= taker.rank
         is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
         is_burst &= not short.is_guess
         bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0

@@ -286,6 +286,17 @@ def test_bursts_that_do_not_fit_together_come_to_rest_at_a_share_each_and_a_peak
     assert services[0].limits[CPU] >= size - 450
 
 
+@pytest.mark.parametrize(("seed", "size"), [(1, 900), (3, 1200), (2, 1800)])
+def test_the_bursts_of_a_lower_priority_leave_a_higher_one_its_share_for_its_own(seed, size):
+    chance, node = Random(seed), Node(cpu=size)
+    high, low = serve(node, "high", load=30, priority=100), serve(node, "low", load=30)
+    high.threads = low.threads = 2
+    collect_garbage(node, [high, low], chance, 45)
+    for _ in range(8):
+        collect_garbage(node, [high, low], chance, 5)
+        assert high.limits[CPU] >= 0.45 * size
+
+
 @pytest.mark.parametrize(("burst_ms", "seed"), [(20, 0), (30, 1), (60, 2)])
 def test_the_bursts_of_a_higher_priority_take_nothing_in_use_but_its_peak_does(burst_ms, seed):
     chance, node = Random(seed), Node(cpu=360)
