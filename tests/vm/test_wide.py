@@ -1,5 +1,7 @@
 """The scenes of the wide board. The tests assert states, and `-s` shows the figures."""
 
+from itertools import pairwise
+
 import pytest
 
 from tests.requirements import require
@@ -93,7 +95,8 @@ def test_pinned_services_get_their_peaks_within_their_processors(play, scene):
     for service in run.play.services:
         assert_is_served(run, service)
     taken = [[taken_of_set(one, step) for step in run.steps[one.name]] for one in run.play.services]
-    assert max(map(sum, zip(*taken, strict=True))) <= 4.05, run.timeline()
+    # The limits are read one after the other, so a single sample can count a transfer on both sides.
+    assert max(map(min, pairwise(map(sum, zip(*taken, strict=True))))) <= 4.05, run.timeline()
     if run.play.scene.jobs:
         assert run.used_cpus(["job"], -1, 1) > 2, run.timeline()
         assert (run.used_cpus(["job"], 3, 6) > 3) == (scene == "pinned-job-elsewhere"), run.timeline()
