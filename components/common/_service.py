@@ -19,8 +19,8 @@ class Rank(NamedTuple):
     """Whether it takes all the CPU that is left."""
     is_late: bool = False
     """Whether it has a metric of its own, and needs or holds a raise. It stays so when that raise helps."""
-    needs_raise: bool = False
-    """Whether it needs more CPU than its baseline at present, and not only as headroom."""
+    needs_cpu: int = 0
+    """The millicores that it needs above its baseline at present, without its headroom."""
 
     def yields_to(self, other: "Rank") -> bool:
         """Whether its usage does not block the other's raise, if it has no CPU limit or they share a set."""

@@ -108,15 +108,19 @@ def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], 
     """The shares, less the CPU usage of the containers without a CPU limit that yield to a limited one."""
     if not any(one.cpu_by_use for one in shares.values()):
         return shares
-    limited = {rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use}
-    if any(one.needs_raise for one in limited):  # what yields to mere headroom would go to that container instead
-        limited = {one._replace(is_late=one.is_late and one.needs_raise) for one in limited}
-    return {
-        name: one._replace(taken=_with_cpu(one.taken, one.real_time_cpu), cpu_by_use=False)
-        if one.cpu_by_use and any(map(rank_of(name).yields_to, limited))
-        else one
-        for name, one in shares.items()
-    }
+    limited = [rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use]
+    # Equals share evenly what yields. So if another needs more than a late one, only that even share yields.
+    level = max((one.needs_cpu for one in limited if one.is_late), default=0)
+    is_shared = any(one.needs_cpu > level for one in limited)
+    takers, outright = set(limited), {one._replace(is_late=one.is_late and not is_shared) for one in limited}
+    found, owed = dict(shares), sum(min(one.needs_cpu, level) for one in limited)
+    for name, one in shares.items():
+        if one.cpu_by_use and any(map(rank_of(name).yields_to, outright)):
+            found[name] = one._replace(taken=_with_cpu(one.taken, one.real_time_cpu), cpu_by_use=False)
+        elif one.cpu_by_use and any(map(rank_of(name).yields_to, takers)):
+            kept = max(one.real_time_cpu, (usage := _capacity.amount(one.taken).cpu) - owed)
+            found[name], owed = one._replace(taken=_with_cpu(one.taken, kept)), owed - max(0, usage - kept)
+    return found
 
 
 def _with_cpu(numbers: Numbers, cpu: int) -> Numbers:
@@ -124,9 +128,7 @@ def _with_cpu(numbers: Numbers, cpu: int) -> Numbers:
 
 
 def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[str]) -> list[int]:
-    return [
-        kind.room(record.usage) if name in by_use else limits.number(name) or 0 for name, kind in ROOMS.items()
-    ]
+    return [one.room(record.usage) if name in by_use else limits.number(name) or 0 for name, one in ROOMS.items()]
 
 
 def together(shares: Iterable[Share]) -> Amount:

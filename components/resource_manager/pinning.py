@@ -47,12 +47,10 @@ def with_sets(room: NodeCapacity, records: Sequence[WorkloadRecord], shares: Map
         members = [shares[name] for name, its in runs_on.items() if is_confined(its, cpus)]
         allocated = limits_together(members).cpu
         # Real-time threads leave less for the limits. On the whole node, its ceiling sees to that.
-        beyond = round(sum(map(_real_time_beyond_limit, members)), -2) if is_bound(room, one) else 0
+        real_time = [each for each in members if each.real_time_cpu]
+        over = (min(each.real_time_cpu, together([each]).cpu - limits_together([each]).cpu) for each in real_time)
+        beyond = round(sum(over), -2) if is_bound(room, one) else 0
         pinned = tuple(name for name, its in runs_on.items() if its == cpus != shared_of(room))[:PINNED_NAMED]
         amounts = {"allocatable": max(0, one.allocatable - beyond), "allocated": allocated}
         sets.append(one.model_copy(update=amounts | {"pinned": pinned or None}))
     return room.model_copy(update={"sets": tuple(sets)})
-
-
-def _real_time_beyond_limit(one: Share) -> int:
-    return one.real_time_cpu and min(one.real_time_cpu, together([one]).cpu - limits_together([one]).cpu)

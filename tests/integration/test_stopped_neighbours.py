@@ -225,6 +225,26 @@ def test_what_yields_to_the_headroom_of_a_service_goes_to_no_other():
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("sleeps", "load", "most"), [(500, 0.12, 500), (500, 0.6, 700), (850, 0.12, 200), (850, 0.3, 400)]
+)
+def test_beside_a_hang_a_steady_usage_yields_only_what_a_late_service_needs(sleeps, load, most):
+    car = Services()
+    car.runtime.add("sleeps", Limits(cpu_limit=sleeps))
+    car.add("loose", None, needs=700)
+    del car.needs["loose"]
+    hung = car.serve("hung", 100, SERVICE, load=0.02, threshold_ms=None)
+    front = car.serve("front", 100, load=0.02, threshold_ms=100)
+    car.wait(5)
+    front.load = load
+    car.wait(6)
+    hung.load = 1
+    car.wait(8)
+    seen = {(car.cpu("front") >= 1000 * load, car.cpu("hung") <= most) for _ in car.run(10)}
+    assert seen == {(True, True)}, car.history()
+
+
+@pytest.mark.thorough
 def test_a_service_that_has_only_got_its_weight_holds_nothing_when_it_is_stopped():
     with closing(QueueVehicle()) as car:
         car.serve("urgent", 300, SERVICE | {"priority": "100"}, load=0.02, threshold_ms=None)

@@ -48,6 +48,7 @@ def allocations(step, settings, node, uses=None):
     """The allocation of each workload of a node. CPU without a limit does not count below a higher priority.
 
     That of a job does not count beside a service either, if the job is greedy or the service is late.
+    If another needs more than the late one, only the even shares do not count.
     Who is greedy depends on the past, so that and PolicyManager's plans are taken from ResourceManager.
     """
     ledger, greedy = step.ledger, step.process.component.live.greedy.get(node, ())
@@ -70,23 +71,36 @@ def allocations(step, settings, node, uses=None):
 
     plans = {key: plan for key, plan in step.process.component.live.plans.items() if not plan.observe}
 
-    def needs_raise(key):
+    def need_of(key):
         need = (plan := plans.get(key)) and plan.need and plan.need.cpu_limit
-        return need and need - (plan.headroom or 0) > (plan.baseline.cpu_limit or 0)
+        return max(0, need - (plan.headroom or 0) - (plan.baseline.cpu_limit or 0)) if need else 0
 
     def is_late(key):
         asks = (plan := plans.get(key)) and (plan.demand.cpu_limit or 0) > (plan.baseline.cpu_limit or 0)
-        counts = asks and (needs_raise(key) or not any(map(needs_raise, limited)))
-        return counts and has_own_metric(settings, key[1], records[key].policy)
+        return asks and has_own_metric(settings, key[1], records[key].policy)
 
-    def yields(key, to):
+    def yields(key, to, counts_lateness):
         if is_protected(key) or priorities[key] < priorities[to]:
             return not is_protected(key)
         is_unlabelled = not is_service(key) and priorities[key] <= max(50, priorities[to])
-        return is_unlabelled and is_service(to) and not is_protected(to) and (key[1] in greedy or is_late(to))
+        has_evidence = key[1] in greedy or (counts_lateness and is_late(to))
+        return is_unlabelled and is_service(to) and not is_protected(to) and has_evidence
 
-    yielding = (key for key in records if has_no_limit(key) and any(yields(key, to) for to in limited))
-    return found | {key: (0, found[key][1]) for key in yielding}
+    level = max(map(need_of, filter(is_late, limited)), default=0)
+    needs = {key: need_of(key) for key in limited}
+    return less_what_yields(found, filter(has_no_limit, records), needs, level, yields)
+
+
+def less_what_yields(found, unlimited, needs, level, yields):
+    """`needs` has what each limited container needs, and `level` is the highest need of a late one."""
+    owed, is_shared = sum(min(need, level) for need in needs.values()), any(one > level for one in needs.values())
+    for key in unlimited:
+        cpu, memory = found[key]
+        if any(yields(key, to, not is_shared) for to in needs):
+            found[key] = 0, memory
+        elif any(yields(key, to, counts_lateness=True) for to in needs):
+            found[key], owed = (max(0, cpu - owed), memory), max(0, owed - cpu)
+    return found
 
 
 def together(ledger, amounts, place):

@@ -43,12 +43,12 @@ RESERVATIONS_LISTED: Final = 32
 """The most reservations listed for a node. Each workload has at most one action under way."""
 
 
-def _wants_cpu(plan: WorkloadDemand | None) -> tuple[bool, bool]:
-    """Whether a plan asks for more CPU than the baseline, and whether it would also do so without its headroom."""
+def _wants_cpu(plan: WorkloadDemand | None) -> tuple[bool, int]:
+    """Whether a plan asks for more CPU than the baseline, and how much more it needs without its headroom."""
     if plan is None or plan.observe:
-        return False, False
+        return False, 0
     baseline, need = plan.baseline.cpu_limit or 0, (plan.need and plan.need.cpu_limit) or 0
-    return (plan.demand.cpu_limit or 0) > baseline, need - (plan.headroom or 0) > baseline
+    return (plan.demand.cpu_limit or 0) > baseline, max(0, need - (plan.headroom or 0) - baseline)
 
 
 class UnitOfWork:
@@ -147,9 +147,9 @@ class UnitOfWork:
 
     def _rank(self, node: str, name: str) -> Rank:
         found = self._found_policy(self.ledger.workloads[node, name])
-        wants_raise, needs_raise = _wants_cpu(self.live.plans.get((node, name)))
+        wants_raise, needs_cpu = _wants_cpu(self.live.plans.get((node, name)))
         is_greedy, is_late = name in self.live.greedy.get(node, ()), found.has_metric and wants_raise
-        return found.rank._replace(is_greedy=is_greedy, is_late=is_late, needs_raise=needs_raise)
+        return found.rank._replace(is_greedy=is_greedy, is_late=is_late, needs_cpu=needs_cpu)
 
     def note_plan(self, key: Key, plan: WorkloadDemand | None) -> None:
         """Keep or drop PolicyManager's plan. The usage of containers without a limit may yield to its demand."""
