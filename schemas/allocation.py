@@ -98,6 +98,7 @@ class WorkloadDemand(Message):
     diagnoses: Diagnoses | None = Field(
         None, description="what holds it back now, the decisive one first; absent: it is in time"
     )
+    missed: bool | None = Field(None, description="it needs or holds a raise, and has missed its own threshold")
     phase: Text | None = Field(None, description="the state of the law for its CPU")
     peak_need: Count | None = Field(None, description="the highest CPU need that is remembered, millicores")
     headroom: Count | None = Field(

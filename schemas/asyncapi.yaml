@@ -8207,6 +8207,9 @@ components:
           maxItems: 16
           type: array
           description: 'what holds it back now, the decisive one first; absent: it is in time'
+        missed:
+          type: boolean
+          description: it needs or holds a raise, and has missed its own threshold
         phase:
           maxLength: 4096
           type: string

@@ -18,7 +18,7 @@ class Rank(NamedTuple):
     is_greedy: bool = False
     """Whether it takes all the CPU that is left."""
     is_late: bool = False
-    """Whether it has a metric of its own, and needs or holds a raise. It stays so when that raise helps."""
+    """Whether it has missed a threshold of its own, and needs or holds a raise. It stays so when that helps."""
     needs_cpu: int = 0
     """The millicores that it needs above its baseline at present, without its headroom."""
 
@@ -39,13 +39,9 @@ def is_service(workload_class: WorkloadClass | None, *, has_metric: bool) -> boo
 
 def is_declared_service(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:
     """Whether the configuration and the labels `own` make a workload a service."""
-    workload_class = policy_for(settings, workload, own).workload_class
-    return is_service(workload_class, has_metric=has_own_metric(settings, workload, own))
-
-
-def has_own_metric(settings: Settings, workload: str, own: OwnPolicy | None) -> bool:
-    """Whether a workload has a threshold on a metric of its application."""
-    return bool((thresholds := thresholds_for(settings, workload, own)) and thresholds.app_thresholds)
+    thresholds = thresholds_for(settings, workload, own)
+    has_metric = bool(thresholds and thresholds.app_thresholds)
+    return is_service(policy_for(settings, workload, own).workload_class, has_metric=has_metric)
 
 
 def inferring_group(group: str | None, policy: PolicySettings) -> str | None:

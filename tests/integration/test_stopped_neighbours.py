@@ -204,6 +204,22 @@ def test_a_steady_usage_without_a_limit_yields_only_to_a_service_that_is_late(th
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize(("threshold_ms", "is_served"), [(100, True), (600_000, False)])
+def test_a_steady_usage_yields_to_a_raise_on_throttling_only_after_a_miss(threshold_ms, is_served):
+    car = Services()
+    car.runtime.add("sleeps", Limits(cpu_limit=700))
+    car.add("loose", None, needs=700)
+    del car.needs["loose"]
+    front = car.serve("front", labels={"raise-on": "throttling"}, load=0.04, threshold_ms=threshold_ms)
+    car.wait(5)
+    front.load = 0.6
+    car.wait(4)
+    assert {car.cpu("front") >= 600 for _ in car.run(8)} == {is_served}, car.history()
+    car.restart_policy_manager()
+    assert {car.cpu("front") >= 600 for _ in car.run(8)} == {is_served}, car.history()
+
+
+@pytest.mark.thorough
 def test_what_yields_to_the_headroom_of_a_service_goes_to_no_other():
     car = Services()
     car.runtime.add("sleeps", Limits(cpu_limit=500))

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from components.common._service import has_own_metric, is_declared_service
+from components.common._service import is_declared_service
 from components.common.labels.merging import policy_for
 from components.common.settings import Settings
 from components.resource_manager.records import ActionRow, Key, WorkloadRecord
@@ -77,7 +77,7 @@ def allocations(step, settings, node, uses=None):
 
     def is_late(key):
         asks = (plan := plans.get(key)) and (plan.demand.cpu_limit or 0) > (plan.baseline.cpu_limit or 0)
-        return asks and has_own_metric(settings, key[1], records[key].policy)
+        return asks and plan.missed
 
     def yields(key, to, counts_lateness):
         if is_protected(key) or priorities[key] < priorities[to]:

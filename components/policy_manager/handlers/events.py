@@ -40,6 +40,7 @@ def on_event(state: State, event: PerfEvent, work: Work) -> None:
         work.edit(workload, decision.record)
         workload.bounds_reached = decision.bounds
         workload.event = event
+        workload.has_missed |= any(one.over and one.is_app_metric for one in event.indicators)
     if decision.record.pending_event_id == event.event_id:
         work.change.events.append(event)
     else:

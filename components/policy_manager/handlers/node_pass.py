@@ -110,6 +110,7 @@ def _update_involved(
             workload.foreign = {key: action for key, action in workload.foreign.items() if action.until > work.at}
         if workload.reported is None and workload.awaits_run(work.at):
             continue  # it holds no capacity, and its record may stay for months
+        workload.has_missed = workload.has_missed and (not workload.has_metric or workload.rank.is_late)
         outranks = favoured and workload.is_service and workload.priority > favoured.priority
         if workload.involved or workload.has_preallocation or workload.outgrown_mib or outranks:
             facts = _update_record(state, workload, work)

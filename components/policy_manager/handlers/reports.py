@@ -293,6 +293,7 @@ def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
         state.mark_changed(workload).demands[workload.name] = retained
+        workload.has_missed |= bool(retained.missed)
         record = workload.record  # the plan also replaces the accounts that no action has made
         is_blank = all(account.cause and not record.generation for account in record.accounts.values())
         if work.now.monotonic < state.adopts_until and is_blank:

@@ -71,6 +71,8 @@ class Workload:
     raised_on_throttling: bool = False
     """Whether it is a service that has no threshold on a metric of its own, or has `raise_on = "throttling"`."""
     has_metric: bool = False
+    has_missed: bool = False
+    """Whether it has missed a threshold of its own since it was last in time at its baseline."""
     declared_service: bool = False
     """Whether the workload's own labels or policy make it a service."""
     latency_ms: float | None = None
@@ -159,7 +161,7 @@ class Workload:
     def rank(self) -> Rank:
         """What decides whose CPU usage blocks whose raise in its set of processors."""
         account, is_protected = self.record.accounts.get(CPU_LIMIT), bool(self.labels and self.labels.untouchable)
-        is_late = self.has_metric and (self.late or bool(account and account.raised))
+        is_late = self.has_metric and self.has_missed and (self.late or bool(account and account.raised))
         return Rank(self.priority, self.is_service, is_protected, self.takes_all, is_late)
 
     @property

@@ -172,6 +172,7 @@ def demand_of(plan: Plan, before: WorkloadDemand | None) -> WorkloadDemand | Non
         if under_law and CPU_LIMIT in changed
         else None,
         diagnoses=plan.workload.diagnoses,
+        missed=plan.workload.rank.is_late or None,
         phase=phase_of(facts) if under_law else None,
         peak_need=facts.peak_need or None,
         headroom=headroom,

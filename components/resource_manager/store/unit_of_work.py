@@ -8,7 +8,7 @@ from typing import Final
 
 from prometheus_client import Counter
 
-from components.common._service import Rank, has_own_metric, is_service
+from components.common._service import Rank, is_declared_service
 from components.common.component import Instant, Output
 from components.common.labels.merging import policy_for
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
@@ -44,11 +44,11 @@ RESERVATIONS_LISTED: Final = 32
 
 
 def _wants_cpu(plan: WorkloadDemand | None) -> tuple[bool, int]:
-    """Whether a plan asks for more CPU than the baseline, and how much more it needs without its headroom."""
+    """Whether a plan asks for more CPU after a miss, and how much more it needs without its headroom."""
     if plan is None or plan.observe:
         return False, 0
-    baseline, need = plan.baseline.cpu_limit or 0, (plan.need and plan.need.cpu_limit) or 0
-    return (plan.demand.cpu_limit or 0) > baseline, max(0, need - (plan.headroom or 0) - baseline)
+    own, need = plan.baseline.cpu_limit or 0, (plan.need and plan.need.cpu_limit) or 0
+    return bool(plan.missed) and (plan.demand.cpu_limit or 0) > own, max(0, need - (plan.headroom or 0) - own)
 
 
 class UnitOfWork:
@@ -92,12 +92,9 @@ class UnitOfWork:
         found = self.live.policies.get(record.key)
         if found is None or (found.mode, found.labels) != (self.settings.mode, record.policy):
             policy = policy_for(self.settings, record.name, record.policy)
-            has_metric = has_own_metric(self.settings, record.name, record.policy)
-            is_protected = record.policy is not None and record.policy.untouchable
-            rank = Rank(policy.priority, is_service(policy.workload_class, has_metric=has_metric), is_protected)
-            found = self.live.policies[record.key] = FoundPolicy(
-                self.settings.mode, record.policy, policy, rank, has_metric
-            )
+            is_service = is_declared_service(self.settings, record.name, record.policy)
+            rank = Rank(policy.priority, is_service, record.policy is not None and record.policy.untouchable)
+            found = self.live.policies[record.key] = FoundPolicy(self.settings.mode, record.policy, policy, rank)
         return found
 
     # Changing.
@@ -147,8 +144,8 @@ class UnitOfWork:
 
     def _rank(self, node: str, name: str) -> Rank:
         found = self._found_policy(self.ledger.workloads[node, name])
-        wants_raise, needs_cpu = _wants_cpu(self.live.plans.get((node, name)))
-        is_greedy, is_late = name in self.live.greedy.get(node, ()), found.has_metric and wants_raise
+        is_late, needs_cpu = _wants_cpu(self.live.plans.get((node, name)))
+        is_greedy = name in self.live.greedy.get(node, ())
         return found.rank._replace(is_greedy=is_greedy, is_late=is_late, needs_cpu=needs_cpu)
 
     def note_plan(self, key: Key, plan: WorkloadDemand | None) -> None:

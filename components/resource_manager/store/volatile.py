@@ -144,7 +144,6 @@ class FoundPolicy:
     labels: OwnPolicy | None
     policy: PolicySettings
     rank: Rank
-    has_metric: bool
 
 
 @dataclass(frozen=True)
