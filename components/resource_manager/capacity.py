@@ -109,7 +109,7 @@ def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], 
     if not any(one.cpu_by_use for one in shares.values()):
         return shares
     limited = [rank_of(name) for name, one in shares.items() if any(one.taken) and not one.cpu_by_use]
-    # Equals share evenly what yields. So if another needs more than a late one, only that even share yields.
+    # A neighbour that needs more than the late service would take all that yields, so its need is capped there.
     level = max((one.needs_cpu for one in limited if one.is_late), default=0)
     is_shared = any(one.needs_cpu > level for one in limited)
     takers, outright = set(limited), {one._replace(is_late=one.is_late and not is_shared) for one in limited}

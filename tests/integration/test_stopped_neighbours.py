@@ -220,6 +220,25 @@ def test_a_steady_usage_yields_to_a_raise_on_throttling_only_after_a_miss(thresh
 
 
 @pytest.mark.thorough
+def test_a_miss_is_forgotten_once_the_service_is_back_at_its_baseline():
+    car = Services(policy=[{"restore_after_s": 2}])
+    car.runtime.add("sleeps", Limits(cpu_limit=700))
+    car.add("loose", None, needs=700)
+    del car.needs["loose"]
+    front = car.serve("front", labels={"raise-on": "throttling"}, load=0.04, threshold_ms=100)
+    car.wait(5)
+    front.load = 0.6
+    car.wait(4)
+    assert car.cpu("front") >= 600
+    front.load = 0.04
+    car.until(lambda: car.cpu("front") == 200, 120)
+    car.wait(3)
+    car.latency["front"], front.load = 20, 0.6
+    car.wait(4)
+    assert 200 < car.cpu("front") < 600, car.history()
+
+
+@pytest.mark.thorough
 def test_what_yields_to_the_headroom_of_a_service_goes_to_no_other():
     car = Services()
     car.runtime.add("sleeps", Limits(cpu_limit=500))

@@ -80,7 +80,7 @@ def transfer(
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
             return other.limit
-        # Unless it ranks lower, one with recurring bursts takes its raise back at the next, so both would be late.
+        # A neighbour of the same or a higher rank would take this CPU back at its next burst, making both late.
         takes_back = other.usage.has_only_bursts and other.rank >= taker.rank
         is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
         is_burst &= not short.is_guess
