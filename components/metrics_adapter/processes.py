@@ -10,7 +10,7 @@ returns to where it was. So these are the signs of several processes:
 2. The sum of the durations is exactly what it was.
 3. One process would have had to leap: up from zero, or back to an earlier level after a decrease or another sign.
 4. The counters decrease, but only to where an earlier scrape left them.
-5. One counter decreases twice in a row, the first time to more than a new process usually counts.
+5. One counter decreases twice in a row, the first time to more than a new process would count.
 
 The last four also occur by chance. So one sign counts only briefly, and any other decrease halves their number.
 Three signs are proof. Workers are replaced too, so a beginning at zero refutes that only if the signs have ceased.
@@ -101,9 +101,9 @@ class Processes:
             left = sum(_counted(now)[key] for key in self._decreased)  # each series may be reset alone
             # Clips of one length repeat their counts exactly, as idle workers do. But only those stand still.
             is_resumed = bool(resumed and left and (_counted(resumed) != _counted(now) or 0 in self._rates))
-            leap = self._leap_rate * (new.at - last.at)
-            is_again = sum(_counted(before)[key] for key in self._decreased & decreased_before) > leap / LEAP
-            if not (signs := (left > leap) + is_resumed + is_again):
+            leap, step = (rate * (new.at - last.at) for rate in (self._leap_rate, self._last_rate))
+            left_before = sum(_counted(before)[key] for key in self._decreased & decreased_before)
+            if not (signs := (left > leap) + is_resumed + (left_before > max(leap / LEAP, step))):
                 self._signs //= 1 if self._signs == SIGNS_MAX and self._scrapes_since_sign < CEASED_SCRAPES else 2
                 if not self.may_be_several:  # a new run would pass the earlier ends, and seem to continue them
                     self._seen = [last]
