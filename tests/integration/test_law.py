@@ -111,6 +111,25 @@ def test_a_hung_program_gives_its_extra_back_within_a_minute_and_needs_attention
     assert "likely hung" in vehicle.plan("app").attention
 
 
+@pytest.mark.parametrize("interval_s", [1, 5, 15])
+@pytest.mark.parametrize("drains", [True, False])
+def test_a_long_queue_keeps_its_raise_if_it_shrinks_however_rarely_it_is_reported(node, drains, interval_s):
+    vehicle, queue_ms = node(), 10
+    vehicle.latency["app"] = None
+    vehicle.add("app", 100, needs=50, latency_ms="300", cpu_max="400m", raise_on="throttling")
+    limits = []
+    for sample in range(10 + 200 // interval_s):
+        if sample == 10:
+            vehicle.need("app", 8000)
+            queue_ms = 300_000
+        vehicle.publish(AppMetrics(node=NODE, workload_id="app", latency_ms=queue_ms))
+        vehicle.wait(interval_s)
+        queue_ms -= drains * (sample >= 10) * interval_s * (vehicle.cpu("app") - 100)
+        limits.append(vehicle.cpu("app"))
+    since_raise = limits[limits.index(400) :]
+    assert (min(since_raise), limits[-1]) == ((400, 400) if drains else (100, 100))
+
+
 @pytest.mark.parametrize("off_s", [15, 45])
 def test_a_camera_that_was_switched_off_gets_cpu_when_it_is_on_again(node, off_s):
     vehicle = node()

@@ -43,6 +43,8 @@ UNTRIED_S: Final = 2 * tuning.DRAIN_S
 
 It is not put off for ever, because a hung service on a busy node waits too.
 """
+SAMPLES_TO_JUDGE: Final = 6
+"""A verdict also waits for this many samples. Fewer cannot show that a long queue has begun to shrink."""
 RELAPSE_S: Final = 60.0
 """A new episode within this time can put the last verdict in doubt.
 
@@ -89,12 +91,10 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     steps = steps or ((episode.preallocation,) if episode.preallocation else ())
     if (reading := episode.reading) is None or not steps:
         return giving_up.after_event(facts, reading, previous) if reading else record
-    if reading.in_time or (
-        not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous)
-    ):
-        return record
     before = worst_before(steps)
-    if reading.metric != before.metric:  # for example, the metric is no longer reported; the verdict waits for it
+    if reading.in_time or reading.metric != before.metric:  # the verdict waits for a metric that is not reported
+        return record
+    if not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous):
         return record
     return _judge(facts, steps, before, reading) if _are_in_force(facts, steps) else record
 
@@ -165,10 +165,8 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
     if reading is None or not reading.is_app_metric:
         return record
     # An event can be quicker than the state that reports the watcher's raise.
-    is_just_raised = (
-        facts.node_moves_cpu and reading.used.cpu > facts.limits.get(CPU_LIMIT, 0) * tuning.SHORT_MARGIN
-    )
-    if not (_is_raised_ahead(facts) or is_just_raised):
+    exceeds_limit = reading.used.cpu > facts.limits.get(CPU_LIMIT, 0) * tuning.SHORT_MARGIN
+    if not (_is_raised_ahead(facts) or (facts.node_moves_cpu and exceeds_limit)):
         return record
     spins = CPU_LIMIT in episode.short or all_threads_run(reading.used.cpu, facts.usage.cpu.busy_threads)
     if not spins or CPU_LIMIT in episode.given_up:
@@ -339,7 +337,8 @@ def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previ
     warms_up = any(MEMORY_LIMIT in step.target for step in steps) and MEMORY_LIMIT not in episode.short
     if warms_up and facts.now - facts.usage.cache_grew_at < tuning.DRAIN_S:
         return True
-    due_s = UNTRIED_S if is_untried else tuning.DRAIN_S
+    samples_s = SAMPLES_TO_JUDGE * ((reading.trend and reading.trend.interval_s) or 0)
+    due_s = max(UNTRIED_S if is_untried else tuning.DRAIN_S, samples_s)
     return queue_moves or facts.now - _last_new_high_at(facts, steps) < due_s
 
 

@@ -151,6 +151,16 @@ GROWS = latency(450, ago=30, slope=100)
     case("patience ends the search at once", TAKEN_BACK, policy={"patience": 1}),
     case("a queue has 20 s to drain", WAITS, episode=after(latency(450, ago=19), reading=HUNG, short=CPU)),
     case(
+        "a slow metric has six samples to show it",
+        WAITS,
+        episode=after(BEFORE, reading=latency(450, cpu=400, interval_s=5.5), short=CPU),
+    ),
+    case(
+        "a hang with a slow metric loses the raise after those",
+        TAKEN_BACK,
+        episode=after(BEFORE, reading=latency(450, cpu=400, interval_s=4.5), short=CPU),
+    ),
+    case(
         "the time to drain begins anew with the watcher's raise", (None, 800), cpu=cpu_at(800, instant_at=NOW - 5)
     ),
     case("the verdict waits while the metric moves", WAITS, previous=latency(600)),
