@@ -413,3 +413,17 @@ def test_a_restarted_agent_gives_nobody_what_its_last_permit_has_reserved(boot):
     node.start().wait(1)
     node.fill("app", 150)
     assert node.memory("app") == 100
+
+
+def test_a_manual_limit_returns_after_a_restart_that_interrupts_an_action(node):
+    """It equals the ended raise, so the agent leaves the new run at its first limit. PolicyManager restores it."""
+    node.create("heap", 100)
+    assert node.fill("heap", 90)
+    node.wait(2)
+    node.scale("heap", memory_limit=200)
+    node.wait(2)
+    node.update_s = 0.5
+    node.scale("heap", cpu_shares=4096)
+    node.restart("heap")
+    node.wait(2)
+    assert node.memory("heap") == node.all(ResourceState)[-1].desired.memory_limit == 200

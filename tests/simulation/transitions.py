@@ -349,13 +349,15 @@ class Transitions:
         before, given = (old.desired or Limits()).by_name, self._system.kernels[key[0]].given
         for name, value in (new.desired or Limits()).by_name.items():
             instant = (new.runtime_id, name, value) in self._system.monitor.instant.values
-            # A restart ends an instant raise of memory, so the baseline is desired again.
+            # A restart ends an instant raise of memory, so the baseline is desired again. If an update meets that
+            # restart, the first limit is desired until PolicyManager has restored a higher baseline.
             ended = (
                 name == "memory_limit"
                 and old.confirmed_start != new.start
                 and (old.instant or Limits()).memory_limit
             )
-            instant = instant or (ended and value == new.baselines[name].value)
+            first = (new.created_with or Limits()).memory_limit
+            instant = instant or (ended and value in (new.baseline(name), first))
             if name == "cpu_limit" and not old.running:  # others have taken the rest of its raise meanwhile
                 instant = instant or 0 < new.baseline(name) <= value < before.get(name, 0)
             if before.get(name) != value and (key[1], name, value) not in given and not instant:
