@@ -116,9 +116,10 @@ def test_a_jvm_whose_heap_was_full_starts_with_more_from_then_on(own_podman, sys
     assert system.client.heard(f"node/{NODE}/instant")[-1]["after"]["memory_limit"] == 640
 
 
-def test_a_jvm_that_fails_for_another_reason_returns_to_its_first_heap(own_podman, system):
+def test_a_jvm_that_fails_for_another_reason_gets_a_larger_heap_up_to_its_maximum(own_podman, system):
+    """It looks like its twin, which needs the third heap and would otherwise fail for ever."""
     start_jvm(own_podman, FAILS_ANYWAY, "on-failure:3")
     for runs in (1, 2, 3, 4):
         eventually(lambda runs=runs: len(exit_codes(own_podman, "jvm")) >= runs, "the run has ended")
     heaps = [int(mib) for mib in re.findall(r"heap (\d+)", own_podman.command("logs", "jvm"))]
-    assert [round(heap / heaps[0]) for heap in heaps] == [1, 2, 1, 1], heaps
+    assert [round(heap / heaps[0]) for heap in heaps] == [1, 2, 4, 4], heaps
