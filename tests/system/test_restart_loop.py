@@ -39,7 +39,7 @@ def start_worker(podman, system, work_s):
     programs.python(podman, "worker", script, cpus=0.1, labels={"piriscale.fps-min": 7}, options=ALWAYS)
 
 
-def test_a_loop_gets_a_raise_and_only_its_failing_twin_needs_attention_at_once(own_podman):
+def test_a_starved_loop_recovers_and_only_a_failing_loop_needs_attention_at_once(own_podman):
     with running({"podman_url": own_podman.url}) as system:
         start_worker(own_podman, system, work_s=0.7)
         own_podman.run("fails", "sh", "-c", "sleep 3; exit 1", options=ALWAYS)

@@ -117,7 +117,7 @@ def test_a_jvm_whose_heap_was_full_starts_with_more_from_then_on(own_podman, sys
 
 
 def test_a_jvm_that_fails_for_another_reason_gets_a_larger_heap_up_to_its_maximum(own_podman, system):
-    """It looks like its twin, which needs the third heap and would otherwise fail for ever."""
+    """From outside, it looks like a JVM that needs a larger heap, and that one must not fail for ever."""
     start_jvm(own_podman, FAILS_ANYWAY, "on-failure:3")
     for runs in (1, 2, 3, 4):
         eventually(lambda runs=runs: len(exit_codes(own_podman, "jvm")) >= runs, "the run has ended")
