@@ -1,6 +1,6 @@
 """The bus interface: a component publishes frames, receives events, and acknowledges after its work.
 
-`broker.client` (MQTT) and `broker.memory` (in process) implement it. One test suite checks both.
+`broker.client` (MQTT) and `tests.fixtures.memory_broker` (in process) implement it. One test suite checks both.
 """
 
 import queue
@@ -111,6 +111,8 @@ class Subscription:
     """An application's own topic. It gets no prefix, and the client works on if the broker refuses it."""
     optional: bool = False
     """A topic of ours that older access rules may lack. The client works on if the broker refuses it."""
+    relayed: bool = False
+    """For a client that passes messages on: they keep their retain flag, and its own do not come back."""
 
     def below(self, prefix: TopicPrefix) -> str:
         """The filter as the broker knows it."""

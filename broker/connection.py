@@ -252,8 +252,11 @@ class Connection:
             self._client.send(birth, self._birth_id or 0)
 
     def _subscribe(self) -> None:
-        """Never with No Local: a broker may then withhold what an earlier process with our client id retained."""
-        wanted = [(each.below(self._prefix), SubscribeOptions(each.qos)) for each in self._identity.subscriptions]
+        """No Local is only for relays: a broker may then withhold what an earlier process with our id retained."""
+        wanted = [
+            (each.below(self._prefix), SubscribeOptions(each.qos, each.relayed, retainAsPublished=each.relayed))
+            for each in self._identity.subscriptions
+        ]
         if wanted:
             self._client.subscribe(wanted)
         else:

@@ -16,12 +16,12 @@ from typing import Any, Final, NoReturn
 import msgpack
 from pydantic import ValidationError
 
-from schemas import _overflow
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.message import ID_LENGTH_MAX, LongMessage, Message, Wire, is_name
 from schemas.metrics import AppMetrics, AppValue
 from schemas.operations import RejectReason
+from schemas.overflow import FIELD, expanded, shortened
 from schemas.samples import UnusableError, read_samples, read_value
 from schemas.topics import Topic, address_of, lookup, topic_of
 
@@ -110,7 +110,7 @@ def encode(message: Message, wire: Wire = Wire.MSGPACK, stamp: Mapping[str, obje
     wire = Wire.JSON if message.wire is Wire.JSON else wire
     payload = pack(body, wire)
     if len(payload) > MESSAGE_BYTES_MAX and isinstance(message, LongMessage):
-        payload = _overflow.shortened(body, type(message), lambda part: pack(part, wire), MESSAGE_BYTES_MAX)
+        payload = shortened(body, type(message), lambda part: pack(part, wire), MESSAGE_BYTES_MAX)
     if len(payload) > MESSAGE_BYTES_MAX:
         raise MessageTooLargeError(
             f"{topic.template}: {len(payload)} bytes; a message has at most {MESSAGE_BYTES_MAX}"
@@ -190,8 +190,8 @@ decode_once: Final = lru_cache(maxsize=48)(decode)
 
 def _unpack_whole(payload: bytes, kind: type[Message]) -> tuple[dict[str, Any], Wire]:
     body, wire = unpack(payload)
-    if body.get(_overflow.FIELD) is not None and issubclass(kind, LongMessage):
-        body = _overflow.expanded(body, kind, lambda part: unpack(part)[0])
+    if body.get(FIELD) is not None and issubclass(kind, LongMessage):
+        body = expanded(body, kind, lambda part: unpack(part)[0])
     return body, wire
 
 

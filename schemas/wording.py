@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from schemas import _sentences
-from schemas._capacity import overcommit_for
+from schemas.capacity import overcommit_for
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits

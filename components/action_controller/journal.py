@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from components.common.database._bodies import filling_a_block
+from components.common.database.bodies import filling_a_block
 from components.common.database.storage import Database, read_rows
 from schemas.message import Wire
 from schemas.scaling import ScalingAction, ScalingStatus, read_action

@@ -4,8 +4,3 @@
 labels, and `pullpiri` the files of Pullpiri. `database` handles SQLite files, `messaging` has the patterns that
 several components use on the bus, and `measurement` has the rules by which all of them read a sample.
 """
-
-from components.common.moved import MOVED_MODULES
-from schemas.moved import forward_modules
-
-forward_modules(__name__, MOVED_MODULES)

@@ -8,8 +8,8 @@ shortly after it.
 
 from typing import Final
 
-from components.common.measurement._threads import ordinary_usage
 from components.common.measurement.signs import Signs
+from components.common.measurement.threads import ordinary_usage
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.window import Window
 from schemas.metrics import ContainerUse

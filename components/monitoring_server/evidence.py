@@ -7,7 +7,7 @@ from operator import attrgetter
 from statistics import median
 from typing import Final
 
-from components.common.measurement._threads import ordinary_usage
+from components.common.measurement.threads import ordinary_usage
 from schemas.limits import Amount
 from schemas.message import LARGEST_INTEGER
 from schemas.metrics import ContainerUse, Strain

@@ -5,8 +5,8 @@ import math
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
-from components.common._kill_limits import earlier_limits
 from components.common.component import Instant, Output
+from components.common.kill_wording import earlier_limits
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, WORKLOADS_OF_NODE_MAX, Fleet
 from components.monitoring_server.lasting import GREEDY_S

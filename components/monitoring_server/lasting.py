@@ -6,8 +6,8 @@ which suggests an endless loop or a mislabelled background job.
 
 from typing import Final
 
-from components.common.measurement._threads import never_sleeps
 from components.common.measurement.signs import spends_quota
+from components.common.measurement.threads import never_sleeps
 from components.monitoring_server.pace import NEVER
 from schemas.metrics import ContainerUse
 

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 from typing import Final
 
-from components.common._service import is_service
 from components.common.labels.merging import (
     named_uses,
     policy_for,
@@ -12,6 +11,7 @@ from components.common.labels.merging import (
     thresholds_of_lender,
 )
 from components.common.measurement.signs import Signs
+from components.common.ranking import is_service
 from components.common.settings import Settings
 from components.common.settings.lookup import names_workload
 from components.common.settings.monitoring import MonitoringSettings, ThresholdSettings

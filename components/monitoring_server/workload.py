@@ -3,8 +3,8 @@
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from components.common.measurement._threads import ordinary_usage
 from components.common.measurement.stated_latency import StatedLatency
+from components.common.measurement.threads import ordinary_usage
 from components.monitoring_server.confirmation import Confirmation
 from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Recent

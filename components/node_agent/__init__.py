@@ -12,11 +12,6 @@ package too, and must stay small.
 import importlib
 from typing import Any
 
-from components.node_agent.moved import MOVED_MODULES
-from schemas.moved import forward_modules
-
-forward_modules(__name__, MOVED_MODULES)
-
 
 def __getattr__(name: str) -> Any:
     if name == "__all__":

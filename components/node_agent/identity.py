@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from components.common._service import is_foreground
 from components.common.labels import LABELS_MAX, LENGTH_MAX, own_policy
 from components.common.labels.merging import policy_for
 from components.common.labels.scope import combine
+from components.common.ranking import is_foreground
 from components.common.settings import Settings
 from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy

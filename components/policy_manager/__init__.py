@@ -16,11 +16,7 @@ from components.common.component import Component
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings, state_directory
 from components.policy_manager.manager import PolicyManager
-from components.policy_manager.moved import MOVED_MODULES
 from components.policy_manager.storage.journal import Journal
-from schemas.moved import forward_modules
-
-forward_modules(__name__, MOVED_MODULES)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:

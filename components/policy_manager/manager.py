@@ -10,7 +10,7 @@ from prometheus_client import Metric
 from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
-from components.common.measurement._memory_peaks import MemoryPeaks
+from components.common.measurement.memory_peaks import MemoryPeaks
 from components.common.messaging.pauses import after
 from components.common.settings import Settings
 from components.policy_manager.handlers import events, permits, reports

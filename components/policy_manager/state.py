@@ -8,13 +8,13 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-from components.common._service import is_service
-from components.common._starts import policy_checksum, watches_memory
 from components.common.component import Instant, Output
+from components.common.first_run import policy_checksum, watches_memory
 from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.messaging.repeater import Repeater
-from components.common.pullpiri._thresholds import must_not_borrow
+from components.common.pullpiri.cpu_thresholds import must_not_borrow
+from components.common.ranking import is_service
 from components.common.settings import Settings
 from components.policy_manager.allocation.background import why_not_yielding
 from components.policy_manager.allocation.plan import Plan

@@ -14,11 +14,7 @@ from components.common.component import Component, Instant
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings, state_directory
 from components.resource_manager.manager import ResourceManager
-from components.resource_manager.moved import MOVED_MODULES
 from components.resource_manager.store.ledger import Ledger
-from schemas.moved import forward_modules
-
-forward_modules(__name__, MOVED_MODULES)
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:

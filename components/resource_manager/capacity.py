@@ -1,22 +1,31 @@
 """What the ledger's records take of their node, and whether a change may be granted. Pure.
 
-The arithmetic itself is in `schemas/_capacity.py` and `schemas/_room.py`.
+The arithmetic itself is in `schemas/capacity.py` and `schemas/room.py`.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from components.common._service import Rank
 from components.common.component import Refusal
+from components.common.ranking import Rank
 from components.resource_manager.records import ActionRow, WorkloadRecord, replace
-from schemas import _capacity
-from schemas._capacity import NOTHING, Numbers, holds_capacity
-from schemas._room import Capacity, Holding
+from schemas.capacity import (
+    NOTHING,
+    Numbers,
+    allocation,
+    amount,
+    holds_capacity,
+    limits_above,
+    overcommit_for,
+    taken_by,
+    usable,
+)
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS, Amount, Limits
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
+from schemas.room import Capacity, Holding
 from schemas.scaling import LOAN
 
 
@@ -42,7 +51,7 @@ def allocated(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Amount:
     That is desired, actual (last known; measured usage where unlimited), and target and rollback of every action
     open or rolling back. What a background job borrows does not count.
     """
-    return _capacity.amount(share(record, rows).taken)
+    return amount(share(record, rows).taken)
 
 
 def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
@@ -58,8 +67,8 @@ def share(record: WorkloadRecord, rows: Iterable[ActionRow]) -> Share:
     real_time = record.real_time_cpu
     limits = _taken(replace(record, usage=Amount()), active, unset) if unlimited or real_time else None
     if real_time:
-        own = _capacity.allocation(CPU, [record.in_force.cpu_limit or 0], record.borrows_above)
-        taken = _with_cpu(taken, max(_capacity.amount(taken).cpu, min(record.usage.cpu, own + real_time)))
+        own = allocation(CPU, [record.in_force.cpu_limit or 0], record.borrows_above)
+        taken = _with_cpu(taken, max(amount(taken).cpu, min(record.usage.cpu, own + real_time)))
     return Share(taken, unlimited, record.parents if any(taken) else (), cpu_by_use, limits, real_time)
 
 
@@ -71,7 +80,7 @@ def counts_usage(record: WorkloadRecord) -> bool:
 def _taken(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> Numbers:
     granted = [row.target.cpu_limit or 0 for row in active if not row.action_id.startswith(LOAN)]
     possible = zip(ROOMS.values(), zip(*_possible_amounts(record, active, unset), strict=True), strict=True)
-    return tuple(_capacity.allocation(kind, limits, record.borrows_above, granted) for kind, limits in possible)
+    return tuple(allocation(kind, limits, record.borrows_above, granted) for kind, limits in possible)
 
 
 def _possible_amounts(record: WorkloadRecord, active: Sequence[ActionRow], unset: Sequence[str]) -> list[Numbers]:
@@ -98,7 +107,7 @@ def greedy(
     so those that are `known` stay greedy until one of them has ended. The `needy` ones are never greedy, because
     their agent has seen that they take only what they need.
     """
-    usage = {name: _capacity.amount(one.taken).cpu for name, one in shares.items() if one.cpu_by_use}
+    usage = {name: amount(one.taken).cpu for name, one in shares.items() if one.cpu_by_use}
     if usable_cpu < 2 * sum(usage.values()) and usable_cpu < together(shares.values()).cpu:
         return frozenset(usage) - needy
     return known - needy if known <= usage.keys() else frozenset()
@@ -118,7 +127,7 @@ def without_outranked_use(shares: Mapping[str, Share], rank_of: Callable[[str], 
         if one.cpu_by_use and any(map(rank_of(name).yields_to, outright)):
             found[name] = one._replace(taken=_with_cpu(one.taken, one.real_time_cpu), cpu_by_use=False)
         elif one.cpu_by_use and any(map(rank_of(name).yields_to, takers)):
-            kept = max(one.real_time_cpu, (usage := _capacity.amount(one.taken).cpu) - owed)
+            kept = max(one.real_time_cpu, (usage := amount(one.taken).cpu) - owed)
             found[name], owed = one._replace(taken=_with_cpu(one.taken, kept)), owed - max(0, usage - kept)
     return found
 
@@ -133,12 +142,12 @@ def _counted_amounts(limits: Limits, record: WorkloadRecord, by_use: frozenset[s
 
 def together(shares: Iterable[Share]) -> Amount:
     """The capacity that workloads take together. Members of a pod or slice take at most its limits."""
-    return _capacity.together((one.taken, one.parents) for one in shares)
+    return taken_by((one.taken, one.parents) for one in shares)
 
 
 def limits_together(shares: Iterable[Share]) -> Amount:
     """Like `together`, but without the usage of the containers that have no limit."""
-    return _capacity.together((one.limits or one.taken, one.parents) for one in shares)
+    return taken_by((one.limits or one.taken, one.parents) for one in shares)
 
 
 def shortfall(shares: Mapping[str, Share], taker: str, before: Share, most: Amount) -> Amount:
@@ -148,14 +157,11 @@ def shortfall(shares: Mapping[str, Share], taker: str, before: Share, most: Amou
     """
     lacks = []
     for index, (name, kind) in enumerate(ROOMS.items()):
-        holdings = {
-            key: Holding(one.taken[index], _capacity.limits_above(one.parents, name))
-            for key, one in shares.items()
-        }
+        holdings = {key: Holding(one.taken[index], limits_above(one.parents, name)) for key, one in shares.items()}
         wanted, holdings[taker] = holdings[taker].limit, holdings[taker]._replace(limit=before.taken[index])
         room = Capacity(holdings, kind.room(most)).on_node(taker)
         lacks.append(max(0, wanted - max(room.limit, before.taken[index])) if room else 0)
-    return _capacity.amount(lacks)
+    return amount(lacks)
 
 
 def why_refused(
@@ -181,7 +187,7 @@ def why_refused(
 
 def _why_infeasible(kind: Kind, room: NodeCapacity, rises: bool, limit: int | None, asked: int | None) -> str:
     """Why the node, or the policy, can never give so much; empty: they can."""
-    write, most = kind.show, kind.room(_capacity.usable(room))
+    write, most = kind.show, kind.room(usable(room))
     total, reserved = write(kind.room(room.total)), write(kind.room(room.reserved))
     if asked is not None and rises and asked > most:
         return (
@@ -203,11 +209,7 @@ def _why_short(kind: Kind, room: NodeCapacity, lacks: int) -> str:
     if not lacks:
         return ""
     available = max(0, most - taken)
-    factor = (
-        f" × overcommit {_capacity.overcommit_for(kind, room, most):.3g}"
-        if most > kind.room(_capacity.usable(room))
-        else ""
-    )
+    factor = f" × overcommit {overcommit_for(kind, room, most):.3g}" if most > kind.room(usable(room)) else ""
     return (
         f"needs {write(available + lacks)} {kind.lack}, node {room.node} has {write(available)} available: "
         f"total {write(total)}{factor} − allocated {write(taken)} − reserved {write(reserved)}"

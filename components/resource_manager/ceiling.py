@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from components.common.settings import ResourceManagerSettings
-from schemas._capacity import amount
+from schemas.capacity import amount
 from schemas.limits import ROOMS, Amount
 from schemas.node import HostMemory
 from schemas.resources import NodeCapacity

@@ -28,8 +28,8 @@ from components.resource_manager.reports.notes import Notes
 from components.resource_manager.store.ledger import Ledger, tables_of
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import DRIFT_CAUSES, Live
-from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
+from schemas.capacity import left
 from schemas.codec import BadRequest, Cleared
 from schemas.enums import DesiredOperation, Reason, SyncState, Verdict
 from schemas.instant import PermitRequest

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from components.resource_manager.capacity import Share, limits_together, together
 from components.resource_manager.records import NodeRecord, WorkloadRecord, replace
-from schemas._processors import is_bound, is_confined, sets_of, shared_of
 from schemas.limits import parse_cpuset
+from schemas.processor_sets import is_bound, is_confined, sets_of, shared_of
 from schemas.resources import PINNED_NAMED, NodeCapacity
 from schemas.units import MILLICORES_PER_CPU
 

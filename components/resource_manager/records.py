@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Annotated, Final
 from pydantic import Field
 
 from components.common.component import Refusal
-from schemas._processors import processors_of
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
 from schemas.node import CpuPlace, HostMemory, Parent
+from schemas.processor_sets import processors_of
 from schemas.resources import ATTEMPT_MAX, Baseline, Fence, LastFailure, Processors, ResourceState
 
 if TYPE_CHECKING:

@@ -1,8 +1,8 @@
 """What a simulator relies on in the in-process twin: all at once, in an order that is always the same."""
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Subscription
-from broker.memory import MemoryBroker, MemoryBus
 from schemas.codec import Frame
+from tests.fixtures.memory_broker import MemoryBroker, MemoryBus
 
 
 class Echo:

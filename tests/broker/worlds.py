@@ -9,7 +9,6 @@ from typing import Protocol
 from broker.bus import Bus, BusEvent, Connected, Deliver, Delivery, Disconnected, Identity
 from broker.client import MqttBus
 from broker.configuration import OPEN_PACKET_MAX
-from broker.memory import MemoryBroker, MemoryBus
 from broker.options import BrokerOptions
 from broker.takeover import SETTLED_S
 from broker.window import WINDOW
@@ -17,6 +16,7 @@ from schemas.codec import Frame
 from tests.broker.proxy import Proxy
 from tests.fixtures.broker import RunningBroker
 from tests.fixtures.ejabberd import Ejabberd
+from tests.fixtures.memory_broker import MemoryBroker, MemoryBus
 
 WAIT_S = 120.0
 ANYBODY = "anybody"

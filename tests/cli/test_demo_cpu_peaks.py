@@ -5,11 +5,11 @@ import pytest
 from components.tools.cli.demo import cpu_peaks
 from components.tools.cli.demo.applications import NODE, SIMULATED, Response
 from schemas.enums import SyncState
-from schemas.examples import EXAMPLES
 from schemas.limits import Limits
 from schemas.performance import PerfDegraded
 from schemas.resources import ResourceState
 from tests.cli.demo_stage import Machine, impatient, said, staged
+from tests.fixtures.examples import EXAMPLES
 
 
 def play(monkeypatch, *messages, busy):

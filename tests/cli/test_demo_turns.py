@@ -5,11 +5,11 @@ import pytest
 from components.tools.cli.demo import memory_peaks
 from components.tools.cli.demo.twins import Twins
 from schemas.enums import SyncState
-from schemas.examples import EXAMPLES
 from schemas.instant import PermitStatus
 from schemas.limits import Limits
 from schemas.resources import ResourceState
 from tests.cli.demo_stage import Machine, impatient, said, staged
+from tests.fixtures.examples import EXAMPLES
 
 PERMIT = EXAMPLES[PermitStatus]
 NAME = next(one.workload_id for one in PERMIT.workloads if one.most.memory_limit)

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any
 
 from broker.bus import BusEvent, Delivery, Identity, Subscription
-from broker.memory import MemoryBroker, MemoryBus
 from components.common.settings import Settings
 from components.common.settings.broker import BrokerSettings
 from components.common.settings.http import DashboardSettings
@@ -22,6 +21,7 @@ from schemas.codec import decode, encode
 from schemas.message import Message
 from schemas.scaling import ScalingAction
 from tests.fixtures.broker import free_port
+from tests.fixtures.memory_broker import MemoryBroker, MemoryBus
 
 WITHIN_S = 10.0
 

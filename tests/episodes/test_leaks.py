@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.policy_manager.measurement.memory_floor import POINTS_MAX, MemoryFloor
 from components.tools.cli.commands.why import answer
 from components.tools.overview.attention import notes

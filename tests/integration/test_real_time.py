@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from components.common._refusals import describe
 from components.common.component import Call
+from components.common.refusal_wording import describe
 from components.tools.overview.notes import notes_on
 from components.tools.overview.overview import Overview
 from components.tools.overview.rows import workload_row

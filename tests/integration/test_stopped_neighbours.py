@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from components.common._refusals import describe
+from components.common.refusal_wording import describe
 from schemas.enums import SyncState
 from schemas.instant import Permit, PermitStatus
 from schemas.limits import Limits

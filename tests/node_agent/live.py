@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from broker.bus import BusEvent, Delivery, Identity, Subscription
-from broker.memory import MemoryBroker, MemoryBus
 from components.common.settings import Settings
 from components.common.shell.shell import Shell
 from components.node_agent import build
 from schemas.codec import decode, encode
 from schemas.message import Message
 from schemas.node import ContainerReport, NodeSnapshot, UpdateReply, UpdateRequest
+from tests.fixtures.memory_broker import MemoryBroker, MemoryBus
 
 NODE = "hpc-1"
 M = TypeVar("M", bound=Message)

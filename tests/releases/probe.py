@@ -166,10 +166,10 @@ def labels(written):
 def rules(files, labelled):
     """The policy and the thresholds of navigation_router, under each file with each set of labels."""
     from components.common.labelled import policy_for, thresholds_for
+    from components.node_agent.labels import own_policy
 
     from components.common.pullpiri.policies import with_models
     from components.common.settings import load_settings
-    from components.node_agent.labels import own_policy
 
     return [
         to_jsonable_python(rule(with_models(load_settings(Path(file))), "navigation_router", own_policy(written)))

@@ -35,11 +35,12 @@ def readings(cases):
 
 def _reading(network, labels, file, offered, seconds=LAST_SECONDS, server=None):
     """The distinct last values of each published metric, and whether a source has an error; None: a bad file."""
+    from components.node_agent.labels import own_policy
+
     from broker.bus import Delivery
     from components.common.component import Call, Instant
     from components.common.settings import Settings
     from components.metrics_adapter import build
-    from components.node_agent.labels import own_policy
     from schemas.metrics import AppMetrics
     from schemas.node import ContainerReport, NodeSnapshot
     from schemas.sources import NodeSources

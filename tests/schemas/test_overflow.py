@@ -5,12 +5,12 @@ import os
 
 import pytest
 
-from schemas._overflow import EXPANDED_BYTES_MAX, compressed
 from schemas.codec import MESSAGE_BYTES_MAX, Malformed, MessageTooLargeError, decode, encode, unpack
 from schemas.instant import PERMITTED_MAX, InstantBounds, MemoryBounds, Permit, PermitRequest, PermitStatus
 from schemas.limits import Amount, Limits
 from schemas.message import Wire
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
+from schemas.overflow import EXPANDED_BYTES_MAX, compressed
 
 LIMITS = Limits(cpu_limit=400, memory_limit=256)
 HERE = {"node": "n", "boot_id": 1}

@@ -5,7 +5,6 @@ from collections.abc import Callable
 import pytest
 
 from broker.bus import BusEvent, Connected, Delivery, Identity
-from broker.memory import MemoryBroker, MemoryBus
 from components.common.component import Component
 from components.common.shell.run import Process
 from components.common.shell.status import CONTEST_S, ECHO_S
@@ -14,6 +13,7 @@ from schemas.enums import ConnectionState
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
+from tests.fixtures.memory_broker import MemoryBroker, MemoryBus
 from tests.shell.bench import BOOT_ID, VALIDATE, SteppedDispatcher, capacity_of
 from tests.shell.doubles import Probe, delivery
 from tests.shell.test_process import until

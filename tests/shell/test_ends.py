@@ -1,10 +1,10 @@
 """A component that ends by itself: when the others of its process go on, and how that is told."""
 
 from broker.bus import Identity
-from broker.memory import MemoryBus
 from components.common.component import Output
 from schemas.enums import ConnectionState
 from schemas.topics import Role
+from tests.fixtures.memory_broker import MemoryBus
 from tests.shell.doubles import Probe
 from tests.shell.test_process import CLIENT_ID, Stage, until
 

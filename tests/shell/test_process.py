@@ -9,7 +9,6 @@ from contextlib import closing, contextmanager
 import pytest
 
 from broker.bus import BusEvent, Delivery, Identity, Inbox, Subscription
-from broker.memory import MemoryBroker, MemoryBus
 from components.common.component import Component, Instant, Output
 from components.common.shell.run import ALLOCATIONS_PER_COLLECTION, END_WITHIN_S, Process
 from components.common.shell.shell import Shell
@@ -19,6 +18,7 @@ from schemas.message import Message
 from schemas.operations import ComponentStatus
 from schemas.resources import ValidateReply, ValidateRequest
 from schemas.topics import Role
+from tests.fixtures.memory_broker import MemoryBroker, MemoryBus
 from tests.shell.doubles import Probe
 
 PATIENCE_S = 15.0

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from components.common._service import is_declared_service
 from components.common.labels.merging import policy_for
+from components.common.ranking import is_declared_service
 from components.common.settings import Settings
 from components.resource_manager.records import ActionRow, Key, WorkloadRecord
 from schemas.limits import KINDS, Amount, Limits

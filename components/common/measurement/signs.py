@@ -6,7 +6,7 @@ OOM kills and memory near its limit are not among them: each component has its o
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Self
 
-from components.common.measurement._threads import ordinary_usage
+from components.common.measurement.threads import ordinary_usage
 from components.common.settings.policy import PolicySettings
 from schemas.limits import CPU_SHARES
 from schemas.metrics import ContainerUse, Strain

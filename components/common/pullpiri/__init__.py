@@ -1,6 +1,6 @@
 """Beside Eclipse Pullpiri: `models` reads its models, `policies` takes their limits, `labels` their labels.
 
-`_policy_files` reads the CPU thresholds of its Policies, and `_thresholds` keeps background jobs below them.
+`policy_files` reads the CPU thresholds of its Policies, and `cpu_thresholds` keeps background jobs below them.
 
 Pullpiri's file formats and names belong here. `schemas/` reads what Pullpiri sends over the bus.
 

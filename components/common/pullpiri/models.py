@@ -11,7 +11,6 @@ import yaml
 
 from components.common.labels import own_policy
 from components.common.labels.scope import combine, scope_to_member
-from components.common.pullpiri._policy_files import cpu_thresholds, is_policy
 from components.common.pullpiri.misplaced import Misplaced, misplaced_in, models_of_package
 from components.common.pullpiri.places import FILE_BYTES_MAX as FILE_BYTES_MAX
 from components.common.pullpiri.places import ModelError as ModelError
@@ -19,6 +18,7 @@ from components.common.pullpiri.places import Place as Place
 from components.common.pullpiri.places import Tell as Tell
 from components.common.pullpiri.places import documents as documents
 from components.common.pullpiri.places import to_log
+from components.common.pullpiri.policy_files import cpu_thresholds, is_policy
 from schemas.kinds import Setting
 from schemas.labels import OwnPolicy
 from schemas.limits import SETTINGS, Limits

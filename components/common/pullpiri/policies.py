@@ -5,7 +5,7 @@ import math
 from typing import TYPE_CHECKING
 
 from components.common.labels.merging import _bounds
-from components.common.pullpiri._thresholds import with_thresholds
+from components.common.pullpiri.cpu_thresholds import with_thresholds
 from components.common.pullpiri.labels import labels_by_name
 from components.common.settings import PolicySettings, Settings
 from schemas.limits import SETTINGS, Limits

@@ -8,8 +8,8 @@ from collections import deque
 from statistics import median
 from typing import Final
 
-from components.common.measurement._threads import never_sleeps
 from components.common.measurement.signs import DEFAULT_SIGNS
+from components.common.measurement.threads import never_sleeps
 from schemas.metrics import ContainerUse
 
 FULL_PERCENT: Final = 95.0

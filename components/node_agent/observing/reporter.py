@@ -16,12 +16,12 @@ from components.node_agent.observing.endings import Endings
 from components.node_agent.observing.greed import Greed
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.runtime import Container, ContainerState, Enforced, OomKills
-from schemas._overflow import EXPANDED_BYTES_MAX, compressed
 from schemas.codec import MESSAGE_BYTES_MAX, pack
 from schemas.limits import KERNEL_CPU_SHARES, Amount
 from schemas.message import Wire
 from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import ContainerReport
+from schemas.overflow import EXPANDED_BYTES_MAX, compressed
 from schemas.resources import Fence
 from schemas.units import BYTES_PER_MIB
 

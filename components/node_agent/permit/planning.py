@@ -12,12 +12,12 @@ from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked, with_all_holders
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Place, Plan
-from schemas._processors import is_confined, processors_of
-from schemas._room import set_id
 from schemas.instant import REFUSALS_MAX, InstantBounds, InstantRefusal, Permit
 from schemas.limits import ROOMS, Limits, parse_cpuset, rooms
 from schemas.node import Parent
+from schemas.processor_sets import is_confined, processors_of
 from schemas.resources import ProcessorSet
+from schemas.room import set_id
 
 OBSTACLES_S: Final = 10.0
 """Finding a run's obstacles takes many reads, and a peak causes many plans.

@@ -7,9 +7,9 @@ from typing import Final
 from components.node_agent.watcher.budget import Budget, is_worth
 from components.node_agent.watcher.plan import CPU, MEMORY, Plan, Refusal
 from components.node_agent.watcher.refusals import refusal_of
-from schemas._room import HOLDERS_NAMED, Bound
 from schemas.instant import REFUSALS_MAX, InstantRefusal, Permit
 from schemas.limits import ROOMS, Amount
+from schemas.room import HOLDERS_NAMED, Bound
 
 KEPT_S: Final = 10.0
 """A refusal stays in the status for this long, unless the watcher repeats it."""

@@ -7,7 +7,7 @@ bounds, and a new one gets those of its policy, if PolicyManager has the same se
 from collections.abc import Mapping
 from functools import partial
 
-from components.common._starts import allows_instant, default_memory_max, policy_checksum, watches_memory
+from components.common.first_run import allows_instant, default_memory_max, policy_checksum, watches_memory
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.settings import PolicySettings, Settings

@@ -16,7 +16,7 @@ from typing import Final, Protocol
 
 from components.node_agent.watcher.memory_rule import ROOM_SHARE, SHORTEST_PERIOD_S
 from components.node_agent.watcher.plan import Need
-from schemas._brake import START_S
+from schemas.brake import START_S
 
 REST_S, CALL_S = 2.0, 10.0
 BAND_MIB, LEAST_BAND_SHARE = 32, 1 / 32

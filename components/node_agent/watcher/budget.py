@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Final
 
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
-from schemas._room import Capacity, Holding
+from schemas.room import Capacity, Holding
 
 WORTH: Final = 0.1
 """A change of a CPU limit by less than this share is not made."""

@@ -23,7 +23,7 @@ from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
 from components.node_agent.watcher.refusals import refusal_for_waiting
 from components.node_agent.watcher.watched import Watched
-from schemas._contention import FULL_SHARE, is_full, waiting_for_others
+from schemas.contention import FULL_SHARE, is_full, waiting_for_others
 
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""

@@ -29,7 +29,7 @@ from components.node_agent.watcher.plan import (
     Transfer,
 )
 from components.node_agent.watcher.refusals import Refusals, refusal_of
-from schemas._room import Bound
+from schemas.room import Bound
 
 VALUES_KEPT: Final = 32
 """The most values in one note. It has several only while a call to Podman may still write an earlier one."""

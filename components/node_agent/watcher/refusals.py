@@ -5,7 +5,7 @@ from typing import Final
 
 from components.node_agent.watcher.budget import Budget
 from components.node_agent.watcher.plan import CPU, MEMORY, Member, Refusal
-from schemas._room import Bound, Room
+from schemas.room import Bound, Room
 
 REPEAT_S: Final = {MEMORY: 2.0, CPU: 5.0}
 """A container that keeps asking gets the same answer many times a second. It is reported again after this long."""

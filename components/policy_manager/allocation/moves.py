@@ -1,6 +1,6 @@
 """One workload's moves: which of its limits may change now, their causes, and their order in actions. Pure."""
 
-from components.common._refusals import describe
+from components.common.refusal_wording import describe
 from components.policy_manager.allocation import preallocation
 from components.policy_manager.allocation.claims import is_idle_lender
 from components.policy_manager.allocation.plan import Declined, Move, Plan

@@ -1,6 +1,6 @@
 """Workloads that are confined to the same processors share them like a small node. Pure.
 
-`schemas/_room.py` says what each of them takes. Those that ask for more than their baselines divide the remainder.
+`schemas/room.py` says what each of them takes. Those that ask for more than their baselines divide the remainder.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,9 +14,9 @@ from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
-from schemas._processors import is_confined
-from schemas._room import set_id
 from schemas.limits import CPU
+from schemas.processor_sets import is_confined
+from schemas.room import set_id
 from schemas.units import MILLICORES_PER_CPU
 
 WANTS_ALL_SHARE: Final = 0.9

@@ -1,4 +1,4 @@
-"""The members of a pod or slice share its limit. `schemas/_room.py` says what each of them takes. Pure."""
+"""The members of a pod or slice share its limit. `schemas/room.py` says what each of them takes. Pure."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -8,9 +8,9 @@ from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules.demand import baseline_in_mode
-from schemas._room import Capacity, Room
 from schemas.limits import ROOMS
 from schemas.node import Parent
+from schemas.room import Capacity, Room
 
 
 def parents_of(workload: Workload, name: str) -> list[Parent]:

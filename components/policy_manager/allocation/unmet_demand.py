@@ -8,11 +8,11 @@ from components.policy_manager.allocation.shares import Claim
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.inputs.workload import Workload
-from schemas._capacity import overcommit_for
-from schemas._room import HOLDERS_NAMED
+from schemas.capacity import overcommit_for
 from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS
+from schemas.room import HOLDERS_NAMED
 
 
 def note_lacks(

@@ -9,8 +9,8 @@ from dataclasses import replace
 from functools import cached_property
 from itertools import chain
 
-from components.common._service import inferring_group
 from components.common.labels.merging import stable_name
+from components.common.ranking import inferring_group
 from components.common.settings.lookup import names_workload
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node

@@ -4,8 +4,8 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import STARVED_PERCENT
+from components.common.measurement.threads import FEW_PROCESSORS
 from components.policy_manager.allocation import displacement
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
@@ -15,7 +15,7 @@ from components.policy_manager.inputs.workload import Permitted, Workload
 from components.policy_manager.rules import instant, refusals
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
-from schemas._capacity import usable
+from schemas.capacity import usable
 from schemas.instant import (
     PERMITTED_MAX,
     InstantBounds,

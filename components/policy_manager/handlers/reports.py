@@ -5,11 +5,11 @@ from dataclasses import replace
 
 from components.common.clock_steps import age_ms
 from components.common.labels.scope import without
-from components.common.measurement._memory_peaks import STEADY_S
 from components.common.measurement.memory_forecast import reaches_limit_soon
+from components.common.measurement.memory_peaks import STEADY_S
 from components.common.measurement.signs import Signs, unseen_in
 from components.common.messaging.pauses import after
-from components.common.pullpiri._thresholds import policy_at_risk
+from components.common.pullpiri.cpu_thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
 from components.policy_manager.allocation.pinning import takes_all
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record

@@ -5,8 +5,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from components.common._service import is_service
 from components.common.measurement.signs import Signs
+from components.common.ranking import is_service
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.headroom import Headroom
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Account, Episode, Record

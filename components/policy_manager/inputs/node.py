@@ -11,10 +11,8 @@ from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.tuning import CALM_S
 from components.policy_manager.measurement.usage import MovingMean
-from schemas._capacity import allocation, kept_for_host, limits_above, margin, usable
-from schemas._processors import UNKNOWN, is_bound, is_confined, processors_of, sets_of, shared_of
-from schemas._room import Capacity, Holding, overlap, set_id, taken_together
 from schemas.allocation import PullpiriPolicy, WorkloadDemand
+from schemas.capacity import allocation, kept_for_host, limits_above, margin, usable
 from schemas.instant import PASSED_MAX, PERMITTED_MAX, InstantBounds, PermitRequest, PermitStatus
 from schemas.limits import (
     CPU,
@@ -27,7 +25,9 @@ from schemas.limits import (
     parse_cpuset,
     rooms,
 )
+from schemas.processor_sets import UNKNOWN, is_bound, is_confined, processors_of, sets_of, shared_of
 from schemas.resources import NodeCapacity, ProcessorSet
+from schemas.room import Capacity, Holding, overlap, set_id, taken_together
 from schemas.scaling import NodeLoans
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from schemas._capacity import allocation, holds_capacity
+from schemas.capacity import allocation, holds_capacity
 from schemas.enums import Reason
 from schemas.limits import KINDS, ROOMS, SCALED, SHORTAGES, Limits
 from schemas.resources import Baseline, ResourceState

@@ -6,15 +6,15 @@ Only its record and its open actions are stored. The rest is in memory, because 
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from components.common._service import Rank
+from components.common.ranking import Rank
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
-from schemas._capacity import allocation
-from schemas._contention import needed_cpu
+from schemas.capacity import allocation
+from schemas.contention import needed_cpu
 from schemas.diagnosis import Diagnosis
 from schemas.enums import CauseType, Reason, SyncState
 from schemas.instant import InstantBounds

@@ -12,9 +12,9 @@ from collections import deque
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from components.common.measurement._threads import ordinary_usage
 from components.common.measurement.peaks import Peaks
 from components.common.measurement.signs import CpuSigns, Signs, spends_quota
+from components.common.measurement.threads import ordinary_usage
 from components.policy_manager.measurement import threads, tuning
 from components.policy_manager.measurement.cpu_need import SHORT_SAMPLE_S, Backlog, Span
 from schemas.metrics import ContainerUse, Strain

@@ -12,7 +12,7 @@ from itertools import pairwise
 from statistics import median
 from typing import Final, NamedTuple
 
-from components.common.measurement._ramps import is_short_ramp
+from components.common.measurement.ramps import is_short_ramp
 from components.common.measurement.signs import DEFAULT_SIGNS
 from schemas.metrics import ContainerUse
 

@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cached_property
 
-from components.common import _refusals
-from components.common.measurement._threads import all_threads_run
 from components.common.measurement.signs import DEFAULT_SIGNS
+from components.common.measurement.threads import all_threads_run
+from components.common.refusal_wording import describe, diagnosis_of, kind_of_parent
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.allocation.pods import parents_of
@@ -17,12 +17,12 @@ from components.policy_manager.measurement.memory_floor import REPORTED_S
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES, new_diagnosis
 from components.policy_manager.rules.demand import Ceiling, ceiling
-from schemas._processors import shared_of
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
 from schemas.node import Parent
+from schemas.processor_sets import shared_of
 from schemas.units import MILLICORES_PER_CPU
 
 
@@ -143,7 +143,7 @@ def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | 
         return new_diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
     refusal = facts.refusal(name) if facts.limits[name] < most.limit else None
     if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]):
-        return _refusals.diagnosis_of(name, _refusals.describe(refusal), tuple(refusal.holders), refusal.parent)
+        return diagnosis_of(name, describe(refusal), tuple(refusal.holders), refusal.parent)
     return new_diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
 
 
@@ -170,7 +170,7 @@ def _lowest_parent(workload: Workload, name: str) -> Detail:
 
 
 def _kind_of(parent: Parent) -> Detail:
-    return Detail.UNIT if _refusals.kind_of_parent(parent.id) == "unit" else Detail.POD_OR_SLICE
+    return Detail.UNIT if kind_of_parent(parent.id) == "unit" else Detail.POD_OR_SLICE
 
 
 def _exhausted_parent(survey: Survey, plan: Plan) -> Diagnosis | None:

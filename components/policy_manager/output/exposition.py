@@ -5,7 +5,7 @@ from typing import Final
 
 from prometheus_client.core import GaugeMetricFamily, Metric
 
-from components.common.measurement._memory_peaks import MemoryPeaks
+from components.common.measurement.memory_peaks import MemoryPeaks
 from components.common.messaging.pauses import Pause
 from components.common.metrics import counter, durations, from_zero, gauges, totals
 from components.policy_manager.inputs.node import Node

@@ -3,12 +3,12 @@
 import math
 from typing import Final, NamedTuple
 
-from components.common.measurement._threads import FEW_PROCESSORS
 from components.common.measurement.signs import cache_is_short
+from components.common.measurement.threads import FEW_PROCESSORS
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
-from schemas._contention import is_full
 from schemas.codec import TEXT_LENGTH_MAX
+from schemas.contention import is_full
 from schemas.diagnosis import NAMED_MAX, Bottleneck, Detail, Diagnosis
 from schemas.limits import CPU, MEMORY, ROOMS, Amount
 from schemas.metrics import Strain

@@ -4,8 +4,8 @@ import math
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from components.common._starts import default_memory_max
-from components.common.measurement._threads import MEASURING_ERROR
+from components.common.first_run import default_memory_max
+from components.common.measurement.threads import MEASURING_ERROR
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
 from components.policy_manager.measurement import tuning

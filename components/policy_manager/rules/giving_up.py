@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
-from components.common.measurement._threads import all_threads_run
+from components.common.measurement.threads import all_threads_run
 from components.policy_manager.inputs.effect import Reading, Result
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, GaveUp, Record

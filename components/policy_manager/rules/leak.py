@@ -7,7 +7,7 @@ its floor must have risen. The verdict changes no limit, and lowers no advice.
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from components.common.measurement._ramps import is_short_ramp
+from components.common.measurement.ramps import is_short_ramp
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import MEMORY_LIMIT, Growth, Record
 from components.policy_manager.measurement.memory_floor import FREED_SHARE, LEVEL_SHARE, LONG_S, REPORTED_S, Rise

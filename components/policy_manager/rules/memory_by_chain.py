@@ -16,8 +16,8 @@ from components.policy_manager.inputs.record import MEMORY_LIMIT, Record
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import ceiling
-from schemas._room import Bound
 from schemas.instant import InstantRefusal
+from schemas.room import Bound
 from schemas.units import LARGEST_QUANTITY
 
 _WHY: Final = "its unused memory returns to the node, which needs it for the next peak"

@@ -2,7 +2,7 @@
 
 import math
 
-from components.common._refusals import describe
+from components.common.refusal_wording import describe
 from components.policy_manager.inputs.effect import limit_at_kill
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
@@ -11,10 +11,10 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.rules import control_law, memory_by_chain
 from components.policy_manager.rules.bottlenecks import Finding, memory_ran_out
 from components.policy_manager.rules.demand import ceiling
-from schemas._room import Bound
 from schemas.diagnosis import Bottleneck
 from schemas.instant import InstantRefusal
 from schemas.performance import PerfEvent
+from schemas.room import Bound
 
 
 def in_force(node: Node, workload: Workload, now: float, name: str) -> InstantRefusal | None:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from components.common.measurement._threads import all_threads_run
+from components.common.measurement.threads import all_threads_run
 from components.policy_manager.inputs.effect import (
     LEAST_CHANGE,
     NOISE_SPAN,

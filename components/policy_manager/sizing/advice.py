@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from components.common.measurement._collector import suspect_collector
+from components.common.measurement.garbage_collector import suspect_collector
 from components.common.measurement.signs import REREADS
 from components.policy_manager.sizing.profile import BUCKET, Profile, UsageHistogram
 from schemas.allocation import Rising

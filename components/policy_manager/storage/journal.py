@@ -10,7 +10,7 @@ from typing import Final, cast
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from components.common.component import Instant
-from components.common.database._bodies import body_of
+from components.common.database.bodies import body_of
 from components.common.database.storage import Database
 from components.common.messaging.pauses import Pause
 from components.policy_manager.inputs.record import Record

@@ -24,13 +24,13 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import KeptCapacity
-from schemas._capacity import is_overcommitted, reclaimable, without_holds
-from schemas._room import HOLDERS_NAMED
+from schemas.capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import SETTINGS, SHORTAGES, Amount, Limits, amount_of, mismatches
 from schemas.node import why_unsupported
 from schemas.resources import ValidateReply, ValidateRequest
+from schemas.room import HOLDERS_NAMED
 from schemas.topics import Role
 from schemas.wording import overcommit_remedy
 

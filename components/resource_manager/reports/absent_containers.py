@@ -11,8 +11,8 @@ from components.resource_manager.ownership import instant
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.reports.presence import admit_again, end_hold
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from schemas._capacity import margin
 from schemas.allocation import WorkloadDemand
+from schemas.capacity import margin
 from schemas.diagnosis import Bottleneck
 from schemas.kinds import Kind
 from schemas.limits import ROOMS, Limits

@@ -6,13 +6,13 @@ PolicyManager's plan names the baseline. What agents report decides whether it c
 from itertools import takewhile
 from typing import Final
 
-from components.common._service import is_foreground
+from components.common.ranking import is_foreground
 from components.resource_manager.records import Key, WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from schemas._room import overlap
 from schemas.allocation import WorkloadDemand
 from schemas.limits import CPU, is_lowest_weight
 from schemas.node import CpuPlace
+from schemas.room import overlap
 
 OUTWEIGHS_FROM: Final = 256
 """CPU shares. Under cgroup v2 this is ten times the lowest weight, or more."""

@@ -12,11 +12,11 @@ from components.resource_manager.holding import largest
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
-from schemas._capacity import kept_for_host, margin, usable
-from schemas._processors import is_bound
+from schemas.capacity import kept_for_host, margin, usable
 from schemas.enums import Reason
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest, StartTerms
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
+from schemas.processor_sets import is_bound
 from schemas.resources import NodeCapacity
 
 VALID_S: Final = 60.0

@@ -22,7 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Agent, Heartbeat, Live, Query
-from schemas._capacity import holds_capacity
+from schemas.capacity import holds_capacity
 from schemas.codec import Cleared
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState
 from schemas.limits import ROOMS, Limits

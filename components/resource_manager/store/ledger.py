@@ -14,10 +14,10 @@ from typing import Final, NamedTuple, TypeVar
 
 from pydantic import TypeAdapter
 
-from components.common._service import Rank
-from components.common.database._bodies import body_of, filling_a_block
+from components.common.database.bodies import body_of, filling_a_block
 from components.common.database.storage import Database
 from components.common.messaging.repeater import request_id
+from components.common.ranking import Rank
 from components.resource_manager.capacity import Share, counts_usage, share, together, without_outranked_use
 from components.resource_manager.records import (
     ActionRow,

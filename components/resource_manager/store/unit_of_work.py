@@ -8,9 +8,9 @@ from typing import Final
 
 from prometheus_client import Counter
 
-from components.common._service import Rank, is_declared_service
 from components.common.component import Instant, Output
 from components.common.labels.merging import policy_for
+from components.common.ranking import Rank, is_declared_service
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
 from components.resource_manager.capacity import Share, allocated, greedy, limits_together
 from components.resource_manager.ceiling import Allowance, with_host
@@ -27,8 +27,8 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.ledger import NO_TRIAL, Ledger, Notice
 from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
-from schemas._capacity import allocatable, kept_for_host
 from schemas.allocation import WorkloadDemand
+from schemas.capacity import allocatable, kept_for_host
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Amount, Limits, rooms

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from components.common._service import Rank
 from components.common.messaging.presence import away
 from components.common.messaging.repeater import Repeater
 from components.common.metrics import counter
+from components.common.ranking import Rank
 from components.common.settings import PolicySettings
 from components.resource_manager.ceiling import Allowance
 from components.resource_manager.records import (

@@ -6,17 +6,17 @@ from functools import partial
 
 import psutil
 
-from components.common import _refusals
+from components.common.refusal_wording import by_bound
 from components.common.settings import PolicySettings, Settings
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.identity import scales_unit
 from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntimeError, Enforced
 from components.node_agent.simulated import populated
 from components.node_agent.watcher.budget import is_worth
-from schemas._capacity import allocatable, limits_above
-from schemas._room import Capacity, Holding
+from schemas.capacity import allocatable, limits_above
 from schemas.instant import InstantRefusal
 from schemas.limits import MEMORY, ROOMS, Amount, Limits, amount_of
+from schemas.room import Capacity, Holding
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
 
@@ -97,7 +97,7 @@ def without_room(
                 fields = {"workload_id": key, "runtime_id": "", "limit": name, "attainable": limit}
                 fields |= {"bound": room.bound, "size": room.size, "parent": room.parent}
                 blocked.append(InstantRefusal.model_validate(fields | {"holders": capacity.holders(key, room)}))
-    return (f"{text}. To mend it, {remedy}" for text, remedy in _refusals.by_bound(blocked))
+    return (f"{text}. To mend it, {remedy}" for text, remedy in by_bound(blocked))
 
 
 def _readings(containers: Sequence[Container], settings: Settings) -> dict[str, Enforced]:

@@ -16,7 +16,7 @@ from pydantic import BaseModel
 from components.action_controller.journal import Ending
 from components.common.clock_steps import STEP_MIN_MS
 from components.common.database.storage import StorageError
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.episodes import unwritten

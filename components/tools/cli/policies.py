@@ -7,10 +7,10 @@ from typing import Any, Final
 from pydantic import BaseModel
 from rich.console import Console
 
-from components.common._service import is_service
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.pullpiri.models import ModelError, read_models
 from components.common.pullpiri.policies import with_models
+from components.common.ranking import is_service
 from components.common.settings import PolicySettings, Settings
 from components.common.settings.lookup import first_match
 from components.policy_manager.measurement.tuning import HEADROOM_S

@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Final
 
 from components.common.database.storage import StorageError
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.dashboard.items import Document
 from components.tools.episodes.causes import cause_of, coincides
 from components.tools.episodes.explanation import Line, describe_cause, how_long, lines_of

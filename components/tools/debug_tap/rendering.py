@@ -5,8 +5,8 @@ from typing import Any, Final
 
 from pydantic_core import to_json
 
-from schemas import _overflow
 from schemas.codec import HEAD_BYTES, MESSAGE_BYTES_MAX, unpack
+from schemas.overflow import FIELD
 
 JSON_BYTES_MAX: Final = 18_000
 """MQTT Explorer cuts payloads at 20,000 bytes, and then shows no JSON."""
@@ -17,7 +17,7 @@ def render(payload: bytes) -> bytes:
     if len(payload) > MESSAGE_BYTES_MAX:
         return to_json(_unreadable(payload, f"a message has at most {MESSAGE_BYTES_MAX} bytes"))
     body = body_of(payload)
-    if len(payload) > JSON_BYTES_MAX and body.pop(_overflow.FIELD, None):  # compressed entries, which come last
+    if len(payload) > JSON_BYTES_MAX and body.pop(FIELD, None):  # compressed entries, which come last
         body["cut"] = True
     return fit(body, JSON_BYTES_MAX)
 

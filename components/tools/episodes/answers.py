@@ -1,6 +1,6 @@
 """The answer of `why`: the cause in lines, beside what is so now. No I/O, and no ranking."""
 
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.episodes.causes import RECENT_KILL_MS, Cause, Facts, Subject, cause_of, coincides, is_part_of
 from components.tools.episodes.deployed import Remedy, give_heap
 from components.tools.episodes.explanation import advise, describe_cause, headline, how_long, lines_of, utc

@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Final
 
-from components.common import _refusals
-from components.common.measurement._collector import Collector, suspect_collector
-from components.common.measurement._memory_peaks import MemoryPeak
-from components.common.measurement._ramps import is_short_ramp
+from components.common.measurement.garbage_collector import Collector, suspect_collector
+from components.common.measurement.memory_peaks import MemoryPeak
+from components.common.measurement.ramps import is_short_ramp
+from components.common.refusal_wording import diagnosis_of
 from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.episode import Episode, EpisodeState
@@ -224,7 +224,7 @@ def _with_kill_first(episode: Episode, found: tuple[Diagnosis, ...]) -> tuple[Di
     if missed and missed.obstacle is Obstacle.MAXIMUM:
         first = Diagnosis(bottleneck=Bottleneck.MAXIMUM, evidence=missed.text, limit=MEMORY_LIMIT)
     elif missed and missed.obstacle is Obstacle.POOL_EMPTY:
-        first = _refusals.diagnosis_of(MEMORY_LIMIT, missed.text, tuple(missed.holders or ()), missed.parent)
+        first = diagnosis_of(MEMORY_LIMIT, missed.text, tuple(missed.holders or ()), missed.parent)
     elif of_memory and not episode.killed_by_other_limit and not _is_about_cpu(found[0]):
         return found
     else:

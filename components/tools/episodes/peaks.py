@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.episodes.causes import is_part_of
 from components.tools.episodes.explanation import Line
 from components.tools.overview.episode import Episode

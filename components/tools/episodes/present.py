@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.messaging.presence import CONTROL_PLANE, away
 from components.tools.episodes.deployed import Remedy, describe_switch, give_label
 from components.tools.episodes.explanation import Line, advise, document_of

@@ -14,7 +14,7 @@ from broker.bus import Delivery, Subscription
 from components.common.clock_steps import ClockSteps, corrected
 from components.common.component import Component, Instant, Output
 from components.common.database.storage import StorageError
-from components.common.measurement._memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
+from components.common.measurement.memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
 from components.common.settings import Settings
 from components.tools.episodes import unwritten
 from components.tools.episodes.store import Entry, Filter, Kind, Store

@@ -3,7 +3,7 @@
 import math
 from typing import Final
 
-from components.common.measurement._collector import Collector
+from components.common.measurement.garbage_collector import Collector
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, give_variable, switch_on
 from components.tools.overview.codes import detail_of, overcommit_of

@@ -9,7 +9,7 @@ from components.tools.episodes.remedies import label_for
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.episode import Change, Episode
 from components.tools.overview.kills import MEMORY_LIMIT, NoBrake, Obstacle
-from schemas._brake import START_S
+from schemas.brake import START_S
 from schemas.diagnosis import Bottleneck
 from schemas.enums import RaiseOn
 from schemas.limits import ROOMS

@@ -23,7 +23,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.notes import THROTTLED, notes_on
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import Note, dotted, in_order, joined, natural
-from schemas._capacity import is_overcommitted, reclaimable, without_holds
+from schemas.capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import ConnectionState
 from schemas.instant import PERMITTED_MAX
 from schemas.limits import MEMORY, ROOMS, Amount

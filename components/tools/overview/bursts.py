@@ -7,13 +7,13 @@ must agree: MonitoringServer has seen repeated misses, and the watcher has found
 import math
 from typing import Final, NamedTuple
 
-from components.common import _refusals
+from components.common.refusal_wording import describe, remedy
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
-from schemas._capacity import overcommit_for
-from schemas._room import Bound
+from schemas.capacity import overcommit_for
 from schemas.instant import InstantRefusal, PermitStatus
 from schemas.limits import CPU
+from schemas.room import Bound
 
 WHOLE_CPU: Final = 1000
 """A limit below this throttles even the burst of a single thread."""
@@ -48,10 +48,10 @@ def crowded_bursts(overview: Overview, key: Key) -> CrowdedBursts | None:
         return None
     cause = (
         "it keeps missing its threshold in bursts, because the CPU limits that the services need for their bursts "
-        f"do not fit together; {_refusals.describe(own, past=True)}"
+        f"do not fit together; {describe(own, past=True)}"
     )
     if own.parent:
-        return CrowdedBursts(cause, _refusals.remedy(own))
+        return CrowdedBursts(cause, remedy(own))
     needed = max(node.grantable.cpu, node.allocated.cpu) + _lacking(own, services, permit)
     setting = f"overcommit = {{ cpu = {math.ceil(overcommit_for(CPU, node, needed)):.1f} }}"
     return CrowdedBursts(cause, "if the bursts come at different times, add to [resource_manager]", setting)

@@ -26,7 +26,7 @@ from components.tools.overview.words import (
     lasting,
     measure,
 )
-from schemas._capacity import holds_capacity
+from schemas.capacity import holds_capacity
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import KINDS, Amount, Limits, mismatches

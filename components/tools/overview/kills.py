@@ -7,7 +7,7 @@ from typing import Final, Self
 
 from pydantic import BaseModel
 
-from components.common._kill_limits import earlier_limits
+from components.common.kill_wording import earlier_limits
 from schemas.allocation import Leak
 from schemas.limits import MEMORY
 from schemas.metrics import OomCause

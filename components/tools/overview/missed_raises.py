@@ -6,19 +6,19 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from components.common._refusals import describe
 from components.common.component import Instant
+from components.common.refusal_wording import describe
 from components.tools.overview.kills import MEMORY_LIMIT, Kill, MissedRaise, NoBrake, Obstacle
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
 from components.tools.overview.unrefused_kills import without_refusal
-from schemas._brake import START_S as BRAKE_AFTER_S
-from schemas._room import Bound
 from schemas.allocation import WorkloadDemand
+from schemas.brake import START_S as BRAKE_AFTER_S
 from schemas.codec import Cleared, Decoded
 from schemas.instant import PermitStatus
 from schemas.metrics import OomCause
 from schemas.node import NodeSnapshot
 from schemas.performance import WorkloadHealth
+from schemas.room import Bound
 
 REPORTED_S: Final = 6.0
 """A kill is usually reported within this time, and so is a watcher that hangs."""

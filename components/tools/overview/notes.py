@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from components.common import _refusals
+from components.common import refusal_wording
 from components.common.labels import LABEL_OF
 from components.tools.overview.bursts import crowded_bursts
 from components.tools.overview.newest import Key
@@ -70,8 +70,11 @@ def _blocked(overview: Overview, key: Key) -> Iterator[Note]:
     permit = overview.permit_of(key[0])
     for refusal in (permit and permit.blocked) or ():
         if refusal.workload_id == key[1]:
-            why, remedy = f"its {ROOMS[refusal.limit].noun} cannot be raised instantly", _refusals.remedy(refusal)
-            yield Note(f"{why}, because {_refusals.describe(refusal)}. To mend it, {remedy}", why)
+            why, remedy = (
+                f"its {ROOMS[refusal.limit].noun} cannot be raised instantly",
+                refusal_wording.remedy(refusal),
+            )
+            yield Note(f"{why}, because {refusal_wording.describe(refusal)}. To mend it, {remedy}", why)
 
 
 def _unjudged(overview: Overview, key: Key) -> Iterator[Note]:

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
-from components.common._service import is_service
 from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
 from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
 from components.common.messaging.presence import away, same_machine, supersedes
+from components.common.ranking import is_service
 from components.tools.overview.actions import Actions
 from components.tools.overview.decisions import is_observed
 from components.tools.overview.episode import Episode

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from schemas._processors import shared_of
 from schemas.limits import CPU, parse_cpuset
+from schemas.processor_sets import shared_of
 from schemas.resources import NodeCapacity
 
 

@@ -35,7 +35,7 @@ from components.tools.overview.words import (
     number,
     within,
 )
-from schemas._capacity import kept_for_host, left
+from schemas.capacity import kept_for_host, left
 from schemas.diagnosis import Bottleneck
 from schemas.enums import SyncState
 from schemas.kinds import Kind

@@ -4,12 +4,12 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Final, Literal, NamedTuple
 
-from components.common._refusals import unbound
+from components.common.refusal_wording import unbound
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import describe_preallocation, explain_preallocation
 from components.tools.overview.words import dotted, in_words, listed, natural
-from schemas._capacity import left
 from schemas.allocation import WorkloadDemand
+from schemas.capacity import left
 from schemas.kinds import Kind
 from schemas.limits import CPU, KINDS, ROOMS, Amount, Limits
 from schemas.metrics import NodeMetrics

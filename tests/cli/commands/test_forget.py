@@ -12,7 +12,6 @@ from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session
 from schemas.codec import encode
 from schemas.enums import SyncState
-from schemas.examples import EXAMPLES
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.node import NodeInfo
@@ -22,6 +21,7 @@ from schemas.topics import TOPICS
 from tests.broker.proxy import PUBLISH, Proxy
 from tests.cli.system import Configuration, configuration, retained
 from tests.fixtures.broker import RunningBroker
+from tests.fixtures.examples import EXAMPLES
 from tests.fixtures.plain import PlainClient
 
 INFO = NodeInfo(node="gone", boot_id=1, total=Amount(cpu=1, memory=1))

@@ -5,9 +5,10 @@ import pytest
 from components.node_agent.permit.refusals import blocked
 from components.node_agent.runtime import ContainersChanged
 from components.node_agent.watcher.plan import CPU, MEMORY
-from schemas import _room
+from schemas import room
 from schemas.limits import Limits
 from schemas.node import ContainerReport, NodeSnapshot
+from schemas.room import Capacity
 from tests.node_agent.driver import AgentDriver
 from tests.node_agent.watcher.node import member_of, plan_of
 
@@ -52,7 +53,7 @@ def test_the_size_check_of_a_compressed_snapshot_dumps_each_report_once(monkeypa
 
 @pytest.mark.parametrize("slice_mib_each", [64, 128], ids=["full", "with room"])
 def test_the_members_of_a_slice_are_added_up_equally_often_whatever_their_number(monkeypatch, slice_mib_each):
-    sums = counted(monkeypatch, _room, "taken_together"), counted(monkeypatch, _room.Capacity, "_taken_inside")
+    sums = counted(monkeypatch, room, "taken_together"), counted(monkeypatch, Capacity, "_taken_inside")
 
     def work(count):
         limits, parents = {CPU: 100, MEMORY: 64}, {"slice": {MEMORY: slice_mib_each * count}}

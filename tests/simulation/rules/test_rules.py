@@ -333,7 +333,7 @@ RULES = {
     ),
     "unlabelled-usage-yields": Rule(
         "the usage of an unlabelled container keeps a late service at its limit",
-        "common/_service.py",
+        "common/ranking.py",
         "yields_to",
         "other.is_late or self.is_greedy",
         "self.is_greedy",

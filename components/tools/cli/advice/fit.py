@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from schemas._capacity import kept_for_host
+from schemas.capacity import kept_for_host
 from schemas.limits import ROOMS, Limits
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.sizing import Recommendation

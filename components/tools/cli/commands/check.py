@@ -10,14 +10,14 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common._service import inferring_group, is_declared_service
-from components.common._starts import allows_instant
+from components.common.first_run import allows_instant
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.labels.overridden import lifted
 from components.common.labels.scope import scope_to_member
-from components.common.pullpiri._thresholds import must_not_borrow, policy_at_risk
+from components.common.pullpiri.cpu_thresholds import must_not_borrow, policy_at_risk
 from components.common.pullpiri.models import ModelError
 from components.common.pullpiri.policies import with_models
+from components.common.ranking import inferring_group, is_declared_service
 from components.common.settings import Settings
 from components.common.settings.lookup import Entry, first_match, names_workload
 from components.node_agent.identity import group_of, labelled_policy, pullpiris

@@ -10,7 +10,7 @@ import typer
 from pydantic import BaseModel
 from rich.text import Text
 
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.settings import Settings
 from components.tools.cli.errors import CliError
 from components.tools.cli.journals import Past, as_kept, read_notices, read_past

@@ -27,7 +27,7 @@ from components.tools.overview.overview import RETAINED, Overview
 from components.tools.overview.processors import describe_sets
 from components.tools.overview.rows import NodeRow, WorkloadRow, node_rows, workload_row
 from components.tools.overview.words import describe_pace, describe_threshold, dotted, in_order, joined
-from schemas._capacity import left
+from schemas.capacity import left
 from schemas.limits import ROOMS
 from schemas.metrics import ContainerMetrics, NodeMetrics
 from schemas.operations import DeadLetter

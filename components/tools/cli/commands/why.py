@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.text import Text
 
 from components.common.labels.merging import policy_for
-from components.common.measurement._memory_peaks import MemoryPeak
+from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.commands.status import read_system

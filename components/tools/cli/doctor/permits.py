@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Final
 
-from components.common import _refusals
-from components.common._starts import allows_instant
+from components.common.first_run import allows_instant
 from components.common.messaging.presence import away
+from components.common.refusal_wording import by_bound
 from components.common.settings import Settings
 from components.common.shell.status import version
 from components.tools.cli.doctor.checks import Finding, note
@@ -37,7 +37,7 @@ def judge_permits(overview: Overview, settings: Settings) -> Iterator[Finding]:
 
 
 def _blocked(permit: PermitStatus) -> Iterator[Finding]:
-    for text, remedy in _refusals.by_bound(permit.blocked or ()):
+    for text, remedy in by_bound(permit.blocked or ()):
         yield note(f"on {permit.node}, {text}", remedy)
     if permit.more_blocked:
         text = f"on {permit.node}, {permit.more_blocked} more limits cannot be raised instantly"

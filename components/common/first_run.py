@@ -1,7 +1,4 @@
-"""What the configuration and the labels say about a run that PolicyManager has not seen yet. Pure.
-
-The module is private, so its names are no promise.
-"""
+"""What the configuration and the labels say about a run that PolicyManager has not seen yet. Pure."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""Who is a service, and whose CPU usage yields to it. Pure. The module is private, so its names are no promise."""
+"""Who is a service, and whose CPU usage yields to it. Pure."""
 
 from typing import NamedTuple
 

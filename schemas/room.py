@@ -1,7 +1,7 @@
 """How much of one resource a workload can get, which bound stops it, and who holds that capacity. Pure.
 
 ResourceManager, PolicyManager, the watcher and the tools all ask `Capacity`, each with the limits that it knows.
-It imports only the standard library, as the watcher must. The module is private, so its names are no promise.
+It imports only the standard library, as the watcher must.
 
 - On the node, the members of a pod or slice take their limits, and together at most the limit of that parent.
 - Inside a parent, the limits of the members must fit together. At the parent's memory limit, the kernel
@@ -9,7 +9,7 @@ It imports only the standard library, as the watcher must. The module is private
 - A member without a limit of its own, such as an infra container, counts there with its usage and a margin.
 - If the members' baselines exceed the parent's limit, their owner has overcommitted it. A member that has not been
   raised then counts with its usage too.
-- In a set of processors (`_processors.py`), a pinned member that has not been raised counts with its usage. Its
+- In a set of processors (`processor_sets.py`), a pinned member that has not been raised counts with its usage. Its
   limit stays, so it loses nothing. Any other member, such as a protected one, counts with its limit.
 - The margin only guesses a member's growth. So it is minimal when a workload that has run out of memory asks.
 """

@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from schemas._room import SET_PREFIX, Bound
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.instant import InstantRefusal
 from schemas.limits import ROOMS
+from schemas.room import SET_PREFIX, Bound
 
 _REMEDIES: Final = {
     "pod": "give the pod more {noun}, or its members less",

@@ -1,4 +1,4 @@
-"""Which containers share which processors. Pure. The module is private, so its names are no promise.
+"""Which containers share which processors. Pure.
 
 The containers that are confined to a set of processors share it, as the members of a pod share its limit. A node's
 sets are those on which its containers run, and the unions of those that overlap. Containers on 0-1 and on 1-2
@@ -8,7 +8,7 @@ may each have two CPUs, but only three together.
 from collections.abc import Iterable
 from typing import Final
 
-from schemas._capacity import overcommit_for
+from schemas.capacity import overcommit_for
 from schemas.limits import CPU, Limits, parse_cpuset, ranges
 from schemas.node import CpuPlace
 from schemas.resources import SETS_MAX, NodeCapacity, ProcessorSet

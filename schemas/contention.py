@@ -1,6 +1,6 @@
 """When processors are full, and how much of a container's waiting others can have caused. Pure.
 
-The watcher, MonitoringServer and PolicyManager all ask here. The module is private, so its names are no promise.
+The watcher, MonitoringServer and PolicyManager all ask here.
 """
 
 from typing import Final

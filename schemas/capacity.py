@@ -1,4 +1,4 @@
-"""The arithmetic of capacity. Pure. The module is private, so its names are no promise.
+"""The arithmetic of capacity. Pure.
 
     available = total × overcommit − reserved − allocated
 
@@ -9,12 +9,12 @@ plans, and the tools to what is published.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from schemas._room import Parents, taken_together
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS, Amount, Limits, amount_of
 from schemas.message import LARGEST_INTEGER
 from schemas.node import Parent
 from schemas.resources import NodeCapacity
+from schemas.room import Parents, taken_together
 
 Numbers = Sequence[int]
 """One number for each kind in `ROOMS`. Plain numbers are quick to add, and a request adds many."""
@@ -88,7 +88,7 @@ def allocation(kind: Kind, limits: Iterable[int], cpu_baseline: int | None, gran
     return largest if kind is not CPU or cpu_baseline is None else min(largest, max((cpu_baseline, *granted)))
 
 
-def together(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> Amount:
+def taken_by(members: Iterable[tuple[Numbers, Sequence[Parent]]]) -> Amount:
     """What workloads take together. Each comes with the pods or slices above it, the outermost first.
 
     The members of a pod or slice take at most its limits.

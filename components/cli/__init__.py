@@ -1,1 +1,0 @@
-"""Where console scripts enter the command line, which is `components.tools.cli`."""
