@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from broker.configuration import CONNECTIONS_MAX, MEMORY_MAX
+from components.common.settings import NodeAgentSettings
 from components.tools.cli.assembly import ROLES, role_of
 from components.tools.cli.commands.generated import systemd_units
 from schemas.topics import Role
@@ -142,6 +143,22 @@ def test_the_command_writes_all_units_and_names_itself_in_them(tmp_path: Path) -
         text = (tmp_path / unit).read_text(encoding="utf-8")
         assert "ExecStart=/usr/local/bin/piriscale run" in text
         assert "/opt/piriscale" not in text
+
+
+def test_the_brake_is_on_in_exactly_the_units_that_remove_stale_brakes() -> None:
+    texts = [path.read_text(encoding="utf-8") for path in COMPOSE.glob("*/piriscale*.*") if path.is_file()]
+    removing = [text for text in texts if re.search(r"^ExecStopPost=.* remove-brakes$", text, re.MULTILINE)]
+    assert removing
+    assert removing == [text for text in texts if "PIRISCALE_UNIT_REMOVES_BRAKES" in text]
+
+
+def test_the_agents_unit_switches_the_brake_on_unless_the_owner_has_written_false(monkeypatch) -> None:
+    assert not NodeAgentSettings().brake
+    unit = (UNITS / "piriscale-agent.service").read_text(encoding="utf-8")
+    for assignment in " ".join(re.findall(r"^Environment=(.*)", unit, re.MULTILINE)).split():
+        monkeypatch.setenv(*assignment.split("=", 1))
+    assert NodeAgentSettings().brake
+    assert not NodeAgentSettings(brake=False).brake
 
 
 @pytest.mark.parametrize("observer", ["dashboard", "debug-tap"])

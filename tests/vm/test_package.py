@@ -129,7 +129,6 @@ def test_it_installs_with_packages_of_debian_alone_and_starts_nothing(machine: M
     do(machine, f"cd {CHECKOUT}; yes | {install}")
     assert do(machine, "piriscale --version") == f"piriscale {__version__}\n"
     assert set(of_units(machine, "ActiveState")) == {"inactive"}
-    assert "\nbrake = true" in do(machine, f"cat {CONFIGURATION}")
 
 
 @pytest.mark.parametrize("user", ["root", USER])
@@ -227,6 +226,9 @@ def test_an_upgrade_keeps_what_is_desired_and_runs_the_new_version(machine: Mach
     assert do(machine, f"cat {CONFIGURATION}") == configuration
     until_confirmed(machine)
     assert {each["version"] for each in status(machine)["components"]} == {f"{__version__}.1"}
+    assert "PIRISCALE_UNIT_REMOVES_BRAKES=1" in do(
+        machine, "systemctl show --property=Environment piriscale-agent"
+    )
 
 
 def test_after_a_reboot_limits_and_states_are_as_before(machine: Machine) -> None:

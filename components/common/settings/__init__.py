@@ -49,6 +49,11 @@ def _default_node() -> str:
     return re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname())[:128] or "unnamed"
 
 
+def _stale_brakes_are_removed() -> bool:
+    """Whether the agent's unit says that it runs `remove-brakes` after each stop."""
+    return os.environ.get("PIRISCALE_UNIT_REMOVES_BRAKES") == "1"
+
+
 class NodeAgentSettings(Section):
     """The agent of one node."""
 
@@ -64,7 +69,7 @@ class NodeAgentSettings(Section):
     simulated_containers: Annotated[int, Field(ge=0, le=10_000)] = 0
     capacity: WrittenLimits = Limits()
     """The most that the node has, where it is a part of a machine and the agent cannot see how large."""
-    brake: bool = False
+    brake: bool = Field(default_factory=_stale_brakes_are_removed)
     """Whether a memory peak is held just below its limit until the watcher has reacted. It needs cgroup v2."""
 
     @model_validator(mode="after")
