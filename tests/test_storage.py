@@ -337,7 +337,7 @@ def test_its_cache_does_not_grow_with_the_file(tmp_path):
 
 
 def test_a_small_commit_writes_little_also_in_a_file_converted_as_the_upgrade_page_says(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[1] / "components/docs/upgrading-older.md").read_text()
+    page = (Path(__file__).parents[1] / "components/docs/upgrading.md").read_text()
     old = sqlite3.connect(tmp_path / "old")
     old.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (x); PRAGMA user_version = 1")
     old.executescript(page.partition("sqlite3 FILE '")[2].partition("'")[0])
