@@ -3,10 +3,9 @@
 Every other message is read strictly, by the codec. Each text here names a cause and a remedy.
 """
 
-import codecs
 import json
-import math
 import re
+import sys
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -17,14 +16,14 @@ import msgpack
 from schemas.message import ID_LENGTH_MAX, LARGEST_INTEGER, Wire, nearest
 from schemas.metrics import MEASURES, NAMED, UNREAD_MAX, VALUES_MAX, AppMetrics, AppValue, from_pullpiri, stamp_ms
 from schemas.operations import RejectReason
+from schemas.payload_text import PADDING, number_of, text_of
 
 SAMPLES_MAX: Final = 1000
 STAMPS: Final = ("ts", "timestamp", "time")
 
 _KNOWN: Final = frozenset((*AppMetrics.model_fields, *STAMPS))
-_NUMBER: Final = re.compile(r"\s*[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?\s*", re.ASCII)
 _OF_PRINTF: Final = re.compile(r"(?<=[:,\[])\s*[+-]?(nan|inf)(?=\s*[,}\]])", re.IGNORECASE)
-_PADDING: Final = b"\x00\xff \t\r\n"
+"""C's printf writes these words, which JSON lacks."""
 _PACKED_MAPS_AND_ARRAYS: Final = frozenset((*range(0x80, 0xA0), *range(0xDC, 0xE0)))
 _PACKED_NUMBERS: Final = range(0xCA, 0xD4)
 """Without the integers of one byte, which cannot be told from a character."""
@@ -176,7 +175,7 @@ def _load(payload: bytes, remedy: str) -> tuple[Any, Wire]:
     try:
         if payload and (payload[0] in _PACKED_MAPS_AND_ARRAYS or payload[0] in _PACKED_NUMBERS):
             return _unpack(payload), Wire.MSGPACK
-        return _parse(_text_of(payload)), Wire.JSON
+        return _parse(text_of(payload)), Wire.JSON
     except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:
         cause = "it is nested too deeply" if isinstance(error, RecursionError) else str(error) or "it is broken"
         text = f"neither JSON nor MessagePack ({cause}): {remedy}"
@@ -187,23 +186,14 @@ def _unpack(payload: bytes) -> Any:
     try:
         return msgpack.unpackb(payload, strict_map_key=False, unicode_errors="replace", timestamp=1)
     except msgpack.ExtraData as error:
-        if error.extra.strip(_PADDING):
+        if error.extra.strip(PADDING):
             raise
         return error.unpacked
 
 
-def _text_of(payload: bytes) -> str:
-    """The text without a BOM. As in C, it ends at the first NUL: the rest of a buffer is padding."""
-    if payload.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return payload.decode("utf-16", "replace").partition("\0")[0]
-    if payload[1:2] == b"\0" and payload[2:].strip(_PADDING):
-        raise ValueError("it is binary, or UTF-16 without a BOM")
-    return payload.partition(b"\0")[0].rstrip(_PADDING).decode("utf-8-sig", "replace")
-
-
 def _parse(text: str) -> Any:
-    if _NUMBER.fullmatch(text) or text.strip(" +-").lower() in ("nan", "inf"):
-        return float(text)
+    if (number := number_of(text)) is not None:
+        return number
     if not text:
         raise ValueError("it is empty")
     try:
@@ -214,13 +204,8 @@ def _parse(text: str) -> Any:
 
 def _finite(value: Any) -> float | None:
     """A number, also from text; None: it is none, or not finite."""
-    if not (_NUMBER.fullmatch(value[:400]) if isinstance(value, str) else isinstance(value, int | float)):
-        return None
-    try:
-        number = float(value)
-    except (OverflowError, ValueError):
-        return None
-    return number if math.isfinite(number) else None
+    number = number_of(value) if isinstance(value, str) else value
+    return float(number) if isinstance(number, int | float) and abs(number) <= sys.float_info.max else None
 
 
 def _iso_ms(value: Any) -> float | None:

@@ -93,6 +93,7 @@ def test_of_a_huge_array_the_newest_are_read_and_the_rest_is_told():
     "payload",
     [
         *(b"450", b"450.0\0", b" +450\r\n", b"\xef\xbb\xbf450", b"4.5e2", b"0450", b'"450"', b'{"value":450}'),
+        *("450\r\n".encode(wide) for wide in ("utf-16", "utf-16-le", "utf-16-be", "utf-32")),
         *(msgpack.packb(450), msgpack.packb(450.0)),
     ],
 )
@@ -101,12 +102,13 @@ def test_a_bare_number_is_a_sample_of_the_metric_that_its_topic_names(metric, pa
     assert decode(f"{TOPIC}/{metric}", payload).metrics.measures == {metric: 450}
 
 
-def test_one_digit_is_text_and_not_a_byte_of_messagepack():
-    assert decode(f"{TOPIC}/fps", b"5").value == 5
+@pytest.mark.parametrize("padding", [b"\0" * size for size in range(8)] + [b"\0\xff\xff\xff"])
+def test_one_digit_is_text_and_not_a_byte_of_messagepack(padding):
+    assert decode(f"{TOPIC}/fps", b"5" + padding).value == 5
 
 
 @pytest.mark.parametrize(
-    "payload", [b"D", b"\0", b"4,5", b"450 ms", b"nan", b"-1", b"null", b"{}", "45".encode("utf-16-le"), b"1_0"]
+    "payload", [b"D", b"\0", b"4,5", b"450 ms", b"nan", b"-1", b"null", b"{}", b"4\x0050", b"1_0"]
 )
 def test_what_is_no_number_is_refused_with_a_remedy(payload):
     refused = decode(f"{TOPIC}/fps", payload)
