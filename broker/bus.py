@@ -111,8 +111,10 @@ class Subscription:
     """An application's own topic. It gets no prefix, and the client works on if the broker refuses it."""
     optional: bool = False
     """A topic of ours that older access rules may lack. The client works on if the broker refuses it."""
-    relayed: bool = False
-    """For a client that passes messages on: they keep their retain flag, and its own do not come back."""
+    no_local: bool = False
+    """The client's own messages do not come back."""
+    retain_as_published: bool = False
+    """A live message keeps its retain flag. Otherwise only those that the broker had stored have it."""
 
     def below(self, prefix: TopicPrefix) -> str:
         """The filter as the broker knows it."""

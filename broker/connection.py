@@ -254,7 +254,7 @@ class Connection:
     def _subscribe(self) -> None:
         """No Local is only for relays: a broker may then withhold what an earlier process with our id retained."""
         wanted = [
-            (each.below(self._prefix), SubscribeOptions(each.qos, each.relayed, retainAsPublished=each.relayed))
+            (each.below(self._prefix), SubscribeOptions(each.qos, each.no_local, each.retain_as_published))
             for each in self._identity.subscriptions
         ]
         if wanted:

@@ -6622,6 +6622,7 @@ components:
       - NO_DATA
       - CONTESTED
       - PAUSED
+      - FORBIDDEN
       type: string
     Recommendation:
       description: The limits that a container should be created with, from its use in the present mode. Deleting the
@@ -6794,6 +6795,7 @@ components:
       - contradiction
       - unknown_topic
       - handler_failed
+      - forbidden
       type: string
     ResourceState:
       description: The desired and actual state of one container. An unmanaged container is UNKNOWN with generation 0.

@@ -48,6 +48,7 @@ class Reason(StrEnum):
     NO_DATA = "NO_DATA", "its use or limits are not known"
     CONTESTED = "CONTESTED", "somebody else keeps changing this limit"
     PAUSED = "PAUSED", "automatic scaling is paused"
+    FORBIDDEN = "FORBIDDEN", "only the owner may scale"
 
 
 class SyncState(StrEnum):

@@ -49,6 +49,7 @@ class RejectReason(StrEnum):
     CONTRADICTION = "contradiction"
     UNKNOWN_TOPIC = "unknown_topic"
     HANDLER_FAILED = "handler_failed"
+    FORBIDDEN = "forbidden"
 
 
 class DeadLetter(Message):

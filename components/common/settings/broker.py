@@ -50,11 +50,15 @@ class TlsSettings(Section):
 
 
 class BrokerSettings(Section):
-    """Where the broker is. Without `url` a managed Mosquitto runs on loopback."""
+    """Where the broker is. Without `url` there are two: a private one for the owner, and a public one on `port`."""
 
     url: str | tuple[str, ...] | None = None
     """Several are the members of one cluster; they are tried in turn."""
     port: Annotated[int, Field(ge=1, le=65_535)] = 1883
+    open: bool = False
+    """Whether to do without the private broker, so that everybody who reaches the port may do everything."""
+    private_socket: Path | None = None
+    """The socket of the private broker; by default one per port in /run. With it, `url` is the public broker."""
     data_dir: Path | None = None
     """Where the managed broker keeps its messages; by default a folder per port in the state directory."""
     tls: TlsSettings | None = None
@@ -89,6 +93,25 @@ class BrokerSettings(Section):
         if self.topic_prefix.partition("/")[0] in RESERVED:
             raise ValueError(f"topic_prefix {self.topic_prefix!r} would be mistaken: {reserved_text()}")
         return self
+
+    @model_validator(mode="after")
+    def _private_socket_has_an_effect(self) -> "BrokerSettings":
+        if self.private_socket is not None and not self.may_be_private:
+            raise ValueError("private_socket has no effect with open = true, a username or TLS; leave it out")
+        if self.private_socket is not None and not self.private_socket.is_absolute():
+            raise ValueError("private_socket needs a path that begins with /")
+        return self
+
+    @property
+    def may_be_private(self) -> bool:
+        """Whether a private broker is used, if there is one. A broker with a login has access rules of its own."""
+        has_login = self.url is not None and (self.tls is not None or self.username is not None)
+        return not (self.open or has_login)
+
+    @property
+    def needs_private(self) -> bool:
+        """Whether components use only the private broker, and wait for it if it is away."""
+        return self.may_be_private and (self.url is None or self.private_socket is not None)
 
     def of(self, identity: str) -> "BrokerSettings":
         """These settings for one identity: its name in the place of `{identity}`."""
