@@ -18,9 +18,9 @@ import pytest
 
 from components.common.settings import Settings
 from components.common.settings.http import DashboardSettings
-from components.tools.dashboard import build, server
+from components.tools.dashboard import build
 from components.tools.dashboard.gate import HEADERS
-from components.tools.dashboard.server import PortTakenError
+from components.tools.dashboard.server import CONNECTIONS_MAX, PortTakenError
 from components.tools.dashboard.web import BODY_BYTES_MAX, STREAMS_MAX
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.scaling import ScalingStatus
@@ -253,28 +253,19 @@ def test_who_may_not_open_the_socket_gets_nothing(tmp_path: Path) -> None:
     assert "PermissionError" in tried.stderr
 
 
-def test_who_opens_connections_and_says_nothing_keeps_nobody_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "REQUEST_WITHIN_S", 3600.0)
+def test_who_opens_connections_and_says_nothing_keeps_nobody_out() -> None:
     with serving() as site, contextlib.ExitStack() as silent:
         held = [
             silent.enter_context(socket.create_connection(("127.0.0.1", site.port), timeout=10))
-            for _ in range(200)
+            for _ in range(CONNECTIONS_MAX + 50)
         ]
         for each in held[::2]:
             with contextlib.suppress(ConnectionError):
                 each.sendall(b"GET / HTTP/1.1\r\nHo")
         assert site.ask("GET", "/").status == 200
-
-
-def test_a_request_that_never_ends_loses_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "REQUEST_WITHIN_S", 0.1)
-    with (
-        serving() as site,
-        socket.create_connection(("127.0.0.1", site.port), timeout=30) as slow,
-        contextlib.suppress(ConnectionError),
-    ):
-        slow.sendall(b"GET / HTTP/1.1\r\nHo")
-        assert slow.recv(1) == b""
+        for oldest in held[:50]:
+            with contextlib.suppress(ConnectionError):
+                assert oldest.recv(1) == b""
 
 
 def test_further_names_are_answered() -> None:

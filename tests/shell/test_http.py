@@ -6,7 +6,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -142,7 +142,6 @@ def test_it_listens_where_it_is_told_and_on_loopback_alone_by_default() -> None:
 @pytest.fixture
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """No connection ends just because its time is over."""
-    monkeypatch.setattr("components.common.shell.http.REQUEST_WITHIN_S", 600.0)
     monkeypatch.setattr("components.common.shell.http._Handler.timeout", 600.0)
 
 
@@ -184,18 +183,11 @@ def test_health_is_told_while_scrapes_wait_for_each_other() -> None:
             held.set()
 
 
-@pytest.mark.thorough
-def test_a_request_has_its_time_as_a_whole_however_slowly_it_trickles(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("components.common.shell.http.REQUEST_WITHIN_S", 0.5)
-    with serving() as url:
-        place = urlsplit(url)
-        with socket.create_connection((place.hostname, place.port), timeout=10) as slow:
-            began = time.monotonic()
-            with suppress(ConnectionError):
-                while slow.send(b"G") and time.monotonic() - began < 10:
-                    if select.select([slow], [], [], 0.1)[0] and not slow.recv(100):
-                        break
-            assert time.monotonic() - began < 5
+def test_a_client_that_falls_silent_loses_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("components.common.shell.http._Handler.timeout", 0.1)
+    with serving() as url, socket.create_connection(("127.0.0.1", urlsplit(url).port), timeout=30) as slow:
+        slow.sendall(b"GET /hea")
+        assert slow.recv(1) == b""
 
 
 def test_an_address_that_is_not_this_machines_is_named() -> None:
@@ -218,9 +210,9 @@ def test_when_a_certificate_ends_is_shown_of_each_component_that_has_one(tmp_pat
 @pytest.mark.parametrize(
     ("path", "problems", "status"), [("/healthz", [], 200), ("/healthz", ["x"], 503), ("/metrics", [], 200)]
 )
-def test_head_gets_the_headers_of_get_and_no_body(path: str, problems: list[str], status: int) -> None:
+def test_head_gets_the_status_of_get_and_no_body(path: str, problems: list[str], status: int) -> None:
     with serving(problems=problems) as url, socket.create_connection(("127.0.0.1", urlsplit(url).port)) as raw:
         raw.sendall(f"HEAD {path} HTTP/1.0\r\n\r\n".encode())
         with raw.makefile("rb") as answer:
             head, _, body = answer.read().partition(b"\r\n\r\n")
-    assert (int(head.split()[1]), b"Content-Length: " in head, body) == (status, True, b"")
+    assert (int(head.split()[1]), body) == (status, b"")

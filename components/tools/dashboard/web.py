@@ -85,16 +85,17 @@ class Application:
 
         await (self._routes if refusal is None else _refused(*refusal))(scope, receive, send_safely)
 
-    def end_streams(self, keep: int = 0) -> None:
-        """End the oldest event streams, until `keep` are left. Their browsers connect again."""
-        while len(self._streams) > keep:
-            self._streams.popleft().send(None)
+    def end_all_streams(self) -> None:
+        """End the event streams, from any thread. Their browsers connect again."""
+        for stream in self._streams.copy():
+            stream.send(None)
 
     async def _events(self, request: Request) -> Response:
         """The event stream: a whole picture first, then what changes."""
         if request.method == "HEAD":  # it has no body, so it must end, and take no viewer's place
             return StreamingResponse(iter(()), media_type="text/event-stream")
-        self.end_streams(keep=STREAMS_MAX - 1)
+        if len(self._streams) >= STREAMS_MAX:
+            self._streams.popleft().send(None)
         self._streams.append(stream := Stream())
 
         async def frames() -> AsyncIterator[bytes]:
