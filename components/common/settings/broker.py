@@ -50,7 +50,7 @@ class TlsSettings(Section):
 
 
 class BrokerSettings(Section):
-    """Where the broker is. Without `url` there are two: a private one for the owner, and a public one on `port`."""
+    """Where the broker is. Without `url` there are two: the owner's private one, and a public one on `port`."""
 
     url: str | tuple[str, ...] | None = None
     """Several are the members of one cluster; they are tried in turn."""
