@@ -12,7 +12,7 @@ of contract tests checks both:
 - A lost connection is retried (`backoff`). A wrong password, a refused subscription or a second instance
   (`takeover`) is final. A TLS error is not (`tls`): a vehicle's clock may be wrong at first.
 
-paho writes and reads every packet (`paho_client`). `link` drives it, and `connection` does the handshake. Each
+paho writes and reads the packets (`paho_client`). `link` drives it, and `connection` does the handshake. Each
 connection gets a new paho client, because paho would exceed the window after a reconnect. All run on one `loop`,
 not in paho's threads: with seven components, each step of a scaling would wait milliseconds for the interpreter.
 The price is that a hanging handler blocks its whole process. /healthz names it.

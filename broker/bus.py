@@ -137,8 +137,6 @@ class Identity:
     """The client's name in the broker's access rules (`broker.access`). If empty, the options decide."""
     read_after_s: float = 0.0
     """How long messages may lie unread. Reading them at once would delay the other clients of the process."""
-    is_backlogged: Callable[[str], bool] | None = field(default=None, compare=False)
-    """Whether enough QoS 0 messages of a topic wait already. Under overload, further ones are dropped unparsed."""
 
     def received_as(self, whole_topic: str, prefix: TopicPrefix) -> tuple[str | None, bool]:
         """`topic` and `foreign` of a delivery. The topic is None if it is neither foreign nor below the prefix."""

@@ -56,6 +56,7 @@ class MqttBus:
         self._patience = 1
         self._takeover = TakeoverWatch(identity)
         self._connection: Connection | None = None
+        self._dialled: asyncio.Future[None] | None = None
         self._announced: str | None = None
         self._connections = 0
         self._barred: dict[str, _Bar] = {}
@@ -165,6 +166,8 @@ class MqttBus:
         """Rereads the TLS files each time, so a renewed certificate needs no restart."""
         with contextlib.suppress(ValueError):  # the files may be half copied: keep the previous context
             self._tls = options.tls.context() if options.tls else None
+        if self._dialled is not None:
+            await asyncio.wait([self._dialled])  # or a broker that hangs would cost a thread for each attempt
         self._connections += 1
         self._connection = connection = Connection(
             self._connections, options, self._identity, self._sending, self.counts, self._deliver, tls=self._tls
@@ -176,10 +179,11 @@ class MqttBus:
         except Exception as error:  # noqa: BLE001 - after any error, the next attempt may succeed
             _log.debug("no connection to %s", options, exc_info=True)
             end = refused(options, error) or End(
-                f"cannot reach the broker {options}: {error}", unanswered=isinstance(error, ConnectionError)
+                f"cannot reach the broker {options}: {str(error) or 'timed out'}",
+                unanswered=isinstance(error, ConnectionError),
             )
         finally:
-            self._connection = None
+            self._connection, self._dialled = None, connection.dialled
             self.counts.dropped_out += self._sending.connection_lost()
         if self._tls is not None and end.unanswered:  # perhaps the broker refused our certificate
             why = await apart(partial(read_alert, options.host, options.port, self._tls, WATCH_S))

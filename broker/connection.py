@@ -24,12 +24,16 @@ from broker.takeover import taken_over
 from broker.thinning import OverloadFilter
 from broker.tls import tls_trouble
 from broker.window import SendQueue
+from schemas.codec import Frame
 
 _log = logging.getLogger(__name__)
 
 RETRY_FIRST_S: Final = 0.1
 RETRY_SLOWEST_S: Final = 5.0
 """The pause before a frame that was over the broker's quota is sent again doubles between these two."""
+
+DIAL_STEPS: Final = 4
+"""The name's lookup, TCP, TLS and WebSocket each get the time-out for connecting."""
 
 _WITH_WILL: Final = 0x04
 _NOT_AUTHORIZED: Final = 0x87
@@ -86,6 +90,8 @@ class Connection:
         """Done when either side ends the connection. The connection is unusable after that."""
         self.granted_at: float | None = None
         """When the broker granted all subscriptions, on the monotonic clock. None until then."""
+        self.dialled: asyncio.Future[None] | None = None
+        """Done when the thread that opens the socket has ended. That can be later than the end of `run`."""
         self._options = options
         self._identity = identity
         self._sending = sending
@@ -95,10 +101,11 @@ class Connection:
         self._filter = OverloadFilter(counts.thinned)
         self._limits = BrokerLimits()
         self._answered = self._session_present = self._paused = False
-        self._birth_id: int | None = None
+        self._birth_ticket: int | None = None
+        self._tickets: dict[int, int] = {}
+        """The ticket of each frame in flight, by its packet id."""
         self._unacknowledged: set[int] = set()
         self._client = PahoClient(options, identity.client_id, tls)
-        self._client.drops = self._drop_if_backlogged
         self._link: Link | None = None
 
     async def run(self) -> End:
@@ -110,10 +117,11 @@ class Connection:
             clean=not identity.persistent,
             will=self._prefix.add_to(identity.will) if identity.will else None,
         )
-        dialled = asyncio.ensure_future(apart(dial))
+        self.dialled = dialled = asyncio.ensure_future(apart(dial))
         try:
-            await asyncio.shield(dialled)
-        except asyncio.CancelledError:  # the socket may still open, but nobody will use it
+            async with asyncio.timeout(DIAL_STEPS * options.connect_timeout_s):
+                await asyncio.shield(dialled)
+        except (asyncio.CancelledError, TimeoutError):  # the socket may still open, but nobody will use it
             dialled.add_done_callback(self._abandon)
             raise
         self._link = Link(self._client, self._on_packets)
@@ -135,10 +143,15 @@ class Connection:
         if link is None or self.granted_at is None or link.congested or self._paused or self.ended.done():
             return
         while taken := sending.take():
-            frame, packet_id = taken
-            self._client.send(frame, packet_id, duplicate=sending.is_duplicate(packet_id))
+            frame, ticket = taken
+            self._send(frame, ticket)
             self._counts.published += not frame.qos
         self._write_acks()
+
+    def _send(self, frame: Frame, ticket: int) -> None:
+        packet_id = self._client.send(frame)
+        if frame.qos:
+            self._tickets[packet_id] = ticket
 
     def ack(self, packet_id: int) -> None:
         """Acknowledge a delivery of this connection, once."""
@@ -160,7 +173,6 @@ class Connection:
         """Send DISCONNECT. The broker then discards the will, or publishes it at once if `with_will`."""
         if self._link is not None:
             reason = ReasonCode(PacketTypes.DISCONNECT, identifier=_WITH_WILL) if with_will else None
-            self._link.flush()  # DISCONNECT goes alone: closing with unread input discards corked packets
             self._client.disconnect(reason)
             self._link.flush()
         self.finish(End("left"))
@@ -186,17 +198,6 @@ class Connection:
         except ValueError as error:
             self._on_broken(Broken(invalid=str(error)))
         self.write()
-
-    def _drop_if_backlogged(self, whole_topic: bytes) -> bool:
-        """Whether a QoS 0 message on this topic is dropped. If so, it is counted."""
-        topic, is_backlogged = (
-            self._prefix.strip(whole_topic.decode(errors="replace")),
-            self._identity.is_backlogged,
-        )
-        if topic is None or is_backlogged is None or not is_backlogged(topic):
-            return False
-        self._counts.thinned.note(topic)
-        return True
 
     def _on_item(self, item: object) -> None:
         match item:
@@ -235,7 +236,6 @@ class Connection:
             raise ValueError("a second CONNACK")
         self._answered, self._session_present = True, connack.session_present
         self._limits = BrokerLimits.of(connack.properties)
-        self._client.keep_alive_every(self._limits.keepalive_s or self._options.keepalive_s)  # 0: we ping anyway
         if not self._limits.qos_max:
             self.finish(End(f"the broker {self._options} has no QoS 1", fatal=True))
         elif self._identity.subscribes_first and self._identity.subscriptions:
@@ -248,8 +248,8 @@ class Connection:
     def _send_birth(self) -> None:
         if self._identity.birth is not None:
             birth = self._prefix.add_to(self._identity.birth)
-            self._birth_id = self._sending.sent_besides() if birth.qos else None
-            self._client.send(birth, self._birth_id or 0)
+            self._birth_ticket = self._sending.sent_besides() if birth.qos else None
+            self._send(birth, self._birth_ticket or 0)
 
     def _subscribe(self) -> None:
         """No Local is only for relays: a broker may then withhold what an earlier process with our id retained."""
@@ -288,9 +288,7 @@ class Connection:
         if self._link is not None:
             self._link.keep_alive()
             self._link.read_after_s = self._identity.read_after_s
-        too_large = self._sending.connected(
-            limits.receive_maximum, limits.packet_max, session_present=self._session_present
-        )
+        too_large = self._sending.connected(limits.receive_maximum, limits.packet_max)
         counts.dropped_out += len(too_large)
         for topic in dict.fromkeys(frame.topic for frame in too_large):
             _log.error(
@@ -299,26 +297,26 @@ class Connection:
         self._deliver(Connected(self.number, self._session_present))
 
     def _on_puback(self, puback: Puback) -> None:
-        counts, reason = self._counts, puback.reason
+        counts, reason, ticket = self._counts, puback.reason, self._tickets.pop(puback.packet_id)
         if not reason.is_failure:
-            topic = self._sending.acknowledged(puback.packet_id)
-            counts.published += bool(topic) or puback.packet_id == self._birth_id
+            topic = self._sending.acknowledged(ticket)
+            counts.published += bool(topic) or ticket == self._birth_ticket
             counts.refused.pop(topic or "", None)
         else:
             counts.negative_acks += 1
-            self._on_refusal(puback.packet_id, reason.value, explained(reason, puback.properties))
-        if puback.packet_id == self._birth_id:
-            self._birth_id = None
+            self._on_refusal(ticket, reason.value, explained(reason, puback.properties))
+        if ticket == self._birth_ticket:
+            self._birth_ticket = None
 
-    def _on_refusal(self, packet_id: int, code: int, why: str) -> None:
-        if packet_id == self._birth_id:
+    def _on_refusal(self, ticket: int, code: int, why: str) -> None:
+        if ticket == self._birth_ticket:
             self._refuse_birth(code, why)
-        elif code == _QUOTA_EXCEEDED and (tries := self._sending.try_later(packet_id)):
+        elif code == _QUOTA_EXCEEDED and (tries := self._sending.try_later(ticket)):
             if tries == 1:
                 _log.warning("the broker %s refuses a message for now: %s; it is sent again", self._options, why)
             self._paused = True
             self._loop.call_later(min(RETRY_FIRST_S * 2 ** (tries - 1), RETRY_SLOWEST_S), self._resume)
-        elif (topic := self._sending.acknowledged(packet_id)) and self._counts.note_refusal(topic, why):
+        elif (topic := self._sending.acknowledged(ticket)) and self._counts.note_refusal(topic, why):
             _log.error("the broker does not let %s publish on %s: %s", self._identity.client_id, topic, why)
 
     def _resume(self) -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from paho.mqtt.client import DisconnectFlags, MQTTMessage
+from paho.mqtt.enums import MQTTErrorCode
 from paho.mqtt.properties import Properties
 from paho.mqtt.reasoncodes import ReasonCode
 
@@ -100,14 +101,13 @@ class Received:
         client.on_publish = self._on_puback  # not while writing: paho would report each QoS 0 frame as answered
         try:
             for _ in range(at_most):
-                client.read()
-                if client.socket() is None or not client.has_unread():
+                before = len(packets)
+                if client.loop_read() == MQTTErrorCode.MQTT_ERR_PROTOCOL:
+                    packets[-1] = Broken(
+                        invalid="a packet that cannot be read"
+                    )  # in place of the plain end that paho has reported
+                if client.socket() is None or (len(packets) == before and not client.has_unread()):
                     return True
-        except ValueError as error:
-            if packets and isinstance(packets[-1], Broken):
-                packets.pop()
-            packets.append(Broken(invalid=str(error)))
-            return True
         finally:
             client.on_publish = None
         return False
@@ -156,7 +156,7 @@ class Link:
         """Write all that paho has queued. Otherwise the loop's next iteration writes it."""
         if self._descriptor is None or not self._client.want_write():
             return
-        self._client.write()
+        self._client.loop_write()
         was_congested, self.congested = self.congested, self._client.want_write()
         if self._descriptor is None:
             self._loop.call_soon(self._hand_over)
@@ -173,6 +173,7 @@ class Link:
 
     def close(self) -> None:
         """Close the socket at once. Nothing is handed over after this."""
+        self._unwatch()
         self._client.close()
         self._client.on_socket_close = self._client.on_socket_register_write = None
         self._on_packets = lambda _packets, _behind: None

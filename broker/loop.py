@@ -1,26 +1,19 @@
 """The single event loop of a process. It runs all connections and components, one task at a time."""
 
 import asyncio
-import contextlib
 import contextvars
 import logging
-import queue
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from functools import cache, partial
-from typing import Final, TypeVar
+from functools import cache
+from typing import TypeVar
 
 _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-IDLE_S: Final = 2.0
-"""How long a thread waits for more blocking work before it ends."""
-
 _starting = threading.Lock()
-_idle: list[queue.SimpleQueue[Callable[[], None]]] = []
-"""The work queues of the idle threads."""
 
 
 def loop() -> asyncio.AbstractEventLoop:
@@ -69,10 +62,7 @@ def on_loop(work: Callable[[], T], within_s: float | None = None) -> T:
 
 async def apart(work: Callable[[], T]) -> T:
     """Run blocking work in another thread and return its result."""
-    done: Future[T] = Future()
-    done.set_running_or_notify_cancel()
-    in_thread(partial(_settle, done, work))
-    return await asyncio.wrap_future(done)
+    return await asyncio.wrap_future(in_thread(work))
 
 
 def _settle(done: Future[T], work: Callable[[], T]) -> None:
@@ -82,22 +72,13 @@ def _settle(done: Future[T], work: Callable[[], T]) -> None:
         done.set_exception(error)
 
 
-def in_thread(work: Callable[[], None]) -> None:
-    """Start blocking work at once, in an idle or new thread. The thread does not delay the process's exit."""
-    try:
-        jobs = _idle.pop()
-    except IndexError:
-        jobs = queue.SimpleQueue()
-        threading.Thread(target=_work, args=(jobs,), name="apart", daemon=True).start()
-    jobs.put(partial(contextvars.copy_context().run, work))
+def in_thread(work: Callable[[], T]) -> Future[T]:
+    """Start blocking work in a new thread. Raises RuntimeError if the machine gives no more threads.
 
-
-def _work(jobs: queue.SimpleQueue[Callable[[], None]]) -> None:
-    while True:
-        try:
-            jobs.get(timeout=IDLE_S)()
-            _idle.append(jobs)
-        except queue.Empty:
-            with contextlib.suppress(ValueError):  # a caller just took this queue, so work is about to arrive
-                _idle.remove(jobs)
-                return
+    This is no `ThreadPoolExecutor`, because a process cannot exit while a thread of an executor hangs.
+    """
+    done: Future[T] = Future()
+    done.set_running_or_notify_cancel()
+    context = contextvars.copy_context()
+    threading.Thread(target=context.run, args=(_settle, done, work), name="apart", daemon=True).start()
+    return done

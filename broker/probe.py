@@ -5,28 +5,34 @@ disconnect. So no subscriber receives it. (The standard lets a broker forward it
 """
 
 import contextlib
-import math
 import select
+import ssl
 import time
 from collections import deque
 from collections.abc import Sequence
+from concurrent.futures import wait
 from dataclasses import replace
-from typing import Final, TypeVar
+from functools import partial
+from typing import Any, Final, TypeVar
 
 from paho.mqtt.packettypes import PacketTypes
+from paho.mqtt.properties import VariableByteIntegers
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from broker.frames import TopicPrefix
 from broker.limits import BrokerLimits
-from broker.link import READ_MAX, Broken, Connack, Disconnect, Packet, Puback, Received, Suback
+from broker.link import READ_MAX, Broken, Connack, Disconnect, Packet, Received, Suback
+from broker.loop import in_thread
 from broker.options import BrokerOptions
 from broker.paho_client import PahoClient, explained, properties
 from broker.window import WINDOW
 from schemas.codec import Frame
 
-P = TypeVar("P", Connack, Suback, Puback)
+P = TypeVar("P", Connack, Suback)
 
 _UNSUPPORTED_PROTOCOL: Final = 0x84
+_MORE_FOLLOWS: Final = 0x80
+"""This bit is set in each byte of a packet's length but the last."""
 
 
 class Probe(contextlib.AbstractContextManager["Probe"]):
@@ -42,16 +48,18 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         self._options = options
         self._until = time.monotonic() + within_s
         self._prefix = TopicPrefix(options.topic_prefix)
-        # paho 2.1 waits for the handshake of a WebSocket as long as the keep-alive is.
-        brief = replace(options, connect_timeout_s=self._left_s(), keepalive_s=math.ceil(within_s))
+        brief = replace(options, connect_timeout_s=self._left_s())
         self._client = PahoClient(brief, client_id, options.tls.context() if options.tls else None)
         self._received = Received(self._client)
         self._read: deque[Packet] = deque()
+        dialled = in_thread(partial(self._client.dial, session_expiry_s=session_expiry_s))
         try:
-            self._client.dial(session_expiry_s=session_expiry_s)
+            while not dialled.done():
+                wait([dialled], self._left_s())
+            dialled.result()
             self.limits = self._await_connack()
         except BaseException:
-            self._client.close()
+            dialled.add_done_callback(lambda _: self._client.close())
             raise
 
     def __exit__(self, *_: object) -> None:
@@ -64,10 +72,11 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
 
         One connection can test at most `capacity` topics.
         """
-        for number, topic in enumerate(topics, start=1):
-            self._client.send(Frame(self._prefix.add(topic), payload, qos=2), number)
-        answers = {answer.packet_id: answer.reason.value for answer in (self._await(Puback) for _ in topics)}
-        return {topic: answers[number] for number, topic in enumerate(topics, start=1)}
+        packet_ids = [self._client.send(Frame(self._prefix.add(topic), payload, qos=2)) for topic in topics]
+        codes = dict(self._await_pubrec() for _ in topics)
+        if codes.keys() != set(packet_ids):
+            raise self._error("answers a message that it did not get")
+        return {topic: codes[packet_id] for topic, packet_id in zip(topics, packet_ids, strict=True)}
 
     @property
     def capacity(self) -> int:
@@ -104,7 +113,36 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
                     "sent a packet that cannot be read" if packet.invalid else "closed the connection"
                 )
 
+    def _await_pubrec(self) -> tuple[int, int]:
+        """The packet id and the reason code of the next PUBREC.
+
+        paho must not read this packet. It would release the message, and would not report the reason code.
+        """
+        kind, length = self._take(1)[0] >> 4, self._take(1)
+        while length[-1] & _MORE_FOLLOWS:
+            length += self._take(1)
+        body = self._take(VariableByteIntegers.decode(length)[0])
+        if kind != PacketTypes.PUBREC:
+            raise self._error("ends the connection when it is asked for a right to publish")
+        return int.from_bytes(body[:2]), int.from_bytes(body[2:3])
+
+    def _take(self, count: int) -> bytes:
+        """The next bytes from the broker, past paho."""
+        taken = b""
+        while len(taken) < count:
+            with contextlib.suppress(BlockingIOError, ssl.SSLWantReadError):
+                if not (more := self._ready_socket().recv(count - len(taken))):
+                    raise self._error("closed the connection")
+                taken += more
+        return taken
+
     def _receive(self) -> None:
+        self._ready_socket()
+        self._received.read(READ_MAX)
+        self._read += self._received.take()
+
+    def _ready_socket(self) -> Any:
+        """Wait until the socket can be read, or until what paho has queued can be written. Writes that."""
         if (opened := self._client.socket()) is None:
             raise self._error("closed the connection")
         if not self._client.has_unread():
@@ -112,8 +150,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
             ready.register(opened.fileno(), select.POLLIN | (select.POLLOUT if self._client.want_write() else 0))
             ready.poll(self._left_s() * 1000)
         self._client.loop_write()
-        self._received.read(READ_MAX)
-        self._read += self._received.take()
+        return opened
 
     def _left_s(self) -> float:
         left_s = self._until - time.monotonic()

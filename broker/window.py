@@ -3,6 +3,8 @@
 Our acknowledgements wait behind the frames that were queued before them. If one overtook the answer to its
 message, a crash would lose both the message and the answer.
 
+A frame in flight is known by its *ticket*, a number that no other frame gets.
+
 Pure: no clock, no thread, no I/O.
 """
 
@@ -17,8 +19,6 @@ from schemas.codec import Frame
 
 WINDOW: Final = 10
 """QoS 1 frames in flight; small, so that every broker keeps up with it."""
-SUBSCRIPTION_ID: Final = 65_535
-"""A packet id that no frame gets."""
 ALONE_AFTER: Final = 2
 """A frame that was in flight at this many disconnects is sent alone. That shows whether it is their cause."""
 DISCONNECTS_MAX: Final = 5
@@ -31,8 +31,6 @@ REFUSALS_MAX: Final = 10
 class _Entry:
     frame: Frame
     sequence: int
-    earlier_id: int = 0
-    """Its packet id on an earlier connection of this session; 0: it has none."""
     disconnects: int = 0
     refusals: int = 0
 
@@ -59,7 +57,7 @@ class SendQueue:
         self._acks: deque[tuple[int, int]] = deque()
         """The sequence number of the frame before, and the packet id. Our Receive Maximum bounds them."""
         self._sequence = 0
-        self._last_id = 0
+        self._last_ticket = 0
         self._window = WINDOW
         self._alone = False
         self._connected = False
@@ -96,7 +94,7 @@ class SendQueue:
         return dropped
 
     def take(self) -> tuple[Frame, int] | None:
-        """The next frame and its packet id (0 for QoS 0). None if the queue is empty or the window is full."""
+        """The next frame and its ticket (0 for QoS 0). None if the queue is empty or the window is full."""
         if not self._queue:
             return None
         first = self._queue[0]
@@ -117,44 +115,36 @@ class SendQueue:
         while self._acks and (not self._queue or self._acks[0][0] < self._queue[0].sequence):
             yield self._acks.popleft()[1]
 
-    def is_duplicate(self, packet_id: int) -> bool:
-        """Whether the frame in flight was sent before under this id, in this session."""
-        entry = self._in_flight.get(packet_id)
-        return entry is not None and entry.earlier_id == packet_id
-
     def sent_besides(self) -> int:
-        """A packet id for a QoS 1 frame that bypasses the queue. It counts in the window, but is not resent."""
+        """A ticket for a QoS 1 frame that bypasses the queue. It counts in the window, but is not resent."""
         return self._sent(None)
 
-    def acknowledged(self, packet_id: int) -> str | None:
+    def acknowledged(self, ticket: int) -> str | None:
         """Free a window slot. Returns the topic, "" if the frame bypassed the queue, or None if not in flight."""
-        if packet_id not in self._in_flight:
+        if ticket not in self._in_flight:
             return None
-        entry = self._in_flight.pop(packet_id)
+        entry = self._in_flight.pop(ticket)
         return entry.frame.topic if entry is not None else ""
 
-    def try_later(self, packet_id: int) -> int:
+    def try_later(self, ticket: int) -> int:
         """Queue a refused frame again, first. Returns how often it was refused, or 0 if it is not sent again.
 
         All that were sent after it follow it again. Otherwise an older state could replace a newer one.
         """
-        refused = self._in_flight.get(packet_id)
+        refused = self._in_flight.get(ticket)
         if refused is None or refused.refusals >= REFUSALS_MAX:
             return 0
         refused.refusals += 1
-        ids = list(self._in_flight)
-        later = ids[ids.index(packet_id) :]
+        tickets = list(self._in_flight)
+        later = tickets[tickets.index(ticket) :]
         for each in reversed(later):
             if (entry := self._in_flight[each]) is not None:
-                entry.earlier_id = 0
                 self._put_back(entry)
             self._in_flight[each] = None
-        del self._in_flight[packet_id]
+        del self._in_flight[ticket]
         return refused.refusals
 
-    def connected(
-        self, server_window: int, packet_max: int | None = None, *, session_present: bool = False
-    ) -> list[Frame]:
+    def connected(self, server_window: int, packet_max: int | None = None) -> list[Frame]:
         """Record a new connection, with the broker's Receive Maximum and Maximum Packet Size.
 
         Returns the oversized frames, which are dropped. They were queued before the limit was known, and would end
@@ -163,27 +153,23 @@ class SendQueue:
         self._connected, self._alone = True, False
         self._window = min(WINDOW, server_window)
         self.packet_max = packet_max
-        if not session_present:
-            for entry in self._queue:
-                entry.earlier_id = 0
         return self.drop(lambda frame: packet_max is not None and publish_size(frame) > packet_max)
 
     def blame(self) -> Frame | None:
         """Note that a frame in flight may have ended the connection. Returns the one that is now given up."""
-        for packet_id, entry in self._in_flight.items():
+        for ticket, entry in self._in_flight.items():
             if entry is not None:
                 entry.disconnects += 1
                 if entry.disconnects >= DISCONNECTS_MAX:
-                    del self._in_flight[packet_id]
+                    del self._in_flight[ticket]
                     return entry.frame
         return None
 
     def connection_lost(self) -> int:
         """Put the frames in flight back at the front of the queue. Returns how many QoS 0 frames were dropped."""
         self._connected = False
-        for packet_id, entry in reversed(self._in_flight.items()):
+        for entry in reversed(self._in_flight.values()):
             if entry is not None:
-                entry.earlier_id = packet_id
                 self._put_back(entry)
         self._in_flight.clear()
         self._acks.clear()  # their messages are delivered again
@@ -205,12 +191,10 @@ class SendQueue:
         return dropped
 
     def _sent(self, entry: _Entry | None) -> int:
-        """Record a frame as in flight. Returns its packet id, which no other frame in flight has."""
-        packet_id = entry.earlier_id if entry is not None else 0
-        while not packet_id or packet_id in self._in_flight:
-            packet_id = self._last_id = self._last_id % (SUBSCRIPTION_ID - 1) + 1
-        self._in_flight[packet_id] = entry
-        return packet_id
+        """Record a frame as in flight. Returns its ticket."""
+        self._last_ticket += 1
+        self._in_flight[self._last_ticket] = entry
+        return self._last_ticket
 
     def _put_back(self, entry: _Entry) -> None:
         self._queue.appendleft(entry)

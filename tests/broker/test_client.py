@@ -174,19 +174,22 @@ class TestLoop:
         listener.wait(lambda: len(listener.messages) == 150)
 
 
-def test_messages_leave_nothing_for_the_garbage_collector(broker: RunningBroker, started: Started) -> None:
+def test_no_payload_waits_for_the_garbage_collector(broker: RunningBroker, started: Started) -> None:
     """It runs seldom in our processes, so their memory would grow in between."""
     client = started.client(broker, UNIT)
     client.wait_connected()
     gc.collect()
-    gc.disable()
+    gc.set_debug(gc.DEBUG_SAVEALL)
     try:
         for number in range(300):
-            client.bus.publish(Frame("t", b"%d" % number))
-        client.wait_messages(b"299")
-        assert gc.collect() < 300
+            client.bus.publish(Frame("t", b"payload %d" % number))
+        client.wait_messages(b"payload 299")
+        gc.collect()
+        held = [one for one in gc.get_referents(*gc.garbage) if isinstance(one, bytes | bytearray)]
+        assert not [one for one in held if b"payload" in one]
     finally:
-        gc.enable()
+        gc.set_debug(0)
+        gc.garbage.clear()
 
 
 class TestTwoInstances:

@@ -11,17 +11,16 @@ from tests.broker.started import UNIT
 from tests.fixtures.broker import running_broker
 
 
-def test_a_message_above_message_size_limit_is_named_and_costs_no_connection(started, caplog, real_processes):
+def test_a_message_above_message_size_limit_is_named_and_its_neighbours_arrive(started, caplog, real_processes):
+    """Mosquitto refuses it with a reason code that MQTT 5 lacks, so paho ends the connection."""
     with running_broker(MosquittoConfiguration(extra=("message_size_limit 100",))) as broker:
         client = started.client(broker, UNIT)
         for topic, payload in (("t", b"before"), ("large", bytes(200)), ("t", b"after")):
             client.bus.publish(Frame(topic, payload))
-        client.wait_messages(b"before", b"after")
+        client.wait(lambda: client.bus.counts.dropped_out == 1)
+        client.wait(lambda: {payload for _, payload in client.messages} == {b"before", b"after"})
         client.round_trip()
-        assert not client.disconnections
-        assert list(client.bus.counts.refused) == ["large"]
-    assert "publish on large" in caplog.text
-    assert "message_size_limit" in caplog.text
+    assert "dropped a message of 200 bytes on large" in caplog.text
 
 
 @pytest.mark.slow

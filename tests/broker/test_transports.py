@@ -13,7 +13,8 @@ import pytest
 from broker.client import MqttBus
 from broker.configuration import MosquittoConfiguration, ServerTls
 from broker.mosquitto import SOCKET, ManagedBroker
-from broker.probe import Probe
+from broker.options import BrokerOptions
+from broker.probe import Probe, ask_to_publish
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.identity import options_of
 from schemas.codec import MESSAGE_BYTES_MAX, Frame
@@ -42,6 +43,9 @@ def assert_carries(started, **settings):
     client.bus.stop()
     with Probe(options_of(BrokerSettings.model_validate(settings)), "probe", 20.0) as probe:
         assert probe.may_subscribe(["t"]) == {"t": 1}
+    assert ask_to_publish(options_of(BrokerSettings.model_validate(settings)), "probe", ["t"], b"", 20.0) == {
+        "t": 0
+    }
 
 
 @pytest.mark.parametrize(
@@ -82,6 +86,23 @@ class TestUnixSocket:
         client = connect(started, url=f"unix://{tmp_path}/absent.sock")
         client.wait(lambda: len(client.disconnections) > 0)
         assert f"cannot reach the broker {tmp_path}/absent.sock" in client.disconnections[0].reason
+
+    def test_a_broker_that_accepts_nobody_is_named_and_reached_once_it_does(self, started, tmp_path):
+        path = str(tmp_path / "s")
+        options = BrokerOptions(host=path, transport="unix", connect_timeout_s=0.05)
+        with socket.socket(socket.AF_UNIX) as server, socket.socket(socket.AF_UNIX) as first_in_line:
+            server.bind(path)
+            server.listen(0)
+            first_in_line.connect(path)
+            client = Client(lambda deliver: MqttBus(options, UNIT, deliver))
+            client.wait(lambda: len(client.disconnections) > 0)
+            assert "timed out" in client.disconnections[0].reason
+            with pytest.raises(TimeoutError, match="does not answer in time"):
+                Probe(options, "probe", 0.05)
+            server.settimeout(20)
+            for _ in range(4):  # the first in line, the two that gave up, and the client's next attempt
+                server.accept()[0].close()
+            client.bus.stop(drain_s=0)
 
     def test_a_path_that_is_too_long_costs_only_the_socket(self, tmp_path, caplog):
         assert ManagedBroker(tmp_path / ("x" * 100), MosquittoConfiguration()).socket is None

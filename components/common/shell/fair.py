@@ -10,8 +10,6 @@ from broker.thinning import PER_TOPIC, Thinned, sender_of
 WAITING_MAX: Final = 10_000
 CROWDED: Final = 512
 """With this many messages waiting, each topic keeps only its newest ones."""
-BACKLOG: Final = 3
-"""In a crowded queue, a topic with this many waiting messages is not worth reading more of."""
 PER_SENDER: Final = 1000
 """The most waiting messages of one sender. Retained messages are exempt, because they come only once."""
 CHECK_S: Final = 10.0
@@ -32,12 +30,6 @@ class FairQueue:
 
     def __len__(self) -> int:
         return self._length
-
-    def is_backlogged(self, topic: str) -> bool:
-        """Whether the queue is crowded, and has enough of this topic or of its sender."""
-        if self._length < CROWDED or (topics := self._senders.get(sender := sender_of(topic))) is None:
-            return False
-        return len(topics.get(topic, ())) >= BACKLOG or self._waiting[sender] >= PER_SENDER
 
     def put(self, delivery: Delivery) -> None:
         """Add a delivery. If there is no room, it replaces an older one of its sender. Losses are counted."""

@@ -28,10 +28,11 @@ HANDLERS_RUN_S: Final = 1.0
 """Python runs signal handlers only between its own steps, so each wait ends after this time."""
 HUNG_S: Final = 60.0
 """A component that is busy with one item for this long blocks the loop. Only a new process frees the others."""
-ALLOCATIONS_PER_COLLECTION: Final = 100_000
+ALLOCATIONS_PER_COLLECTION: Final = 10_000
 """New objects between two garbage collections. With Python's default, 700, MonitoringServer is a third slower.
 
-Its data on each container is new with every message and has no cycles, so a collection finds nothing.
+Its data on each container is new with every message and has no cycles. But paho leaves a small cycle behind for
+each message, and those wait for the next collection.
 """
 
 

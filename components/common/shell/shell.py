@@ -6,7 +6,6 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -88,7 +87,7 @@ class Shell:
         self._metrics = FairQueue()
         identity = identity_of(component, self._status, wire, topic_prefix)
         try:
-            self.bus = connect(replace(identity, is_backlogged=self._metrics.is_backlogged), self._arrived)
+            self.bus = connect(identity, self._arrived)
         except Exception:
             component.close()  # another try needs its files and its port
             raise
