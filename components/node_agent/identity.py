@@ -16,6 +16,14 @@ from schemas.message import is_name
 from schemas.node import MODEL_LABEL
 
 PULLPIRI: Final = "io.pullpiri."
+COMPOSE: Final = "com.docker.compose."
+UNIT_LABEL: Final = "PODMAN_SYSTEMD_UNIT"
+_ANKAIOS_AGENT: Final = "agent"
+
+
+def is_of_platform(key: str) -> bool:
+    """Whether a label tells which platform has deployed a container."""
+    return key.startswith((PULLPIRI, COMPOSE)) or key in (UNIT_LABEL, _ANKAIOS_AGENT)
 
 
 def pullpiris(labels: Mapping[str, str]) -> dict[str, str] | None:
@@ -69,7 +77,7 @@ def platform_name(container: Container) -> str | None:
     """Pullpiri's model, or the WORKLOAD of Ankaios' instance name WORKLOAD.HASH.AGENT."""
     labels = container.labels
     names = [labels.get(MODEL_LABEL, "")]
-    if is_name(agent := labels.get("agent", "")):
+    if is_name(agent := labels.get(_ANKAIOS_AGENT, "")):
         instance = re.compile(rf"([^.]+)\.[0-9a-f]{{7,64}}\.{re.escape(agent)}")
         names += [
             found[1] for text in (labels.get("name", ""), container.name) if (found := instance.fullmatch(text))

@@ -97,6 +97,9 @@ class Container:
     oom_killed: bool | None = None
     """Whether the kernel ended that run for lack of memory; None: not known."""
     labels: Mapping[str, str] = field(default_factory=lambda: _NOTHING)
+    """Without those that come only from its image, unless they restrict piriscale."""
+    ignored_labels: tuple[str, ...] = ()
+    """The labels and annotations of its image that would have changed its scaling."""
     further_labels: OwnPolicy | None = None
     """What the container's annotations, pod and Pullpiri model say; None: nothing, or not inspected yet."""
     deployment: Deployment | None = None

@@ -42,6 +42,8 @@ _CAUTIOUS: Final = {
     "instant": False,
 }
 """What an unreadable switch counts as: the value that changes least. For bounds, see `OwnPolicy.frozen_limits`."""
+_RESTRICTING: Final = {name: off for name, off in _CAUTIOUS.items() if name != "reclaim"} | {"lend": False}
+"""With `reclaim=false` a container keeps what others need, so that one is a right."""
 _BOUNDS: Final = {
     f"{setting.key}-{end}": name
     for name, setting in SETTINGS.items()
@@ -77,6 +79,17 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
     told |= {key: f"unknown label {key[:_QUOTED_MAX]}; {_KNOWN}" for key in unknown}
     fields = {_FIELDS[name]: value for name, value in values.items()}
     return OwnPolicy.model_validate(fields | {"unreadable": told or None, "warnings": warnings or None})
+
+
+def is_ours(key: str) -> bool:
+    """Whether a key is one of our labels, or is taken for a misspelling of one."""
+    return len(key) <= LENGTH_MAX and _meant(key) is not None
+
+
+def only_restricts(key: str, value: str) -> bool:
+    """Whether a label merely keeps piriscale from changing its container. A maximum may lift the default one."""
+    own = own_policy({key: value})
+    return own is not None and any(getattr(own, _FIELDS[name]) is off for name, off in _RESTRICTING.items())
 
 
 def _escaped(key: str) -> str:

@@ -20,12 +20,22 @@ from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.heaps import program_of
 from components.node_agent.podman.api.deployment import deployment_of
 from components.node_agent.podman.api.devices import DeviceSetup
+from components.node_agent.podman.api.images import (
+    NO_IMAGE,
+    UNKNOWN_IMAGE,
+    Image,
+    image_from,
+    needs_image,
+    sort_out,
+    written_in,
+)
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.podman.api.ulimits import RunUlimits
 from components.node_agent.runtime import (
     Container,
     ContainerRuntimeError,
     ContainerState,
+    RuntimeRefusedError,
     RuntimeTimeoutError,
     RuntimeUnavailableError,
     UnknownContainerError,
@@ -85,7 +95,7 @@ def from_list(row: Mapping[str, Any]) -> Container:
 
 
 def from_inspect(body: Mapping[str, Any]) -> Container:
-    """A container from `containers/{id}/json`."""
+    """A container from `containers/{id}/json`, with the labels of its image, and without its annotations."""
     state, config = body.get("State") or {}, body.get("Config") or {}
     status = _STATES.get(str(state.get("Status")), ContainerState.STOPPED)
     started_at = epoch_ms(str(state.get("StartedAt") or ""))
@@ -112,7 +122,6 @@ def from_inspect(body: Mapping[str, Any]) -> Container:
         exit_code=int(state.get("ExitCode") or 0) if ended else None,
         oom_killed=(ended and _oom_killed(state)) or None,  # false proves nothing: many versions miss it
         labels=config.get("Labels") or {},
-        further_labels=own_policy(config.get("Annotations") or {}),
         program=program_of([body.get("Path") or "", *(body.get("Args") or ())], config.get("Env") or ()),
     )
 
@@ -223,6 +232,8 @@ class Catalog:
         """The last inspected run of each container, by id."""
         self._setups: dict[str, RunSetup] = {}
         """By id, from the same inspections."""
+        self._images: dict[str, Image] = {}
+        """By id. An image never changes."""
         self._complete = False
         self._watchers = 0
         self._lock = threading.Lock()
@@ -263,8 +274,12 @@ class Catalog:
         with self._lock:
             changes, inspected_before = self._changes, set(self._starts)
         rows = self._rows(self._patience if fresh else 1)
-        containers = self._with_exact_starts([container for container in map(from_list, rows) if container.name])
+        named = [container for container in map(from_list, rows) if container.name]
+        self._learn_images(named)
+        containers = self._with_exact_starts(named)
         with self._lock:
+            used = {container.image_id for container in containers}
+            self._images = {key: image for key, image in self._images.items() if key in used}
             self._containers = {container.id: container for container in containers}
             removed = inspected_before - self._containers.keys()  # others may be newer than the list
             self._starts = {key: run for key, run in self._starts.items() if key not in removed}
@@ -285,13 +300,77 @@ class Catalog:
         self._retry_at, self._patience = 0.0, 1
         return rows
 
+    def _learn_images(self, containers: Sequence[Container]) -> None:
+        """Podman's list has the labels of the images too. Until an image is known, no label grants anything."""
+        wanted = {one.image_id for one in containers if needs_image(one.labels) and not self.inspected(one)}
+        try:
+            for image_id in sorted(wanted - self._images.keys())[:INSPECTIONS_MAX]:
+                self._image(image_id)
+        except ContainerRuntimeError as error:
+            _log.warning("cannot inspect an image: %s", error)
+
+    def _image(self, image_id: str) -> Image:
+        if (image := self._images.get(image_id)) is None:
+            image = self._read_image(image_id)
+            if image is not UNKNOWN_IMAGE:
+                with self._lock:
+                    self._images[image_id] = image
+        return image
+
+    def _read_image(self, id_or_name: str) -> Image:
+        """A container that runs from a folder has no image. That of another may be gone or damaged."""
+        try:
+            return image_from(self._rest.image(id_or_name)) if id_or_name else NO_IMAGE
+        except (UnknownContainerError, RuntimeRefusedError):
+            return UNKNOWN_IMAGE
+
+    def _sorted_row(self, container: Container) -> Container:
+        """A container of Podman's list, without the labels that may come from its image."""
+        image = self._images.get(container.image_id, UNKNOWN_IMAGE) if container.image_id else NO_IMAGE
+        labels, ignored = sort_out(container.labels, image.labels)
+        return replace(container, labels=labels, ignored_labels=ignored)
+
+    def _of_owner(self, body: Mapping[str, Any]) -> Container:
+        """An inspected container with the labels and annotations that its owner has given it."""
+        container, config = from_inspect(body), body.get("Config") or {}
+        annotations = config.get("Annotations") or {}
+        if not needs_image(container.labels, annotations):
+            return container
+        image, written = self._image(container.image_id), written_in(config.get("CreateCommand") or ())
+        if container.pod and sort_out(container.labels, image.labels, written).ignored:
+            with suppress(UnknownContainerError):  # `podman kube play` leaves no command, but labels the pod too
+                of_pod = self._rest.pod(container.pod).get("Labels") or {}
+                written |= {f"{key}={value}" for key, value in of_pod.items()}
+        labelled = sort_out(container.labels, image.labels, written)
+        annotated = sort_out(annotations, image.annotations, written)
+        ignored = {*labelled.ignored, *annotated.ignored} - {*labelled.counting, *annotated.counting}
+        return replace(
+            container,
+            labels=labelled.counting,
+            ignored_labels=tuple(sorted(ignored)),
+            further_labels=own_policy(annotated.counting),
+        )
+
+    def with_owners_labels(self, container: Container) -> Container:
+        """The container of an event, without the labels of its image. It may have been removed by now."""
+        if known := self.last_known(container.id):
+            return replace(container, labels=known.labels)
+        image = UNKNOWN_IMAGE
+        if needs_image(container.labels):
+            with suppress(ContainerRuntimeError):
+                image = self._read_image(container.labels.get("image", ""))
+        return replace(container, labels=sort_out(container.labels, image.labels).counting)
+
     def _with_exact_starts(self, containers: list[Container]) -> list[Container]:
         """A restart within one second of the last would go unnoticed if starts were known to the second only."""
         inspections_left = INSPECTIONS_MAX
         exact = []
         for container in containers:
             known = self._precise_start(container)
-            needed = container.alive or (container.pod and not self.inspected(container))
+            is_in_doubt = not self.inspected(container) and (
+                container.pod or self._sorted_row(container).ignored_labels
+            )
+            needed = container.alive or is_in_doubt
             if (known is None and needed and inspections_left > 0) or container.restarting:
                 inspections_left -= 1
                 try:
@@ -308,9 +387,12 @@ class Catalog:
         """Add what an earlier inspection found, as far as that does not change between runs."""
         earlier = self._starts.get(container.id)
         if earlier is None:
+            container = self._sorted_row(container)
             return replace(container, further_labels=self._of_model(container))
         return replace(
             container,
+            labels=earlier.labels,
+            ignored_labels=earlier.ignored_labels,
             further_labels=earlier.further_labels,
             deployment=earlier.deployment,
             program=earlier.program,
@@ -324,7 +406,7 @@ class Catalog:
         """Ask Podman for one container. It replaces any other container with the same name."""
         changes = self._changes
         body = self._rest.inspect(workload)
-        container = from_inspect(body)
+        container = self._of_owner(body)
         kind, _, owner = _network_mode(body).partition(":")
         if kind == "container" and container.address is None:  # a pod's members use its infra container's network
             with suppress(UnknownContainerError):
@@ -365,7 +447,7 @@ class Catalog:
         """`podman pod create` gives its labels only to the infra container, on which the members depend."""
         for key in (body.get("Dependencies") or ()) if body.get("Pod") else ():
             with suppress(UnknownContainerError):
-                other = self._starts.get(key) or from_inspect(self._rest.inspect(key))
+                other = self._starts.get(key) or self._of_owner(self._rest.inspect(key))
                 if other.infra:
                     return own_policy(other.labels)
         return None

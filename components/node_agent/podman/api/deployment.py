@@ -7,18 +7,16 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from components.common.settings import Settings
-from components.node_agent.identity import platform_name
+from components.node_agent.identity import COMPOSE, UNIT_LABEL, platform_name
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Container
 from schemas.node import MODEL_LABEL, STATED_MAX, Deployment
 from schemas.units import BYTES_PER_MIB
 
 PATH_MAX: Final = 512
-_COMPOSE: Final = "com.docker.compose."
 _GENERATED_NAME: Final = re.compile(r"[a-z]+_[a-z]+\d*")
 """Podman joins an adjective and a surname. A user may write such a name too, so the command must lack `--name`."""
 _ONE_OFF_NAME: Final = re.compile(r".+[_-]tmp\d+")
 """`podman-compose run` gives its container the labels of the service, and only Docker Compose adds `oneoff`."""
-_UNIT_LABEL: Final = "PODMAN_SYSTEMD_UNIT"
 
 
 def model_files(settings: Settings) -> dict[str, str]:
@@ -50,7 +48,7 @@ def deployment_of(container: Container, body: Mapping[str, Any], model_file: str
 
 def _has_no_successor(container: Container, tool: str, flags: set[str]) -> bool:
     if tool == "compose":
-        return container.labels.get(f"{_COMPOSE}oneoff") == "True" or bool(_ONE_OFF_NAME.fullmatch(container.name))
+        return container.labels.get(f"{COMPOSE}oneoff") == "True" or bool(_ONE_OFF_NAME.fullmatch(container.name))
     return tool == "podman" and bool(flags and "--name" not in flags and _GENERATED_NAME.fullmatch(container.name))
 
 
@@ -61,11 +59,11 @@ def _creator(container: Container, command: Sequence[str], model_file: str | Non
         return "pause", "", "", ""
     if model := labels.get(MODEL_LABEL):
         return "pullpiri", model, container.name.removeprefix(f"{model}_"), model_file or ""
-    if service := labels.get(f"{_COMPOSE}service"):
-        first = labels.get(f"{_COMPOSE}project.config_files", "").partition(",")[0]
-        file = str(PurePosixPath(labels.get(f"{_COMPOSE}project.working_dir", ""), first)) if first else ""
-        return "compose", labels.get(f"{_COMPOSE}project", ""), service, file
-    if unit := labels.get(_UNIT_LABEL):
+    if service := labels.get(f"{COMPOSE}service"):
+        first = labels.get(f"{COMPOSE}project.config_files", "").partition(",")[0]
+        file = str(PurePosixPath(labels.get(f"{COMPOSE}project.working_dir", ""), first)) if first else ""
+        return "compose", labels.get(f"{COMPOSE}project", ""), service, file
+    if unit := labels.get(UNIT_LABEL):
         return "quadlet" if "--cgroups=split" in "=".join(command) else "systemd", unit, "", ""
     if workload := platform_name(container):
         return "ankaios", workload, "", ""

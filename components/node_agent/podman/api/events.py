@@ -62,7 +62,10 @@ def keeps_events(host: Mapping[str, Any]) -> bool:
 
 
 def from_event(event: Mapping[str, Any]) -> Container:
-    """What an event tells of its container. Podman 6 deprecates `id`, and is the first to tell `oomKilled`."""
+    """What an event tells of its container. Podman 6 deprecates `id`, and is the first to tell `oomKilled`.
+
+    Its labels are all attributes of the event. They include the image's name, and the image's labels.
+    """
     actor = event.get("Actor") or {}
     container_id, attributes = str(actor.get("ID") or event.get("id") or ""), actor.get("Attributes") or {}
     return Container(
@@ -167,8 +170,8 @@ class EventWatcher:
         with suppress(ContainerRuntimeError):
             last = self._catalog.inspect(dead.id)
             flagged = last.oom_killed if last.started_at <= dead.started_at else None  # else it is a later run's
-            return replace(dead, starts_with=last.starts_with, oom_killed=dead.oom_killed or flagged)
-        return dead
+            dead = replace(dead, starts_with=last.starts_with, oom_killed=dead.oom_killed or flagged)
+        return self._catalog.with_owners_labels(dead)
 
     def _watch(self) -> None:
         """Follow the events until stopped. Raises ContainerRuntimeError when Podman is lost."""
@@ -220,7 +223,7 @@ class EventWatcher:
             with suppress(ContainerRuntimeError):
                 self._deaths.inspected(self._catalog.inspect(container.id))
         if action == "died":
-            self._deaths.died(container, nanos / 1e9)
+            self._deaths.died(self._catalog.with_owners_labels(container), nanos / 1e9)
         if action != "create":
             self._notify(
                 ContainersChanged(

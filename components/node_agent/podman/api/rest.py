@@ -190,6 +190,14 @@ class PodmanRest:
         """All about the container with this name, or whose id begins so."""
         return dict(self._ask(lambda: self._client.containers.get(workload)).attrs)
 
+    def image(self, image: str) -> dict[str, Any]:
+        """All about the image with this id or name."""
+        return dict(self._ask(lambda: self._client.images.get(image)).attrs)
+
+    def pod(self, pod_id: str) -> dict[str, Any]:
+        """All about a pod."""
+        return dict(self._ask(lambda: self._client.pods.get(pod_id)).attrs)
+
     def info(self, timeout_s: float = INFO_TIMEOUT_S) -> tuple[str, dict[str, Any]]:
         """The service's version, such as "4.3.1", and its report of its host. All callers share one answer."""
         self.version()  # only a service that answers at all is worth the long wait

@@ -29,7 +29,7 @@ from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
 from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node, without_room
-from components.tools.cli.screen import console, show_table
+from components.tools.cli.screen import console, printable, show_table
 from components.tools.episodes.deployed import describe_switch
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.episode import BY_HAND
@@ -234,7 +234,7 @@ def _applied(
         thresholds=_match(written.monitoring.thresholds, written.mode, name, own),
         labels=dict(_as_written(own)) if own else {},
         watched=thresholds_for(settings, name, own) is not None and not (own and own.untouchable),
-        remarks=[*(_remarks(settings, name, own) if own else ()), *oversized],
+        remarks=[*(_remarks(settings, name, own) if own else ()), *_on_image(container), *oversized],
         inferred_dependencies=inferred,
         label_thresholds=_label_thresholds(settings, name, own),
         instant=allows_instant(settings, name, own),
@@ -283,6 +283,15 @@ def _remarks(settings: Settings, name: str, own: OwnPolicy) -> Iterator[str]:
     yield from (describe_unreadable(label, why) for label, why in (own.unreadable or {}).items())
     yield from (f"its label {label}: {why}" for label, why in (own.warnings or {}).items())
     yield from lifted(settings, name, own)
+
+
+def _on_image(container: Container) -> Iterator[str]:
+    if keys := [printable(key) for key in container.ignored_labels]:
+        yield (
+            f"labels that come only from its image grant nothing, so piriscale ignores {some_of(keys)}. If you "
+            "want them, write them into the command that creates the container, as its annotations, or in a "
+            "[[policy]]"
+        )
 
 
 def _on_inferred(service: Applied) -> str:

@@ -1,0 +1,67 @@
+"""Tells the labels and annotations that a container's owner gave it from those of its image.
+
+Podman copies both from the image to the container. The author of an image must not decide what it gets.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from components.common.labels import is_ours, only_restricts
+from components.node_agent.identity import COMPOSE, is_of_platform
+from schemas.node import MODEL_LABEL
+
+_OPTIONS: Final = ("--label=", "--annotation=", "-l=", "-l")
+"""What may precede KEY=VALUE in the same word of a command."""
+
+
+class Image(NamedTuple):
+    """What an image passes on to its containers. None: it is not known, so any entry may come from it."""
+
+    labels: Mapping[str, str] | None
+    annotations: Mapping[str, str] | None
+
+
+NO_IMAGE: Final = Image({}, {})
+UNKNOWN_IMAGE: Final = Image(None, None)
+
+
+class Sorted(NamedTuple):
+    """The labels or the annotations of a container."""
+
+    counting: dict[str, str]
+    ignored: tuple[str, ...]
+    """The keys that would have changed its scaling, if they had not come from the image."""
+
+
+def needs_image(*entries: Mapping[str, str]) -> bool:
+    """Whether these labels or annotations have any entry that piriscale reads."""
+    return any(is_ours(key) or is_of_platform(key) for each in entries for key in each)
+
+
+def image_from(body: Mapping[str, Any]) -> Image:
+    """An image from `images/{id}/json`."""
+    return Image(body.get("Labels") or {}, body.get("Annotations") or {})
+
+
+def written_in(command: Sequence[str]) -> set[str]:
+    """The words of the command that created a container. Each label in it is one of them, as KEY=VALUE."""
+    return {word.removeprefix(option) for word in command for option in _OPTIONS}
+
+
+def sort_out(
+    entries: Mapping[str, str], of_image: Mapping[str, str] | None, written: Collection[str] = ()
+) -> Sorted:
+    """Drop the entries that only the image has given, unless they restrict piriscale.
+
+    `written` has what the owner is known to have written, each as KEY=VALUE.
+    """
+    owners = {
+        key
+        for key, value in entries.items()
+        if f"{key}={value}" in written or (of_image is not None and of_image.get(key) != value)
+    }
+    if any(key.startswith(COMPOSE) for key in owners):  # Compose also puts its project into the images it builds
+        owners |= {key for key in entries if key.startswith(COMPOSE)}
+    counting = {key: value for key, value in entries.items() if key in owners or only_restricts(key, value)}
+    dropped = entries.keys() - counting.keys()
+    return Sorted(counting, tuple(sorted(key for key in dropped if is_ours(key) or key == MODEL_LABEL)))
