@@ -2,6 +2,7 @@
 
 import pytest
 
+from components import __version__
 from components.monitoring_server.partition import Partition
 from components.tools.episodes.present import notes_on_limits
 from components.tools.overview.attention import attention, notes
@@ -331,6 +332,34 @@ def test_parts_of_the_control_plane_that_run_by_different_rules_are_named() -> N
     other = ready(Role.RESOURCE_MANAGER, "b")
     (need,) = [need for need in attention(seen(*same, other)) if need.key == "configurations"]
     assert "configurations: monitoring_server, policy_manager | resource_manager;" in need.text
+
+
+def of_release(version, role, instance="main", state=ConnectionState.READY):
+    return ComponentStatus(component=role, instance=instance, state=state, version=version)
+
+
+def test_running_components_of_different_releases_are_named() -> None:
+    plane = [of_release(__version__, role) for role in MAIN]
+    overview = seen(*plane, of_release("0.9.0", Role.NODE_AGENT, "hpc-2"))
+    (need,) = [need for need in attention(overview) if need.key == "releases"]
+    assert "0.9.0: node_agent hpc-2" in need.text
+    assert f"{__version__}: action_controller, monitoring_server," in need.text
+    assert need.level is Level.BAD, "so that doctor fails too"
+
+
+@pytest.mark.parametrize("state", [ConnectionState.LOST, ConnectionState.DISCONNECTED])
+def test_a_stopped_component_of_another_release_is_not_named(state) -> None:
+    overview = seen(
+        *(of_release(__version__, role) for role in MAIN), of_release("0.9.0", "debug_tap", state=state)
+    )
+    assert not [need for need in attention(overview) + notes(overview) if "release" in need.key]
+
+
+def test_a_whole_system_of_another_release_than_the_command_gets_a_note() -> None:
+    overview = seen(*(of_release("0.9.0", role) for role in MAIN))
+    assert "releases" not in [need.key for need in attention(overview)]
+    (note,) = [note for note in notes(overview) if note.key == "note release"]
+    assert f"of release 0.9.0, but this command is of {__version__}" in note.text
 
 
 @pytest.mark.parametrize(

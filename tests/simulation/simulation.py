@@ -12,7 +12,7 @@ from pathlib import Path
 from types import ModuleType, SimpleNamespace
 from typing import Any, Final
 
-from components.common.shell import dispatch, outbox, status
+from components.common.shell import dispatch, outbox
 from components.node_agent import meters
 from components.node_agent.observing import sampling
 from components.resource_manager.actions import drift
@@ -90,8 +90,7 @@ def _prepare() -> None:
     """Have nothing random or of this machine, each frame read once for all, and times that fit a history."""
     numbers = itertools.count(1)  # ids of messages are part of a history
     _replace(outbox, os=SimpleNamespace(urandom=lambda _size: bytes.fromhex(f"{next(numbers):032d}")))
-    _replace(dispatch, _decode=once, about=lambda **_: _NO_CONTEXT)
-    _replace(status, version=lambda: "simulated")
+    _replace(dispatch, decode_once=once, about=lambda **_: _NO_CONTEXT)
     _replace(drift, AGAIN_WITHIN_S=CONTEST_S[0], CONTEST_OVER_S=CONTEST_S[1])
     _replace(meters, REMEMBERED_S=LENT_AFTER_S)
     # Nothing here falls short between two usual looks.

@@ -10,7 +10,7 @@ from components.common.metrics import counter, totals
 from schemas.operations import RejectReason
 from schemas.topics import Role
 
-_REJECTED: Final = (*RejectReason, "bad_request", "unsendable")
+_REJECTED: Final = (*RejectReason, "bad_request", "unsendable", "other_release")
 
 
 class Counters:

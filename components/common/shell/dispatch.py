@@ -11,11 +11,11 @@ from typing import Final
 
 from broker.bus import Bus, Connected, Delivery
 from components.common.component import Call, Clock, Component, Instant, Output
+from components.common.messaging.releases import OtherReleases
 from components.common.shell.logs import about
 from components.common.shell.outbox import Log, Outbox
 from components.common.shell.status import OwnStatus, subscribes_to
-from schemas.codec import HEAD_BYTES, BadRequest, Decoded, Malformed
-from schemas.codec import decode_once as _decode
+from schemas.codec import HEAD_BYTES, BadRequest, Cleared, Decoded, Malformed, decode_once
 from schemas.enums import ConnectionState
 from schemas.message import Message, Wire
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
@@ -62,7 +62,7 @@ class Dispatcher:
         self.counters = self._outbox.counters
         self._in_turn = False
         self._status = status
-        self._wants_status = subscribes_to(component, status.topic)
+        self._other_releases = OtherReleases(status.now().version)
         self._now = now
         self._retry_after_s = retry_after_s
         self._letters_topic = topic_of(DeadLetter).address({"component": component.role})
@@ -183,7 +183,11 @@ class Dispatcher:
         """Send messages and begin calls. While the name is not ours, only the status is sent."""
         if not self._status.owns_name:  # the rest is requested or published again later
             outputs = [output for output in outputs if isinstance(output, Call | ComponentStatus)]
-        self._outbox.outputs += outputs
+        for output in outputs:
+            if self._other_releases.would_receive(output):
+                self.counters.rejected["other_release"].inc()
+            else:
+                self._outbox.outputs.append(output)
         if not self._in_turn:
             self._outbox.send()
 
@@ -201,14 +205,21 @@ class Dispatcher:
         if delivery.retained and not may_be_retained(delivery.topic):
             head = delivery.payload[:HEAD_BYTES].hex()
             return Malformed(delivery.topic, RejectReason.INVALID, WRONGLY_RETAINED, head)
-        return _decode(delivery.topic, delivery.payload)
+        return decode_once(delivery.topic, delivery.payload)
 
     def _route(self, item: Decoded | Delivery, delivery: Delivery) -> None:
         if delivery.topic == self._status.topic and not isinstance(item, Delivery):
             self._status.received(item, self._now(), retained=delivery.retained)
-            if not self._wants_status:
+            if not subscribes_to(self._component, delivery.topic):
                 return
             item = delivery if self._component.raw else item
+        elif isinstance(item, ComponentStatus) or (isinstance(item, Cleared) and item.message is ComponentStatus):
+            self._other_releases.note(item)
+            if not subscribes_to(self._component, delivery.topic):
+                return
+        elif self._other_releases.has_sent(item):
+            self.counters.rejected["other_release"].inc()
+            return
         if isinstance(item, Malformed):
             self.counters.rejected[item.reason].inc()
             self.publish(self._outbox.dead_letter(item))

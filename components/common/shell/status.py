@@ -14,6 +14,7 @@ from broker.frames import matches
 from components import __version__
 from components.common.component import Component, Instant
 from components.common.messaging.presence import away, is_rival, yields
+from components.common.messaging.releases import peers_of
 from schemas.codec import Decoded, Frame, encode
 from schemas.enums import ConnectionState
 from schemas.message import Wire
@@ -33,11 +34,6 @@ CONTEST_S: Final = 30.0
 """How long another machine's agent may take to show that it is alive. A dead agent's will comes within 23 s."""
 
 
-def version() -> str:
-    """The version of piriscale."""
-    return __version__
-
-
 class OwnStatus:
     """What a component publishes about itself on `component/{role}/{instance}`."""
 
@@ -55,7 +51,7 @@ class OwnStatus:
             instance=instance,
             state=ConnectionState.INIT,
             boot_id=boot_id,
-            version=version(),
+            version=__version__,
             machine=machine,
             configuration=configuration,
         )
@@ -89,11 +85,6 @@ class OwnStatus:
     def withheld(self, monotonic: float) -> bool:
         """Whether the broker's rules keep the component's own status from it. Any thread may ask."""
         return not self._echoed and monotonic > self._connected_at + WITHHELD_S
-
-    @property
-    def held(self) -> bool:
-        """The released name of `owns_name`."""
-        return self.owns_name
 
     def connected(self, now: Instant) -> None:
         """Note a new connection. After `ECHO_S` the name counts as ours, even if our status does not come back.
@@ -166,12 +157,13 @@ class OwnStatus:
 def identity_of(
     component: Component, status: OwnStatus, wire: Wire = Wire.MSGPACK, topic_prefix: str = ""
 ) -> Identity:
-    """How a component connects. The shell always subscribes to the component's own status."""
-    own = () if subscribes_to(component, status.topic) else (Subscription(status.topic),)
+    """How a component connects. The shell always subscribes to its own status, and to those of its peers."""
+    of_peers = (topic_of(ComponentStatus).filter(component=role) for role in peers_of(component.role))
+    statuses = [Subscription(one) for one in (*of_peers, status.topic) if not subscribes_to(component, one)]
     instance = "standby" if component.stands_in else component.instance
     return Identity(
         client_id=client_id_of(component.role, instance, topic_prefix, component.machine),
-        subscriptions=(*component.subscriptions(), *own),
+        subscriptions=(*component.subscriptions(), *statuses),
         persistent=component.persistent,
         will=status.frame(ConnectionState.LOST, wire),
         birth=status.frame(ConnectionState.INIT, wire),

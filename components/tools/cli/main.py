@@ -131,9 +131,9 @@ app = typer.Typer(
 
 def _version(wanted: bool) -> None:
     if wanted:
-        from components.common.shell.status import version
+        from components import __version__
 
-        print(f"piriscale {version() or '(not installed)'}")
+        print(f"piriscale {__version__}")
         raise typer.Exit
 
 

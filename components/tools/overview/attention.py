@@ -6,7 +6,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
+from components import __version__
 from components.common.messaging.presence import CONTROL_PLANE, at_odds, away
+from components.common.messaging.releases import by_release, describe_mix
 from components.tools.overview.conditions import (
     DEGRADED,
     KILLS,
@@ -99,6 +101,7 @@ def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
         for old, new in overview.renamed.items()
     )
     doubts = [Need(text, Level.WARN, f"note {text}") for text in dict.fromkeys((*told, *renames, *more))]
+    doubts += other_release(overview)
     doubts += beyond_real_memory(overview)
     noted = {key: found for key in {*overview.workloads, *overview.health} if (found := _notes_on(overview, key))}
     return doubts + [
@@ -106,6 +109,15 @@ def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:
         for node, name in in_order(noted)
         for note in noted[node, name]
     ]
+
+
+def other_release(overview: Overview) -> list[Need]:
+    """A note if the whole system is of one release, and this program is of another."""
+    releases = list(by_release(overview.components.values()))
+    if len(releases) != 1 or releases == [__version__]:
+        return []
+    text = f"the components are of release {releases[0]}, but this command is of {__version__}"
+    return [Need(f"{text}; after an upgrade, restart them", Level.WARN, "note release")]
 
 
 def _notes_on(overview: Overview, key: Key) -> list[Note]:
@@ -251,7 +263,9 @@ def _unhealthy(overview: Overview) -> Iterable[Need]:
             yield Need(f"{component}: {status.noisy}", Level.WARN, f"flood {component} {instance}")
         if status.misread is not None:
             yield Need(status.misread, Level.WARN, f"misread {component} {instance}")
-    if differing := at_odds(overview.components.values()):
+    if mix := describe_mix(overview.components.values()):
+        yield Need(mix, Level.BAD, "releases")
+    elif differing := at_odds(overview.components.values()):
         yield Need(f"{differing}; see `piriscale reload`", Level.WARN, "configurations")
 
 

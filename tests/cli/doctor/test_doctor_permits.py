@@ -31,10 +31,6 @@ def findings(*, manager="9.0.0", status=None, **labels):
 @pytest.mark.parametrize(
     ("case", "words"),
     [
-        ({"manager": "0.4.0"}, "these releases have none: policy_manager 0.4.0 → upgrade them"),
-        ({"manager": "0.1.0"}, "these releases have none: policy_manager 0.1.0 → upgrade them"),
-        ({"manager": "0.10.0"}, "node/hpc-1/permit → write the access rules again"),
-        ({"manager": "0.11.0"}, "node/hpc-1/permit → write the access rules again"),
         ({}, "node/hpc-1/permit → write the access rules again"),
         ({"status": {"boot_id": 1}}, "hpc-1 has no permit"),
         ({"status": {"unwatched": {"app": "its cgroup is read-only"}}}, "app: its cgroup is read-only"),
@@ -44,6 +40,10 @@ def test_the_cause_is_a_note(case, words):
     (found,) = findings(**case)
     assert found.startswith("note: ")
     assert words in found
+
+
+def test_a_mix_of_releases_is_not_blamed_on_the_access_rules():
+    assert findings(manager="0.4.0") == []
 
 
 @pytest.mark.parametrize("case", [{"status": {}}, {"instant": "false"}, {"observe": "true"}, {"enabled": "false"}])

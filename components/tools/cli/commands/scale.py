@@ -9,6 +9,7 @@ from typing import Annotated, Final
 import typer
 
 from components.common.messaging.manual_action import RESTORE_ID, action_of, warnings_about
+from components.common.messaging.releases import describe_mix
 from components.tools.cli.connection import Session, node_of, state_of, subscriptions_to
 from components.tools.cli.errors import (
     EXIT_NOT_DONE,
@@ -142,6 +143,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     """Publish an action and show its phases, until it ends or the time is up. Returns the exit code."""
     screen, began = console(), time.monotonic()
     last, controller = None, "was never seen"
+    statuses: dict[tuple[str, str], ComponentStatus] = {}
     show = ignore_broken_pipe()(screen.print)
     screen.quiet = as_json
     show(f"{action.workload_id} on {action.node}: {describe(action.target)}")
@@ -149,8 +151,9 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
         session.submit(action, wait_s)
         for delivery in session.until(began + wait_s):
             status, elapsed_ms = delivery.decoded, round((time.monotonic() - began) * 1000)
-            if isinstance(status, ComponentStatus) and status.component == Role.ACTION_CONTROLLER:
-                controller = f"is {status.state}"
+            if isinstance(status, ComponentStatus):
+                statuses[status.component, status.instance] = status
+                controller = f"is {status.state}" if status.component == Role.ACTION_CONTROLLER else controller
             if not isinstance(status, ScalingStatus) or status.action_id != action.action_id:
                 continue
             if status.final:
@@ -167,6 +170,9 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     except KeyboardInterrupt:
         remark(f"the action {action.action_id} goes on; see `piriscale status`")
         raise
+    finally:
+        if mix := describe_mix(statuses.values()):
+            remark(mix)
     raise CliError(_timeout_text(session, action, wait_s, last[0] if last else None, controller), EXIT_TIMED_OUT)
 
 

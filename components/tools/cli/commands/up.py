@@ -18,13 +18,14 @@ from broker.access import component_identity
 from broker.configuration import MosquittoConfiguration
 from broker.options import BrokerOptions
 from broker.statistics import BrokerStatistics
+from components import __version__
 from components.common.settings import Settings, state_directory
 from components.common.shell.exposition import CertificateCollector
 from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
 from components.common.shell.shell import Build
-from components.common.shell.status import client_id_of, version
+from components.common.shell.status import client_id_of
 from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import connector_for, options_of
@@ -380,4 +381,4 @@ def _announce(
         rows.append(("metrics", f"http://{settings.metrics.host}:{process.metrics_port}/metrics, /healthz"))
     width = max(len(name) for name, _ in rows)
     lines = (f"{name:{width}}  {place}" for name, place in rows)
-    print(f"piriscale {version()}", *lines, "Ctrl-C ends it.", sep="\n", flush=True)
+    print(f"piriscale {__version__}", *lines, "Ctrl-C ends it.", sep="\n", flush=True)

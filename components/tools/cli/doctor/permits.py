@@ -5,9 +5,9 @@ from typing import Final
 
 from components.common.first_run import allows_instant
 from components.common.messaging.presence import away
+from components.common.messaging.releases import describe_mix
 from components.common.refusal_wording import by_bound
 from components.common.settings import Settings
-from components.common.shell.status import version
 from components.tools.cli.doctor.checks import Finding, note
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.newest import Key
@@ -17,7 +17,6 @@ from schemas.limits import ROOMS
 from schemas.topics import Role
 
 NEW_RULES: Final = "write the access rules again with `piriscale broker-config`, and reload the broker"
-_WITHOUT_PERMITS: Final = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.")
 _OF_THE_CHAIN: Final = (Role.POLICY_MANAGER, Role.RESOURCE_MANAGER)
 
 
@@ -57,14 +56,10 @@ def _without_permit(overview: Overview, node: str) -> Iterator[Finding]:
     chain = [one for role in _OF_THE_CHAIN for one in overview.instances(role).values() if not away(one)]
     if {one.component for one in chain} != set(_OF_THE_CHAIN):
         return  # the missing component is a finding already
-    chain.append(overview.components[Role.NODE_AGENT, node])
-    lead = f"{node} has no permit for instant raises"
-    others = (one for one in chain if one.version != version())
-    if older := [f"{one.component} {one.version}" for one in others if one.version.startswith(_WITHOUT_PERMITS)]:
-        yield note(f"{lead}, because these releases have none: {', '.join(older)}", "upgrade them")
-    else:
-        text = (
-            f"{lead}. Unless its workloads are only observed or cannot be raised, the broker's access rules "
-            f"do not know resources/permit/{node} and node/{node}/permit"
-        )
-        yield note(text, NEW_RULES)
+    if describe_mix([*chain, overview.components[Role.NODE_AGENT, node]]):
+        return  # so is a mix of releases
+    text = (
+        f"{node} has no permit for instant raises. Unless its workloads are only observed or cannot be raised, "
+        f"the broker's access rules do not know resources/permit/{node} and node/{node}/permit"
+    )
+    yield note(text, NEW_RULES)

@@ -17,7 +17,7 @@ from components.tools.cli.doctor.permits import judge_permits
 from components.tools.cli.doctor.rights import identity_of, needed_by
 from components.tools.cli.errors import CliError
 from components.tools.overview import events
-from components.tools.overview.attention import attention, beyond_real_memory
+from components.tools.overview.attention import attention, beyond_real_memory, other_release
 from components.tools.overview.overview import Overview
 from components.tools.overview.processors import describe_sets
 from schemas.enums import ConnectionState
@@ -126,7 +126,11 @@ def _judge_picture(system: System) -> Iterator[Finding]:
     if not system.overview.components:
         yield note("no component has published on this broker", "piriscale up starts all of them")
         return
-    needs = [*attention(system.overview, now_ms()), *beyond_real_memory(system.overview)]
+    needs = [
+        *attention(system.overview, now_ms()),
+        *beyond_real_memory(system.overview),
+        *other_release(system.overview),
+    ]
     of_input = [one for one in needs if one.workload is not None and one.key.startswith(_OF_INPUT)]
     for one in (*(one for one in needs if one.workload is None), *of_input[:WORKLOADS_NAMED]):
         if remedy := _FAILS_WITH_REMEDY.get(one.key.partition(" ")[0]):
