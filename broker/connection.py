@@ -13,6 +13,7 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
+from broker.backoff import pause_after
 from broker.bus import BusCounts, Connected, Deliver, Delivery, Identity
 from broker.frames import TopicPrefix
 from broker.limits import BrokerLimits
@@ -315,7 +316,7 @@ class Connection:
             if tries == 1:
                 _log.warning("the broker %s refuses a message for now: %s; it is sent again", self._options, why)
             self._paused = True
-            self._loop.call_later(min(RETRY_FIRST_S * 2 ** (tries - 1), RETRY_SLOWEST_S), self._resume)
+            self._loop.call_later(pause_after(tries, RETRY_FIRST_S, RETRY_SLOWEST_S), self._resume)
         elif (topic := self._sending.acknowledged(ticket)) and self._counts.note_refusal(topic, why):
             _log.error("the broker does not let %s publish on %s: %s", self._identity.client_id, topic, why)
 

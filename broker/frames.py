@@ -4,6 +4,8 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
+from paho.mqtt.client import topic_matches_sub
+
 from schemas.codec import Frame
 
 TOPIC_BYTES_MAX: Final = 65_535
@@ -30,15 +32,7 @@ def check_frame(frame: Frame, packet_max: int | None) -> None:
 
 def matches(pattern: str, topic: str) -> bool:
     """Whether an MQTT filter matches a topic. A leading wildcard does not match topics that start with `$`."""
-    wanted, levels = pattern.split("/"), topic.split("/")
-    if topic.startswith("$") and wanted[0] in ("+", "#"):
-        return False
-    for position, level in enumerate(wanted):
-        if level == "#":
-            return True
-        if position >= len(levels) or level not in ("+", levels[position]):
-            return False
-    return len(wanted) == len(levels)
+    return topic_matches_sub(pattern, topic)
 
 
 @dataclass(frozen=True)

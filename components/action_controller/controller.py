@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Final, TypeVar
 
+from cachetools import FIFOCache
 from prometheus_client.core import Metric
 
 from components.action_controller.exposition import Exposition
@@ -62,7 +63,7 @@ class ActionController(Durable):
         """The actions on each workload, the oldest first: that one runs, the others wait for their turn."""
         self._reconciling: dict[Key, Task] = {}
         """The reconcile under way on a workload; beside it an action may wait for capacity."""
-        self._refused: dict[str, ScalingStatus] = {}
+        self._refused: FIFOCache[str, ScalingStatus] = FIFOCache(REFUSED_MAX)
         """Final statuses of the latest actions refused without acceptance. A duplicate gets the same status."""
         self._final_sent_at: dict[str, float] = {}
         """When each final status was sent that may not have arrived. The next start sends these again."""
@@ -181,8 +182,6 @@ class ActionController(Durable):
     def _note_refusal(self, final: ScalingStatus) -> ScalingStatus:
         self._exposition.ended(final)
         self._refused[final.action_id] = final
-        if len(self._refused) > REFUSED_MAX:
-            del self._refused[next(iter(self._refused))]
         return final
 
     def _admit(self, task: Task, now: Instant) -> list[Output]:

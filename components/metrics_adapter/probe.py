@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from broker.backoff import pause_after
 from components.common.component import Instant
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.common.settings.monitoring import MonitoringSettings
@@ -85,7 +86,7 @@ class Probe(Source):
         self._use: tuple[int | None, bool] | None = None
         self._has_answered = False
         """Until then a request that takes long may still turn out to have reached another protocol."""
-        self._rest_s, self._rests_until = 0.0, -math.inf
+        self._rests, self._rests_until = 0, -math.inf
         self._known = KnownTarget()
         self._retry_began: float | None = None
         """The request that asks an unusable target again. It may wait for a stream, so it is never overdue."""
@@ -93,7 +94,7 @@ class Probe(Source):
     def request(self, get: Get, now: Instant) -> Callable[[], Followed] | None:
         """The request that is due now. Its result goes to `take`."""
         began = now.monotonic
-        if began < self._rests_until or (self._rest_s and self._open):
+        if began < self._rests_until or (self._rests and self._open):
             return None
         if not self._bad and any(began - one > self._bad_s for one in self._open if one != self._retry_began):
             self._hurry(now)
@@ -136,8 +137,8 @@ class Probe(Source):
         if isinstance(outcome, Followed):
             took_s, counts = outcome.answer.took_s, self._note_answer(outcome, now)
         elif not self._has_answered and (other := self._other_protocol(outcome)):
-            self._rest_s = min(2 * self._rest_s or REST_FIRST_S, REST_MAX_S)
-            self._rests_until = now.monotonic + self._rest_s
+            self._rests += 1
+            self._rests_until = now.monotonic + pause_after(self._rests, REST_FIRST_S, REST_MAX_S)
             raise SourceError(other)
         elif isinstance(outcome, NoAnswerError):
             never = "" if self._has_answered else ". It has never answered: does the port speak this protocol?"
@@ -160,7 +161,7 @@ class Probe(Source):
     def _note_answer(self, followed: Followed, now: Instant) -> bool:
         """Note what an answer tells about the endpoint. Returns whether its time may be a good sample."""
         answer, self.note, target = followed.answer, followed.note or None, followed.target
-        self._has_answered, self._rest_s, self._rests_until = True, 0.0, -math.inf
+        self._has_answered, self._rests, self._rests_until = True, 0, -math.inf
         if target and self._known.learn(target, now.monotonic):
             self._open = dict.fromkeys(self._open, True)  # these wait for the same target, so they are not late
         counts = answer.status < 400 or answer.status in self.settings.accept
@@ -171,7 +172,7 @@ class Probe(Source):
         """Why a port that has never answered is taken for one of another protocol; None: it is not."""
         if isinstance(error, OtherProtocolError):
             return f"{error}; {_OTHER_PORT}"
-        return self.error if self._rest_s and isinstance(error, NoAnswerError) else None
+        return self.error if self._rests and isinstance(error, NoAnswerError) else None
 
     def _note(self, took_s: float) -> None:
         self._times_s.append(took_s)

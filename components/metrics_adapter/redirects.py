@@ -5,6 +5,7 @@ from string import punctuation
 from typing import Final, NamedTuple
 from urllib.parse import quote, urljoin, urlsplit
 
+from broker.backoff import pause_after
 from components.common.settings.sources import DEFAULT_PORTS
 from components.metrics_adapter.source import (
     Answer,
@@ -46,7 +47,7 @@ class KnownTarget:
 
     def __init__(self) -> None:
         self.target: Target | None = None
-        self._pause_s = self._retry_at = 0.0
+        self._failures, self._retry_at = 0, 0.0
 
     def is_retry_due(self, now: float) -> bool:
         """Whether the next request should ask the target although it was unusable."""
@@ -54,15 +55,15 @@ class KnownTarget:
 
     def postpone_retry(self, now: float) -> None:
         """Begin the next pause."""
-        self._pause_s = min(2 * self._pause_s or RETRY_FIRST_S, RETRY_MAX_S)
-        self._retry_at = now + self._pause_s
+        self._failures += 1
+        self._retry_at = now + pause_after(self._failures, RETRY_FIRST_S, RETRY_MAX_S)
 
     def learn(self, target: Target | None, now: float) -> bool:
         """Note what a request found; None: the target is unknown again. Returns whether it has become unusable."""
         has_become_unusable = bool(target and target.unusable) and target != self.target
         self.target = target
         if has_become_unusable:
-            self._pause_s = 0.0
+            self._failures = 0
             self.postpone_retry(now)
         return has_become_unusable
 

@@ -4,6 +4,8 @@ import math
 from collections.abc import Hashable
 from typing import Final
 
+from cachetools import LRUCache
+
 from broker.bus import Delivery
 from components.common.component import Instant
 from components.metrics_adapter.exclusion import Exclusion
@@ -23,7 +25,7 @@ class Topic(Source):
         name = _last(self.settings.path or self.settings.address.rpartition("/")[2])
         self.name_after(name, unit_in(name))
         self.statistic = "value"
-        self._worst: dict[str, WorstSeries] = {}
+        self._worst: LRUCache[str, WorstSeries] = LRUCache(METRICS_MAX)
         self._exclusion = Exclusion(self.settings.exclude)
         self.note = "no message yet"
         self._found_at = -math.inf
@@ -47,10 +49,8 @@ class Topic(Source):
         self._found_at = self._silent_from = now.monotonic
         self.error, self.note = None, self._exclusion.note
         self.name_after(name, unit_in(name))
-        worst = self._worst.pop(self.metric, None) or WorstSeries(lower_is_worse=self.lower_is_worse)
+        worst = self._worst.get(self.metric) or WorstSeries(lower_is_worse=self.lower_is_worse)
         self._worst[self.metric] = worst
-        if len(self._worst) > METRICS_MAX:
-            del self._worst[next(iter(self._worst))]
         value = worst.sample({key: value * self.factor() for key, (value, _) in series.items()}, now.monotonic)
         self.note_series(worst.compared)
         if not worst.compared:

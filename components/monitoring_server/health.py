@@ -5,6 +5,8 @@ import math
 from itertools import zip_longest
 from typing import Final, NamedTuple
 
+from cachetools import FIFOCache
+
 from components.common.component import Instant, Output
 from components.common.kill_wording import earlier_limits
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
@@ -85,7 +87,7 @@ class Health:
         self._kills: dict[Key, _Kills] = {}
         self.kill_totals: dict[Key, int] = {}
         """For Prometheus. A total outlives its container while the kills need attention: a kill often ends it."""
-        self._counted: dict[Key, tuple[str, ...]] = {}
+        self._counted: FIFOCache[Key, tuple[str, ...]] = FIFOCache(WORKLOADS_MAX)
         """The same ids. They outlast the kills, which may be dismissed, or expire while their agent is away."""
         self._published: dict[Key, _Published] = {}
         self._round: list[Key] = []
@@ -129,9 +131,7 @@ class Health:
 
     def _remember(self, key: Key, ids: tuple[str, ...]) -> tuple[str, ...]:
         """Reports can arrive out of order, so twice as many ids are kept as an agent repeats."""
-        self._counted[key] = known = (*self._counted.pop(key, ()), *ids)[-2 * KILL_REPORTS_MAX :]
-        if len(self._counted) > WORKLOADS_MAX:
-            del self._counted[next(iter(self._counted))]
+        self._counted[key] = known = (*self._counted.get(key, ()), *ids)[-2 * KILL_REPORTS_MAX :]
         return known
 
     def on_retained(self, health: WorkloadHealth, now: Instant) -> list[Output]:

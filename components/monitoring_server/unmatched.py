@@ -9,6 +9,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
+from cachetools import FIFOCache
+
 from components.common.labels.merging import stable_name, thresholds_for
 from components.common.metrics import counter
 from components.common.pullpiri.labels import labels_of
@@ -52,7 +54,7 @@ class Unmatched:
         text = "Messages of applications that were not understood whole, or of unknown nodes"
         self.total = counter("piriscale_samples_unread", text)
         self._senders: dict[str, _Fault] = {}
-        self._logged: dict[tuple[str, str], None] = {}
+        self._logged: FIFOCache[tuple[str, str], None] = FIFOCache(LOGGED_MAX)
         self._compared: dict[str, set[str]] = {}
         self._misnamed: dict[str, list[str]] = {}
         self._unused = [("monitoring.thresholds", one.workload) for one in settings.monitoring.thresholds]
@@ -99,8 +101,6 @@ class Unmatched:
             if cause not in self._logged:
                 _log.warning("%s", text)
                 self._logged[cause] = None
-                if len(self._logged) > LOGGED_MAX:
-                    del self._logged[next(iter(self._logged))]
 
     def fault_on(self, topic: str) -> str:
         """Why samples on a topic, or on one below it, are lost; empty: none are."""

@@ -168,9 +168,10 @@ def test_no_trouble_of_the_disk_is_nobodys_answer(bench: ActionControllerDriver)
 
 
 def test_the_memory_for_refusals_is_bounded(
-    bench: ActionControllerDriver, monkeypatch: pytest.MonkeyPatch
+    request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("components.action_controller.controller.REFUSED_MAX", 3)
+    bench = request.getfixturevalue("bench")
     with full_disk(bench.path):
         for number in range(5):
             offer(bench, f"a-{number}")

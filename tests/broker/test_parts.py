@@ -1,10 +1,8 @@
 """The pure parts of the client: frames, the window, back-off, the watch for a second instance."""
 
-import random
-
 import pytest
 
-from broker.backoff import FIRST_S, SLOWEST_S, STEADY_S, Backoff
+from broker.backoff import FIRST_S, SLOWEST_S, STEADY_S, Backoff, pause_after
 from broker.bus import Delivery, Identity
 from broker.frames import TopicPrefix, check_frame, matches, publish_size
 from broker.takeover import TakeoverWatch
@@ -131,16 +129,19 @@ class TestOutbox:
 
 
 class TestBackoff:
+    def test_a_pause_doubles_up_to_its_limit_however_many_failures_there_are(self) -> None:
+        assert [pause_after(failures, 2.0, 30.0) for failures in (1, 2, 4, 5, 100_000)] == [2, 4, 16, 30, 30]
+
     def test_pauses_grow_spread_and_stay_within_bounds(self) -> None:
-        backoff = Backoff(random.Random(1))
-        pauses = [backoff.pause(0) for _ in range(200)]
+        backoff = Backoff()
+        pauses = [backoff.pause(0) for _ in range(2000)]
         assert all(FIRST_S <= pause <= SLOWEST_S for pause in pauses)
         assert pauses[0] <= 2 * FIRST_S
         assert max(pauses[20:]) > 0.9 * SLOWEST_S
         assert min(pauses[20:]) < 0.1 * SLOWEST_S
 
     def test_a_connection_that_held_makes_the_next_pause_short_again(self) -> None:
-        backoff = Backoff(random.Random(1))
+        backoff = Backoff()
         for _ in range(20):
             backoff.pause(0)
         assert backoff.pause(STEADY_S) <= 2 * FIRST_S

@@ -5,6 +5,7 @@ import math
 import threading
 from typing import Final
 
+from broker.backoff import pause_after
 from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
@@ -19,7 +20,7 @@ class Failures:
 
     def __init__(self) -> None:
         self._causes: dict[Role, str] = {}
-        self._pause_s: dict[Role, float] = {}
+        self._in_a_row: dict[Role, int] = {}
         self._retry_at: dict[Role, float] = {}
         self._lock = threading.Lock()
 
@@ -27,8 +28,9 @@ class Failures:
         """A component has ended, or could not be built."""
         with self._lock:
             ran_s = now - self._retry_at.get(role, -math.inf)
-            pause_s = FIRST_PAUSE_S if ran_s >= LONGEST_PAUSE_S else min(2 * self._pause_s[role], LONGEST_PAUSE_S)
-            self._causes[role], self._pause_s[role], self._retry_at[role] = cause, pause_s, now + pause_s
+            self._in_a_row[role] = 1 if ran_s >= LONGEST_PAUSE_S else self._in_a_row[role] + 1
+            pause_s = pause_after(self._in_a_row[role], FIRST_PAUSE_S, LONGEST_PAUSE_S)
+            self._causes[role], self._retry_at[role] = cause, now + pause_s
         _log.error("%s is started again in %g s, and the others go on: %s", role, pause_s, cause)
 
     def clear(self, role: Role) -> None:

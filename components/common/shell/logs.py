@@ -4,16 +4,15 @@ import contextvars
 import json
 import logging
 import os
-import re
 import sys
 from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Any, Final, TextIO
+
+from logfmter import Logfmter
 
 _about: contextvars.ContextVar[dict[str, str | None]] = contextvars.ContextVar("about")
 
 _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
-_PLAIN: Final = re.compile(r'[^\s"=]+')
 LEVELS: Final = ("debug", "info", "warning", "error")
 
 _PRIORITIES: Final = ((logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6), (logging.NOTSET, 7))
@@ -35,9 +34,8 @@ class about:  # noqa: N801 - used like a function; as a generator it would cost 
 
 def fields_of(record: logging.LogRecord) -> dict[str, Any]:
     """The fields of a line, in order: time, level, text, those of `about`, and the `extra` of the call."""
-    second, fraction = divmod(record.created, 1)
     fields: dict[str, Any] = {
-        "time": f"{_to_the_second(second)}.{int(fraction * 1000):03}Z",
+        "time": datetime.fromtimestamp(record.created, UTC).isoformat("T", "milliseconds").replace("+00:00", "Z"),
         "level": record.levelname.lower(),
         "event": record.getMessage(),
         **{name: value for name, value in _about.get({}).items() if value},
@@ -49,7 +47,7 @@ def fields_of(record: logging.LogRecord) -> dict[str, Any]:
 
 
 class _Formatter(logging.Formatter):
-    """One line: a JSON object, or key=value. Values with blanks or quotes are quoted as in JSON."""
+    """One line: a JSON object, or key=value."""
 
     def __init__(self, stream: TextIO, *, as_json: bool) -> None:
         super().__init__()
@@ -59,26 +57,15 @@ class _Formatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         if self._as_json:  # without a priority: a line of JSON must be JSON from its first byte
             return _visible(json.dumps(fields_of(record), default=str, ensure_ascii=False))
-        line = " ".join(f"{name}={_quoted(str(value))}" for name, value in fields_of(record).items())
+        line = _visible(Logfmter.format_params(fields_of(record)))
         if not self._to_journal:
             return line
         priority = next(number for level, number in _PRIORITIES if record.levelno >= level)
         return f"<{priority}>{line}"  # the journal removes the priority again
 
 
-@lru_cache(maxsize=2)
-def _to_the_second(epoch_s: float) -> str:
-    return f"{datetime.fromtimestamp(epoch_s, UTC):%Y-%m-%dT%H:%M:%S}"
-
-
-@lru_cache(maxsize=512)
-def _quoted(text: str) -> str:
-    plain = _PLAIN.fullmatch(text) and text.isprintable()
-    return text if plain else _visible(json.dumps(text, ensure_ascii=False))
-
-
 def _visible(text: str) -> str:
-    """Escape JSON characters that control a terminal, reverse the text or end a line: U+009B, U+202E."""
+    """Escape the characters beyond ASCII that control a terminal, reverse the text or end a line: U+202E."""
     return text if text.isprintable() else "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in text)
 
 

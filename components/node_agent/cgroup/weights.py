@@ -6,6 +6,8 @@ from bisect import bisect_left
 from collections.abc import Callable
 from typing import Final
 
+from cachetools import FIFOCache
+
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 WEIGHT_MIN: Final = 1
@@ -41,7 +43,7 @@ class Weights:
     """Reads weights as shares. Thread-safe; remembers the last requested shares of each cgroup."""
 
     def __init__(self) -> None:
-        self._requested: dict[str, int] = {}
+        self._requested: FIFOCache[str, int] = FIFOCache(REMEMBERED_MAX)
         self._lock = threading.Lock()
         self._use(linear_weight)
 
@@ -64,14 +66,12 @@ class Weights:
     def remember(self, directory: str, shares: int) -> None:
         """Remember the shares that were requested for a cgroup."""
         with self._lock:
-            self._requested.pop(directory, None)
             self._requested[directory] = shares
-            if len(self._requested) > REMEMBERED_MAX:
-                del self._requested[next(iter(self._requested))]
 
     def shares(self, directory: str, weight: int) -> int:
         """The shares that a weight stands for."""
-        requested = self._requested.get(directory)
+        with self._lock:
+            requested = self._requested.get(directory)
         # A container may use another runtime than Podman's default, so either formula confirms a request. But the
         # default weight is also what a restart leaves behind, and must not pass for the other formula's result.
         formulas = (self._formula,) if weight == WEIGHT_DEFAULT else (linear_weight, logarithmic_weight)

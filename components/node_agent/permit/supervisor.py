@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 import components
+from broker.backoff import pause_after
 from components.node_agent.permit.watcher_scope import move_to_scope
 from components.node_agent.runtime import MemoryStep
 from components.node_agent.watcher.brake_files import remove_abandoned
@@ -126,7 +127,7 @@ class Supervisor:
             self._thread.join(SILENT_S)
 
     def _supervise(self) -> None:
-        wait_s = RESTART_S[0]
+        failures = 0
         while True:
             try:
                 why = self._run_once()
@@ -135,9 +136,9 @@ class Supervisor:
             remove_brakes()
             if self._closed.is_set():
                 return
-            wait_s = RESTART_S[0] if self._problem is None else min(2 * wait_s, RESTART_S[1])
+            failures = 1 if self._problem is None else failures + 1
             self._report(f"the watcher {why}; it is started again")
-            if self._closed.wait(wait_s):
+            if self._closed.wait(pause_after(failures, *RESTART_S)):
                 return
 
     def _run_once(self) -> str:

@@ -1,10 +1,11 @@
 """Update requests: which are carried out, when, and what is answered. What an update does is in `update.py`."""
 
-from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
+
+from cachetools import FIFOCache
 
 from components.common.component import Instant, Output
 from components.node_agent.runtime import NO_LIMITS, Container
@@ -68,7 +69,7 @@ class Commands:
         self._settled = settled
         self.turns = Turns(settling)
         self._fenced: dict[str, Fenced] = {}
-        self._manual_answers: OrderedDict[_ManualKey, UpdateReply | None] = OrderedDict()
+        self._manual_answers: FIFOCache[_ManualKey, UpdateReply | None] = FIFOCache(ANSWERS_KEPT)
         self._ids: dict[str, str] = {}
         """Container ids by name, as last seen."""
         self._all_seen = False
@@ -154,8 +155,6 @@ class Commands:
             answer = self._manual_answers[key]
             return [] if answer is None else [_repeat_answer(answer, write.request)]
         self._manual_answers[key] = None
-        if len(self._manual_answers) > ANSWERS_KEPT:
-            self._manual_answers.popitem(last=False)
         return None
 
     # Execution.

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Final
 
+from broker.backoff import pause_after
 from components.common.messaging.manual_action import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
@@ -104,7 +105,7 @@ def _on_action_ended(
         work.edit(workload, record)
         return
     times = max((refusal.times for refusal in earlier), default=0)
-    wait_s = min(RETRY_S[0] * 2 ** min(times, 32), RETRY_S[1])
+    wait_s = pause_after(times + 1, *RETRY_S)
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
     outdated = action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
     is_repeat = any(refusal.reason is status.reason for refusal in earlier)

@@ -6,6 +6,7 @@ the confirmation of the current generation: that is an observation too, and only
 
 from typing import Final
 
+from broker.backoff import pause_after
 from components.common.component import Refusal
 from components.common.messaging.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.completion import confirm_desired
@@ -181,8 +182,8 @@ def schedule_retry(work: UnitOfWork, record: WorkloadRecord, failure: Refusal) -
     """Retry with growing delays. A reconcile that was merely outdated is retried soon and does not set FAILED."""
     is_outdated = failure.reason in (Reason.EXPIRED, Reason.SUPERSEDED, Reason.UNKNOWN_WORKLOAD)
     first = OUTDATED_RETRY_S if is_outdated else 2 * work.settings.action_controller.retry_interval_s
-    wait = min(BACKOFF_LONGEST_S, max(OUTDATED_RETRY_S, first) * 2 ** min(10, work.live.backoff[record.key]))
     work.live.backoff[record.key] += 1
+    wait = pause_after(work.live.backoff[record.key], max(OUTDATED_RETRY_S, first), BACKOFF_LONGEST_S)
     work.live.retry_at[record.key] = work.now.monotonic + wait
     if not is_outdated:
         work.fail(record, failure.reason, failure.message)

@@ -3,11 +3,12 @@
 from collections.abc import Iterable
 from typing import Final
 
+from cachetools import FIFOCache
+
 from components.common.component import Instant
 from components.common.messaging.manual_action import OpenActions
 from components.tools.dashboard.items import QueryError
 from components.tools.overview.events import Level
-from components.tools.overview.newest import Recent
 from components.tools.overview.steps import level_of_outcome
 from components.tools.overview.words import joined, lasting
 from schemas.enums import Reason
@@ -47,7 +48,7 @@ class FormActions:
 
     def __init__(self) -> None:
         self._open = OpenActions()
-        self._rows: Recent[str, Row] = Recent(KEPT_MAX)
+        self._rows: FIFOCache[str, Row] = FIFOCache(KEPT_MAX)
 
     @property
     def is_waiting(self) -> bool:

@@ -4,9 +4,11 @@ from collections import deque
 from dataclasses import dataclass, replace
 from typing import Final, Self
 
+from cachetools import FIFOCache
+
 from components.tools.overview.decisions import changed, for_whom, is_observed, would
 from components.tools.overview.instant import is_instant, is_listed, marks_of
-from components.tools.overview.newest import Key, Recent, RecentIds
+from components.tools.overview.newest import Key, RecentIds
 from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -103,7 +105,7 @@ class Actions:
     """The actions that have not ended, and the last ones that have."""
 
     def __init__(self) -> None:
-        self._requested: Recent[str, Action] = Recent(ENDED_MAX)
+        self._requested: FIFOCache[str, Action] = FIFOCache(ENDED_MAX)
         """Those that ActionController has not answered yet."""
         self._open: dict[str, Action] = {}
         self._on: dict[Key, str] = {}

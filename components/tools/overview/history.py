@@ -7,8 +7,10 @@ from itertools import pairwise
 from math import isnan, nan
 from typing import Final
 
+from cachetools import FIFOCache
+
 from components.common.measurement.peaks import Peaks
-from components.tools.overview.newest import Key, Recent
+from components.tools.overview.newest import Key
 from components.tools.overview.silence import longest_pause_ms
 from schemas.codec import Cleared, Decoded
 from schemas.instant import InstantChange
@@ -98,12 +100,11 @@ class History:
         self, workloads: int = WORKLOADS_MAX, thresholds_of: Callable[[Key], Mapping[str, float]] = lambda _: {}
     ) -> None:
         self._thresholds_of = thresholds_of
-        self._series: Recent[Key, Series] = Recent(workloads)
+        self._series: FIFOCache[Key, Series] = FIFOCache(workloads)
 
     def follow(self, node: str, workload: str) -> Series:
         """Keep the points of a workload from now on. The least recently followed workload makes room."""
-        series = self._series.setdefault((node, workload), Series())
-        self._series.move_to_end((node, workload))
+        self._series[node, workload] = series = self._series.pop((node, workload), Series())
         series.needed_ms = None
         series.thresholds.update(self._thresholds_of((node, workload)))
         return series
@@ -142,7 +143,7 @@ class History:
 
     def _take_sample(self, sample: AppMetrics, now_ms: int) -> None:
         key = (sample.node, sample.workload_id)
-        if key not in self._series and len(self._series) < self._series.most:
+        if key not in self._series and len(self._series) < self._series.maxsize:
             self._series[key] = Series()
         if series := self._series.get(key):
             series.needed_ms = None

@@ -5,6 +5,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from cachetools import FIFOCache
+
 from components.common.clock_steps import STEP_MIN_MS
 from components.common.component import Instant
 from components.tools.overview.actions import Action
@@ -14,7 +16,7 @@ from components.tools.overview.instant import is_instant
 from components.tools.overview.kills import Kill
 from components.tools.overview.measures import Measures
 from components.tools.overview.missed_raises import Kills
-from components.tools.overview.newest import WORKLOADS_MAX, Key, Recent
+from components.tools.overview.newest import WORKLOADS_MAX, Key
 from components.tools.overview.silence import Silence
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Decoded
@@ -91,7 +93,7 @@ class Record:
         self._measures, self._demands, self._find = measures, demands, find
         self._workloads: dict[Key, _Workload] = {}
         self._open: dict[Key, Episode] = {}
-        self._episode_ids: Recent[str, str] = Recent(EVENTS_MAX)
+        self._episode_ids: FIFOCache[str, str] = FIFOCache(EVENTS_MAX)
         self._fixed: set[str] = set()
         """The ids of the episodes whose start was corrected after a step of the clock."""
         self._now = Instant(0.0, 0)

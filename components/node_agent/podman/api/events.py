@@ -16,6 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
+from broker.backoff import pause_after
 from components.node_agent.oom.kills import KILLED, SIGNAL_S, OomDeaths
 from components.node_agent.podman.api.catalog import Catalog, exit_code_in
 from components.node_agent.podman.api.rest import EVENTS_OVERLAP_S, PodmanRest
@@ -119,7 +120,7 @@ class EventWatcher:
             self._break_stream()
 
     def _run(self) -> None:
-        pause_s, logged = BACKOFF_FIRST_S, ""
+        failures, logged = 0, ""
         while not self._stop.is_set():
             opened = math.inf
             try:
@@ -138,9 +139,9 @@ class EventWatcher:
             except Exception:  # noqa: BLE001 - a bug must not blind the agent for good; it is logged, and tried again
                 _log.exception("watching container events failed")
             if time.monotonic() - opened > STEADY_S:
-                pause_s, logged = BACKOFF_FIRST_S, ""
-            self._stop.wait(pause_s)
-            pause_s = min(pause_s * 2, BACKOFF_SLOWEST_S)
+                failures, logged = 0, ""
+            failures += 1
+            self._stop.wait(pause_after(failures, BACKOFF_FIRST_S, BACKOFF_SLOWEST_S))
 
     def _require_events(self) -> None:
         if not keeps_events(self._rest.info()[1]):
