@@ -21,12 +21,12 @@ LIMITS = Limits(cpu_limit=100)
 THROTTLED = ContainerUse(workload_id="cam", usage=Amount(cpu=100), limits=LIMITS, cpu_throttled_percent=99)
 
 
-def seen(labels=(), server="0.4.0", **health):
+def seen(labels=(), **health):
     own = OwnPolicy(**dict(labels))
     return picture(
         [
             *well(NODE),
-            component(Role.MONITORING_SERVER).model_copy(update={"version": server}),
+            component(Role.MONITORING_SERVER),
             ResourceState(sync_state=SyncState.UNKNOWN, actual=LIMITS, policy=own, **about("cam")),
             ContainerMetrics(node=NODE, containers=(THROTTLED,)),
             WorkloadHealth(**health, **about("cam")),
@@ -61,9 +61,6 @@ def test_a_job_that_is_capped_on_purpose_gets_a_note_and_needs_no_attention(labe
         ("unwatched", {}),
         ("watched", {"watched_by": "use"}),
         ("protected", {"labels": {"enabled": False}, "watched_by": "use"}),
-        ("not scaled", {"server": "0.3.0"}),
-        ("not scaled", {"server": "0.1.0"}),
-        ("unwatched", {"server": "0.10.0"}),
     ],
 )
 def test_the_word_for_a_container_that_was_never_scaled(word, how):
