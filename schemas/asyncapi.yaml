@@ -378,6 +378,12 @@ channels:
     messages:
       VehicleMode:
         $ref: '#/components/messages/VehicleMode'
+  controlState:
+    address: control/state
+    description: QoS 1, retained.
+    messages:
+      ControlState:
+        $ref: '#/components/messages/ControlState'
   deadLetter:
     address: deadletter/{component}
     description: QoS 0, not retained.
@@ -531,12 +537,12 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
-  monitoring_server.receive.VehicleMode:
+  monitoring_server.receive.ControlState:
     action: receive
     channel:
-      $ref: '#/channels/vehicleMode'
+      $ref: '#/channels/controlState'
     messages:
-    - $ref: '#/channels/vehicleMode/messages/VehicleMode'
+    - $ref: '#/channels/controlState/messages/ControlState'
     tags:
     - name: monitoring_server
     bindings:
@@ -817,6 +823,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  policy_manager.receive.ControlState:
+    action: receive
+    channel:
+      $ref: '#/channels/controlState'
+    messages:
+    - $ref: '#/channels/controlState/messages/ControlState'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   policy_manager.send.PerfOutcome:
     action: send
     channel:
@@ -945,6 +964,45 @@ operations:
       $ref: '#/channels/componentStatus'
     messages:
     - $ref: '#/channels/componentStatus/messages/ComponentStatus'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.send.ScalingControl:
+    action: send
+    channel:
+      $ref: '#/channels/scalingControl'
+    messages:
+    - $ref: '#/channels/scalingControl/messages/ScalingControl'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.send.VehicleMode:
+    action: send
+    channel:
+      $ref: '#/channels/vehicleMode'
+    messages:
+    - $ref: '#/channels/vehicleMode/messages/VehicleMode'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  policy_manager.send.ControlState:
+    action: send
+    channel:
+      $ref: '#/channels/controlState'
+    messages:
+    - $ref: '#/channels/controlState/messages/ControlState'
     tags:
     - name: policy_manager
     bindings:
@@ -1364,12 +1422,12 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
-  resource_manager.receive.VehicleMode:
+  resource_manager.receive.ControlState:
     action: receive
     channel:
-      $ref: '#/channels/vehicleMode'
+      $ref: '#/channels/controlState'
     messages:
-    - $ref: '#/channels/vehicleMode/messages/VehicleMode'
+    - $ref: '#/channels/controlState/messages/ControlState'
     tags:
     - name: resource_manager
     bindings:
@@ -2107,6 +2165,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  cli.receive.ControlState:
+    action: receive
+    channel:
+      $ref: '#/channels/controlState'
+    messages:
+    - $ref: '#/channels/controlState/messages/ControlState'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   cli.receive.DeadLetter:
     action: receive
     channel:
@@ -2417,6 +2488,19 @@ operations:
       $ref: '#/channels/componentStatus'
     messages:
     - $ref: '#/channels/componentStatus/messages/ComponentStatus'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.ControlState:
+    action: receive
+    channel:
+      $ref: '#/channels/controlState'
+    messages:
+    - $ref: '#/channels/controlState/messages/ControlState'
     tags:
     - name: anyone
     bindings:
@@ -3515,6 +3599,24 @@ components:
           source: cli
           mode: parking
       x-messagepack-hex: 85a17601a26964a66d73672d3134a27473cf0000019e7044880ea6736f75726365a3636c69a46d6f6465a77061726b696e67
+    ControlState:
+      name: ControlState
+      summary: The mode and the pauses in force. PolicyManager stores them, and publishes them on each connection.
+      payload:
+        $ref: '#/components/schemas/ControlState'
+      examples:
+      - summary: control/state
+        payload:
+          v: 1
+          id: msg-40
+          ts: 1780000000040
+          source: policy_manager/main
+          revision: 1780000000015
+          mode: parking
+          pauses:
+          - paused: true
+            node: hpc-1
+      x-messagepack-hex: 87a17601a26964a66d73672d3430a27473cf0000019e70448828a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea87265766973696f6ecf0000019e7044880fa46d6f6465a77061726b696e67a67061757365739182a6706175736564c3a46e6f6465a56870632d31
     DeadLetter:
       name: DeadLetter
       summary: 'Reports an unusable message: its topic, the reason, and its first bytes.'
@@ -4315,6 +4417,51 @@ components:
       - workload_id
       - usage
       type: object
+    ControlState:
+      description: The mode and the pauses in force. PolicyManager stores them, and publishes them on each connection.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        overflow:
+          type: string
+          description: 'only if the message would exceed 128 KiB: a map in the message''s own format, compressed with
+            zlib, in base64; its lists and maps continue those of the message, and its other values replace them'
+        revision:
+          description: grows with each change; ignore a state with a lower one
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        mode:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'absent: that of the configuration'
+        pauses:
+          default: []
+          description: the last that applies to a workload counts
+          items:
+            $ref: '#/components/schemas/PauseInForce'
+          maxItems: 1000
+          type: array
+      type: object
+      required:
+      - revision
     CpuBounds:
       description: The rank with which a container gets and gives CPU.
       properties:
@@ -5706,6 +5853,23 @@ components:
       required:
       - id
       - limits
+      type: object
+    PauseInForce:
+      description: A pause, or a resume that makes an exception from an earlier pause.
+      properties:
+        paused:
+          type: boolean
+          description: 'true: pause; false: resume'
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'absent: all nodes'
+        workload:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'absent: all workloads'
+      required:
+      - paused
       type: object
     PerfDegraded:
       description: A workload performs worse than its thresholds allow.

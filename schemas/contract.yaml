@@ -299,6 +299,9 @@ examples:
     {v: 1, id: msg-13, ts: 1780000000013, source: cli, paused: true, node: hpc-1}
   control/mode:
     {v: 1, id: msg-14, ts: 1780000000014, source: cli, mode: parking}
+  control/state:
+    {v: 1, id: msg-40, ts: 1780000000040, source: policy_manager/main, revision: 1780000000015, mode: parking,
+    pauses: [{paused: true, node: hpc-1}]}
   deadletter/monitoring_server:
     {v: 1, id: msg-31, ts: 1780000000031, source: monitoring_server/main, component: monitoring_server, topic: metrics/hpc-1/app/navigation,
     reason: invalid, message: 'latency_ms: Input should be a valid number, unable to parse string as a number, not

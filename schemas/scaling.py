@@ -8,7 +8,7 @@ from pydantic import Field
 
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
 from schemas.limits import Amount, Limits
-from schemas.message import Count, Frozen, Id, Message, Name, Order, Text, is_name
+from schemas.message import Count, Frozen, Id, LongMessage, Message, Name, Order, Text, is_name
 
 PRIORITY_DEFAULT: Final = 50
 PRIORITY_MAX: Final = 100
@@ -23,6 +23,7 @@ AGEING_S: Final = 5.0
 """Each time this long passes, a waiting action gains one priority level. So none waits for ever."""
 LOANS_MAX: Final = 256
 """The maximum number of loans on one node at a time."""
+PAUSES_MAX: Final = 1_000
 
 
 class Cause(Frozen):
@@ -184,3 +185,23 @@ class ScalingControl(Order):
     paused: bool
     node: Name | None = None
     workload: Name | None = None
+
+
+class PauseInForce(Frozen):
+    """A pause, or a resume that makes an exception from an earlier pause."""
+
+    paused: bool
+    node: Name | None = Field(None, description="absent: all nodes")
+    workload: Name | None = Field(None, description="absent: all workloads")
+
+
+class ControlState(LongMessage):
+    """The mode and the pauses in force. PolicyManager stores them, and publishes them on each connection."""
+
+    divisible: ClassVar[tuple[str, ...]] = ("pauses",)
+
+    revision: Count = Field(description="grows with each change; ignore a state with a lower one")
+    mode: Name | None = Field(None, description="absent: that of the configuration")
+    pauses: tuple[PauseInForce, ...] = Field(
+        (), max_length=PAUSES_MAX, description="the last that applies to a workload counts"
+    )

@@ -30,7 +30,15 @@ from schemas.resources import (
     ValidateReply,
     ValidateRequest,
 )
-from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
+from schemas.scaling import (
+    ControlState,
+    NodeLoans,
+    ScalingAction,
+    ScalingControl,
+    ScalingStatus,
+    SignedAction,
+    VehicleMode,
+)
 from schemas.sizing import Recommendation
 from schemas.sources import NodeSources
 
@@ -185,8 +193,9 @@ TOPICS: Final[tuple[Topic, ...]] = (
         retained=True,
         deleters={_CLI},
     ),
-    Topic("control/scaling", ScalingControl, {_CLI}, {_PM}, retained=True),
-    Topic("control/mode", VehicleMode, {_CLI}, {_MS, _PM, _RM}, retained=True),
+    Topic("control/scaling", ScalingControl, {_CLI, _PM}, {_PM}, retained=True),
+    Topic("control/mode", VehicleMode, {_CLI, _PM}, {_PM}, retained=True),
+    Topic("control/state", ControlState, {_PM}, {_MS, _PM, _RM, _CLI, _ANY}, retained=True),
     Topic("deadletter/{component}", DeadLetter, _EACH, {_CLI, _ANY}, qos=0),
 )
 
@@ -243,3 +252,8 @@ def may_be_retained(address: str) -> bool:
     """Whether messages on this topic are states, which a broker may keep, rather than requests and events."""
     found = lookup(address)
     return found is None or found[0].retained
+
+
+def is_control(address: str) -> bool:
+    """Whether the topic carries the mode or the pauses."""
+    return address.startswith("control/")

@@ -9,6 +9,7 @@ from typing import Final
 from prometheus_client import Metric
 
 from components.common.component import Component, Instant, Output
+from components.common.messaging.control import NewestControl
 from components.common.messaging.presence import away, supersedes
 from components.common.messaging.repeater import Repeater
 from components.common.settings import Settings
@@ -37,7 +38,7 @@ from schemas.performance import (
     PerfState,
     WorkloadHealth,
 )
-from schemas.scaling import NodeLoans, VehicleMode
+from schemas.scaling import ControlState, NodeLoans
 from schemas.topics import Role
 
 OUTSTANDING_PER_WORKLOAD: Final = 8
@@ -82,6 +83,7 @@ class MonitoringServer(Component):
         self._repeater = Repeater()
         self._events: dict[str, Workload] = {}
         """The workload of each event that has no outcome yet, by event id."""
+        self._control = NewestControl()
         self._open = OpenEpisodes()
         self._health = Health(self.fleet, self._unmatched)
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
@@ -97,7 +99,7 @@ class MonitoringServer(Component):
             NodeInfo: self._on_info,
             NodeSnapshot: self._on_snapshot,
             NodeLoans: lambda message, now: self._apply(self.fleet.lend(message.node, message), now),
-            VehicleMode: lambda message, now: self._apply(self.fleet.in_mode(message.mode), now),
+            ControlState: self._on_control,
             PerfOutcome: self._on_outcome,
             PerfState: self._open.on_retained,
             WorkloadHealth: self._health.on_retained,
@@ -417,9 +419,10 @@ class MonitoringServer(Component):
         self._unmatched.forget(node)
         return self._open.end_all(node, Ending.PIRISCALE_STOPPED)
 
+    def _on_control(self, message: ControlState, now: Instant) -> list[Output]:
+        return self._apply(self.fleet.in_mode(self._control.take(message).mode), now)
+
     def _on_cleared(self, item: Cleared, now: Instant) -> list[Output]:
-        if item.message is VehicleMode:
-            return self._apply(self.fleet.in_mode(None), now)
         if item.message is PerfState:
             self._open.forget((item.values["node"], item.values["workload_id"]))
         elif item.message is WorkloadHealth:

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
@@ -11,10 +12,10 @@ from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
 from components.common.measurement.memory_peaks import MemoryPeaks
-from components.common.messaging.pauses import after
 from components.common.settings import Settings
 from components.policy_manager.handlers import events, permits, reports
 from components.policy_manager.handlers.node_pass import is_at_rest, retained, settle
+from components.policy_manager.handlers.orders import Orders
 from components.policy_manager.output.exposition import present, rescues
 from components.policy_manager.output.messages import identity_of, outcome_of
 from components.policy_manager.state import State, Work
@@ -27,7 +28,7 @@ from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot, StatusReply
 from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import NodeLoans, ScalingControl, ScalingStatus, VehicleMode
+from schemas.scaling import ControlState, NodeLoans, ScalingControl, ScalingStatus, VehicleMode
 from schemas.sizing import Recommendation
 from schemas.topics import Role
 
@@ -57,9 +58,6 @@ _HANDLERS: Final[dict[type, _Handler]] = {
     PermitStatus: permits.on_status,
     WorkloadDemand: reports.on_demand,
     NodeLoans: reports.on_loans,
-    ScalingControl: reports.on_control,
-    VehicleMode: reports.on_mode,
-    Cleared: reports.on_cleared,
 }
 
 
@@ -86,16 +84,24 @@ class PolicyManager(Durable):
         self._informed_at = math.inf
         """The monotonic time from which all retained messages are assumed to have arrived."""
         self._chore_at = self._clock_at = self._expired_at = -math.inf
-        self._pauses_unwritten = False
+        self._orders = Orders(self.state)
         self._peaks = MemoryPeaks()
         self.handlers = {kind: partial(self._edit, handler) for kind, handler in _HANDLERS.items()}
         self.handlers |= {PerfDegraded: self._event, PerfRecovered: self._event, BadRequest: self._unreadable}
+        # The broker sends retained messages in this order, and the stored state tells whether an order is old.
+        self.handlers |= {
+            ControlState: partial(self._obey, self._orders.on_state),
+            ScalingControl: partial(self._obey, self._orders.on_order),
+            VehicleMode: partial(self._obey, self._orders.on_order),
+            Cleared: self._on_cleared,
+        }
         # PolicyManager subscribes to its own recommendations only to see their deletion, which resets them.
         self.handlers[Recommendation] = lambda _own, _now: []
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
         self.state.load(now)
+        self._orders.expect_backlog()
         return []
 
     def connected(self, now: Instant) -> list[Output]:
@@ -105,7 +111,25 @@ class PolicyManager(Durable):
         out = [*super().connected(now), *self.state.sizing.connected(now)]
         for node in self.state.nodes.values():
             out += [*node.demands.values(), *([node.loans] if node.loans else [])]
-        return out
+        with self.state.work(now) as work:
+            self._orders.publish_state(work)
+        return [*out, *work.out]
+
+    def disconnected(self, now: Instant) -> None:
+        """The broker may come back with old orders."""
+        self._orders.expect_backlog()
+
+    def _obey(self, handler: Callable[[Any, Work], None], item: object, now: Instant) -> list[Output]:
+        """Run a handler of orders. What it cannot store is in force all the same, and is stored later."""
+        with suppress(StorageError), self.state.work(now) as work:
+            handler(item, work)
+            work.change.control = self.state.unwritten_control
+        return work.out
+
+    def _on_cleared(self, item: Cleared, now: Instant) -> list[Output]:
+        if item.message in (ControlState, ScalingControl, VehicleMode):
+            return self._obey(self._orders.on_deletion, item, now)
+        return self._edit(reports.on_cleared, item, now)
 
     def _edit(self, handler: _Handler, item: object, now: Instant) -> list[Output]:
         """Run a handler that edits inputs.
@@ -237,10 +261,6 @@ class PolicyManager(Durable):
         if isinstance(item, PerfEvent):
             reason = Reason.STORAGE_ERROR if isinstance(error, StorageError) else None
             return self._fail(item, reason, f"{type(error).__name__}: {error}", now)
-        if isinstance(item, ScalingControl) and isinstance(error, StorageError):
-            # A pause applies at once, even if it cannot be stored.
-            self.state.pauses, self._pauses_unwritten = after(self.state.pauses, item), True
-            return []
         return [] if isinstance(item, ScalingStatus) else None
 
     def _fail(
@@ -267,6 +287,5 @@ class PolicyManager(Durable):
                 work.change.clock = any(workload.record.headroom for workload in workloads)
                 self._clock_at = now.monotonic + CLOCK_S
             work.change.outcomes += self.state.unwritten.values()
-            work.change.pauses = self.state.pauses if self._pauses_unwritten else None
+            work.change.control = self.state.unwritten_control
         self.state.unwritten.clear()
-        self._pauses_unwritten = False

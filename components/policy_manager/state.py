@@ -1,4 +1,4 @@
-"""Holds all of PolicyManager's inputs. The stored inputs change only through `State.work`."""
+"""Holds all of PolicyManager's inputs. All stored inputs but the orders change only through `State.work`."""
 
 import logging
 import math
@@ -31,6 +31,7 @@ from components.policy_manager.rules import memory_by_chain, refusals
 from components.policy_manager.rules.bottlenecks import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
+from components.policy_manager.storage.control import Control
 from components.policy_manager.storage.journal import Change, Decided, Journal, Key
 from components.policy_manager.storage.migrations import LegacyRecord
 from schemas.enums import EventOutcome, RaiseOn, Reason, WorkloadClass
@@ -106,8 +107,9 @@ class State:
         """The nodes that must be reconciled."""
         self.standing: dict[str, dict[Workload, Plan]] = {}
         """By node, the plans that its next pass need not make again."""
-        self.pauses: tuple[Pause, ...] = ()
-        self.mode: str | None = None
+        self.control = Control()
+        self.unwritten_control: Control | None = None
+        """The mode and the pauses in force, while the journal does not have them yet."""
         self.unwritten: dict[str, PerfOutcome] = {}
         """Outcomes that were published but are not in the journal yet, by event id."""
         self.earlier: dict[Key, LegacyRecord] = {}
@@ -121,7 +123,7 @@ class State:
     def load(self, now: Instant) -> None:
         """Read the journal."""
         self.adopts_until = -math.inf if self.journal.resume(now) else math.inf
-        self.pauses, self.earlier = self.journal.pauses(), self.journal.earlier()
+        self.control, self.earlier = self.journal.control(), self.journal.earlier()
         for key, record in self.journal.records():
             if workload := self.workload(*key):
                 workload.record = record
@@ -129,7 +131,20 @@ class State:
             if workload := self.workload(action.node, action.workload_id):
                 workload.actions[action.action_id] = action
                 self._request(action, now)
-        self._set_mode(self.journal.mode())
+        self._apply_mode()
+
+    @property
+    def pauses(self) -> tuple[Pause, ...]:
+        """The pauses in force, oldest first."""
+        return self.control.pauses
+
+    def set_control(self, control: Control) -> None:
+        """Put a mode and pauses in force. They apply at once, even if the disk is full."""
+        before, self.control, self.unwritten_control = self.control, control, control
+        if control.pauses != before.pauses:
+            self.changed.update(self.nodes)
+        if control.mode != before.mode:
+            self._apply_mode()
 
     def node(self, name: str) -> Node | None:
         """The node of this name, which is added if it is new; None: there are too many nodes."""
@@ -199,9 +214,9 @@ class State:
         thresholds = thresholds_for(self.settings, name, None)
         return thresholds.latency_ms if thresholds else None
 
-    def _set_mode(self, mode: str | None) -> None:
+    def _apply_mode(self) -> None:
         """Switch the vehicle mode. The new limits are tried at once, even where earlier actions were refused."""
-        self.mode, self.settings = mode, self._configured.in_mode(mode)
+        self.settings = self._configured.in_mode(self.control.mode)
         for workload in (member for node in self.nodes.values() for member in node.workloads.values()):
             self.resolve_policy(workload, workload.labels)
             self.mark_changed(workload)
@@ -287,11 +302,8 @@ class State:
 
     def _stored(self, change: Change, work: Work) -> None:
         """Apply a committed change to what is in memory, and queue the messages that announce it."""
-        if change.pauses is not None:
-            self.pauses = change.pauses
-            self.changed.update(self.nodes)
-        if change.mode is not None:
-            self._set_mode(change.mode or None)
+        if change.control is not None:
+            self.unwritten_control = None
         for notice in change.notices:
             _log.warning("%s", notice)
         for key in change.converted:

@@ -11,6 +11,7 @@ from prometheus_client.core import Metric
 from components.common.component import Instant, Output
 from components.common.database.storage import StorageError
 from components.common.durable import Durable
+from components.common.messaging.control import NewestControl
 from components.common.metrics import from_zero, gauges
 from components.common.settings import Settings
 from components.resource_manager import completion
@@ -46,7 +47,7 @@ from schemas.resources import (
     ValidateReply,
     ValidateRequest,
 )
-from schemas.scaling import VehicleMode
+from schemas.scaling import ControlState
 from schemas.topics import Role, address_of
 from schemas.units import BYTES_PER_MIB
 
@@ -80,6 +81,7 @@ class ResourceManager(Durable):
         self.live = Live(started=math.inf, term=now.epoch_ms * 1000, requests=self.requests)
         ledger.tables += tables_of(self.live)
         self._configured = self._settings = settings
+        self._control = NewestControl()
         self._notes = Notes()
         self._postponed: dict[str, Retained] = {}
         """Messages that could not be stored on arrival and will not be repeated, by topic."""
@@ -100,8 +102,8 @@ class ResourceManager(Durable):
             WorkloadDemand, lambda work, plan: _note_plan(work, (plan.node, plan.workload_id), plan)
         )
         self._register_step(PermitRequest, permits.on_request)
-        self._register_step(VehicleMode, self._on_mode)
-        self._register_step(Cleared, self._on_cleared)
+        self._register_step(ControlState, self._on_control)
+        self._register_step(Cleared, _on_cleared)
         self._register_step(BadRequest, _refuse)
 
     def _register_step(self, kind: type[_Item], step: Callable[[UnitOfWork, _Item], None]) -> None:
@@ -212,15 +214,14 @@ class ResourceManager(Durable):
         retained.republish_overwritten(work)
         drift.retry_due(work)
 
-    def _on_mode(self, _work: UnitOfWork, message: VehicleMode) -> None:
-        self._settings = self._configured.in_mode(message.mode)
+    def _on_control(self, _work: UnitOfWork, message: ControlState) -> None:
+        self._settings = self._configured.in_mode(self._control.take(message).mode)
 
-    def _on_cleared(self, work: UnitOfWork, cleared: Cleared) -> None:
-        if cleared.message is VehicleMode:
-            self._settings = self._configured
-        elif cleared.message is WorkloadDemand:
-            _note_plan(work, (cleared.values["node"], cleared.values["workload_id"]), None)
-        retained.on_cleared(work, cleared)
+
+def _on_cleared(work: UnitOfWork, cleared: Cleared) -> None:
+    if cleared.message is WorkloadDemand:
+        _note_plan(work, (cleared.values["node"], cleared.values["workload_id"]), None)
+    retained.on_cleared(work, cleared)
 
 
 def _note_plan(work: UnitOfWork, key: Key, plan: WorkloadDemand | None) -> None:

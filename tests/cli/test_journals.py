@@ -6,35 +6,25 @@ from pathlib import Path
 import pytest
 
 from components.action_controller.journal import Journal as Inbox
-from components.common.component import Instant
-from components.common.messaging.pauses import Pause
 from components.common.settings import Settings, load_settings
-from components.policy_manager.storage.journal import Change
-from components.policy_manager.storage.journal import Journal as Decisions
 from components.tools.cli import journals
 from components.tools.cli.assembly import temporary_name
 from components.tools.cli.journals import add_journals, as_kept
 from components.tools.overview.attention import attention
 from components.tools.overview.overview import Overview
 from schemas.codec import Frame, encode
-from schemas.scaling import ScalingControl
+from schemas.scaling import ControlState, PauseInForce
 from tests.cli.fleet import NOW_MS, action, picture, well, workload
 from tests.cli.system import Configuration, configuration, publish
 from tests.fixtures.broker import RunningBroker
 
-PART = ScalingControl(paused=False, node="hpc-1")
+PAUSED = ControlState(revision=1, pauses=(PauseInForce(paused=True), PauseInForce(paused=False, node="hpc-1")))
 
 
 def open_action(folder: Path, accepted_ms: int = NOW_MS - 9_000) -> None:
     inbox = Inbox(folder / "action_controller.sqlite3")
     inbox.accept(action("cam"), accepted_ms)
     inbox.database.close()
-
-
-def paused(folder: Path, *pauses: Pause) -> None:
-    decisions = Decisions(folder / "policy_manager.sqlite3")
-    decisions.write(Change(pauses=pauses), Instant(0, 0))
-    decisions.database.close()
 
 
 def settings_of(folder: Path, url: str = "mqtt://127.0.0.1:1") -> Settings:
@@ -54,29 +44,6 @@ def test_an_action_that_waits_is_seen_by_who_comes_late(tmp_path: Path) -> None:
     assert text == "cam · hpc-1 · waits 9 s"
 
 
-def test_a_general_pause_before_a_word_about_a_part_is_not_all_is_well(tmp_path: Path) -> None:
-    paused(tmp_path, Pause(True), Pause(False, "hpc-1"))
-
-    (text,) = needs(picture([*well("hpc-1"), PART]), settings_of(tmp_path))
-
-    assert "paused everywhere, except on hpc-1" in text
-
-
-def test_a_word_about_a_part_alone_is_all_is_well_when_the_journal_says_so(tmp_path: Path) -> None:
-    paused(tmp_path)
-
-    assert needs(picture([*well("hpc-1"), PART]), settings_of(tmp_path)) == []
-
-
-def test_a_word_that_policy_manager_has_not_heard_yet_counts(tmp_path: Path) -> None:
-    paused(tmp_path)
-    said = ScalingControl(paused=True, node="hpc-1")
-
-    (text,) = needs(picture([*well("hpc-1"), said]), settings_of(tmp_path))
-
-    assert "paused on hpc-1" in text
-
-
 @pytest.mark.parametrize("target", ["nowhere", "elsewhere"])
 def test_a_link_that_a_stranger_left_among_temporary_files_is_not_followed(
     target: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -89,19 +56,11 @@ def test_a_link_that_a_stranger_left_among_temporary_files_is_not_followed(
     assert as_kept(settings) is settings
 
 
-def test_without_journals_the_picture_says_what_it_does_not_know(tmp_path: Path) -> None:
-    (text,) = needs(picture([*well("hpc-1"), PART]), settings_of(tmp_path))
-
-    assert "an earlier pause" in text
-
-
 def test_a_journal_that_cannot_be_read_adds_nothing(tmp_path: Path) -> None:
     for name in ("action_controller", "policy_manager"):
         (tmp_path / f"{name}.sqlite3").write_text("this is no database, but long enough to look like one" * 50)
 
-    (text,) = needs(picture([*well("hpc-1"), PART]), settings_of(tmp_path))
-
-    assert "an earlier pause" in text
+    assert needs(picture(well("hpc-1")), settings_of(tmp_path)) == []
 
 
 def test_journals_where_they_are_by_default_are_not_those_of_a_distant_broker(
@@ -121,8 +80,7 @@ def test_journals_where_they_are_by_default_are_not_those_of_a_distant_broker(
 
 def test_status_shows_all_of_it(alone: Configuration, broker: RunningBroker, tmp_path: Path) -> None:
     open_action(tmp_path, 1_700_000_000_000)
-    paused(tmp_path, Pause(True), Pause(False, "hpc-1"))
-    messages = [encode(message) for message in (*well("hpc-1"), workload("cam"), PART)]
+    messages = [encode(message) for message in (*well("hpc-1"), workload("cam"), PAUSED)]
     publish(broker.port, *messages)
     try:
         shown = alone.cli("status", "--wide").stdout

@@ -66,7 +66,7 @@ SCENES = [
     (OF_ALL, "flood", [saying(Role.POLICY_MANAGER, noisy="too much")]),
     (OF_ALL, "misread", [saying(Role.MONITORING_SERVER, misread="a field is misspelt")]),
     (OF_ALL, "configurations", [saying(role, configuration=role[:3]) for role in MAIN]),
-    (OF_ALL, "paused", [ScalingControl(paused=False, node=NODE)]),
+    (OF_ALL, "paused", [ScalingControl(paused=True)]),
     (OF_ALL, "dead_letters", [DeadLetter(component="x", topic="t", reason=RejectReason.UNDECODABLE)]),
     (OF_ALL, "left_out", [cam(GOOD, workload_id=f"app{number}") for number in range(3)]),
     (OF_ALL, "connection", [None]),

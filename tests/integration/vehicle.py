@@ -115,10 +115,11 @@ class Vehicle:
             file.unlink()
         self.seconds += away_s
         manager = self.components[2] = PolicyManager(self.settings, Journal(self.journal), lambda: next(self._ids))
-        self._carry(manager, [*manager.start(self.now), *manager.connected(self.now)])
+        outputs = [*manager.start(self.now), *manager.connected(self.now)]
         for topic, message in sorted(self.retained.items()):
             if any(matches(one.filter, topic) for one in manager.subscriptions()):
-                self._carry(manager, manager.handle(message, self.now))
+                outputs += manager.handle(message, self.now)
+        self._carry(manager, outputs)
 
     def publish(self, message):
         self._carry(None, [message])

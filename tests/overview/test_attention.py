@@ -18,7 +18,7 @@ from schemas.node import Capability, ContainerReport, NodeInfo, NodeSnapshot, Re
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
 from schemas.performance import Indicator, PerfState, WatchedBy, WorkloadHealth
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import ScalingControl, ScalingStatus
+from schemas.scaling import DECIDER, ControlState, PauseInForce, ScalingControl, ScalingStatus, VehicleMode
 from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
 
@@ -169,47 +169,35 @@ def words(*said: Message | Cleared) -> list[str]:
 
 
 def test_a_part_that_goes_on_after_a_general_pause_is_not_all_is_well() -> None:
-    """The broker keeps only the last word, "resumed on hpc-1", from which everything looks well."""
     (text,) = words(ScalingControl(paused=True), ScalingControl(paused=False, node="hpc-1"))
 
     assert "paused everywhere, except on hpc-1: `piriscale resume` ends that" in text
 
 
-def test_a_last_word_about_a_part_says_that_earlier_words_are_not_known() -> None:
-    (text,) = words(ScalingControl(paused=False, node="hpc-1"))
-
-    assert "an earlier pause" in text
-    assert "`piriscale resume` ends all" in text
+PAUSED_CAM = ControlState(revision=2, pauses=(PauseInForce(paused=True, node="hpc-1", workload="cam"),))
 
 
-def test_a_pause_of_a_part_says_how_to_end_it_and_what_is_not_known() -> None:
-    paused, unknown = words(ScalingControl(paused=True, node="hpc-1", workload="cam"))
+def test_a_pause_is_shown_although_the_last_order_was_about_another_workload() -> None:
+    (text,) = words(PAUSED_CAM, ScalingControl(paused=False, workload="nav", source=DECIDER))
 
-    assert "paused for cam on hpc-1: `piriscale resume --node hpc-1 --workload cam` ends that" in paused
-    assert "an earlier pause" in unknown
-
-
-def test_who_knows_all_pauses_is_believed() -> None:
-    overview = seen(ScalingControl(paused=False, node="hpc-1"))
-
-    overview.pauses_are(())
-
-    assert attention(overview) == []
+    assert "paused for cam on hpc-1: `piriscale resume --node hpc-1 --workload cam` ends that" in text
 
 
-def test_a_word_about_everything_makes_the_pauses_known() -> None:
-    part = ScalingControl(paused=False, node="hpc-1")
-
-    assert words(part, ScalingControl(paused=False)) == []
-    assert words(part, Cleared(ScalingControl, {})) == []
+@pytest.mark.parametrize("step", [1, -1])
+def test_an_order_that_waits_for_policy_manager_counts(step: int) -> None:
+    assert words(*[PAUSED_CAM, ScalingControl(paused=False)][::step]) == []
 
 
-def test_after_a_lost_connection_words_may_have_been_missed() -> None:
-    overview = seen(ScalingControl(paused=False))
-    overview.reconnected(0)
-    overview.update(ScalingControl(paused=False, node="hpc-1"), retained=True)
+def test_what_a_killed_broker_brings_back_is_not_shown() -> None:
+    old = [PAUSED_CAM, ScalingControl(paused=True, workload="cam", source=DECIDER)]
 
-    assert "an earlier pause" in str(attention(overview)[0])
+    assert words(ControlState(revision=3), *old) == []
+
+
+def test_an_old_order_is_not_shown_once_policy_manager_has_replaced_it() -> None:
+    old, copy = VehicleMode(mode="parking"), VehicleMode(mode="driving", source=DECIDER)
+
+    assert seen(ControlState(revision=3, mode="driving"), old, copy).mode == "driving"
 
 
 def status(phase: Phase, outcome: ActionOutcome | None = None, action_id: str = "a-1") -> ScalingStatus:
@@ -272,15 +260,6 @@ def test_the_gravest_comes_first() -> None:
 
     assert "agent of hpc-1 is lost" in first
     assert "paused everywhere" in second
-
-
-def test_a_last_word_that_was_heard_already_means_that_none_was_missed() -> None:
-    resumed = ScalingControl(paused=False, node="hpc-1", id="w-2")
-    overview = seen(ScalingControl(paused=True, id="w-1"), ScalingControl(paused=False, id="w-1b"), resumed)
-    overview.reconnected(0)
-    overview.update(resumed, retained=True)
-
-    assert attention(overview) == []
 
 
 def test_a_need_is_known_again_when_only_its_numbers_changed() -> None:

@@ -15,11 +15,12 @@ from schemas.message import Wire
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered
 from schemas.resources import ResourceState
-from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus
+from schemas.scaling import ControlState, NodeLoans, ScalingAction, ScalingControl, ScalingStatus, VehicleMode
 from schemas.sizing import Recommendation
 from tests.fixtures.driver import Clock, Driver
 
 PLANS = (WorkloadDemand, NodeLoans, Recommendation)
+CONTROL = (ControlState, ScalingControl, VehicleMode)
 NAV = PolicySettings(workload="nav", max=Limits(cpu_limit=4000, memory_limit=4096), cooldown_s=10)
 LIMITS = Limits(cpu_limit=1000, memory_limit=512)
 BUSY = Amount(cpu=950, memory=100)
@@ -48,7 +49,7 @@ def state(
 class PolicyDriver(Driver):
     """`restart` is a crash: only the journal survives.
 
-    Plans and requests for permits are not among the answers.
+    Plans, copies of orders and requests for permits are not among the answers.
     """
 
     in_use: ClassVar[list["PolicyDriver"]] = []
@@ -77,7 +78,9 @@ class PolicyDriver(Driver):
         return self.start(self._new())
 
     def take(self, outputs):
-        return [one for one in super().take(outputs) if not isinstance(one, (Cleared, PermitRequest, *PLANS))]
+        return [
+            one for one in super().take(outputs) if not isinstance(one, (Cleared, PermitRequest, *PLANS, *CONTROL))
+        ]
 
     def arrived(self, message, wire=Wire.MSGPACK):
         frame = encode(message, wire)

@@ -3,7 +3,7 @@
 from components.common.labels.merging import policy_for
 from components.resource_manager.store import unit_of_work
 from schemas.labels import OwnPolicy
-from schemas.scaling import VehicleMode
+from schemas.scaling import ControlState
 from tests.resource_manager.bench import ResourceManagerDriver, container, settings
 
 
@@ -22,5 +22,7 @@ def test_a_policy_is_looked_up_once_and_again_after_a_change_of_labels_or_mode(m
     bench.snapshot(container("cam", policy=OwnPolicy(cpu_max=2500)))
     assert not bench.validate(cpu=3000, reserve=False).allowed
     assert bench.validate(cpu=2500, reserve=False).allowed
-    bench.deliver(VehicleMode(mode="parked"))
+    bench.deliver(ControlState(revision=2, mode="parked"))
+    assert not bench.validate(cpu=2500, reserve=False).allowed
+    bench.deliver(ControlState(revision=1))  # from the old store of a broker that was killed
     assert not bench.validate(cpu=2500, reserve=False).allowed

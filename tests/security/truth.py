@@ -97,8 +97,9 @@ component/dashboard/main            WEB,ADM     MS,PM,AC,RM,A,B,MA
 component/node_agent/a              A,ADM       MS,PM,AC,RM,A,B,MA
 component/node_agent/b              B,ADM       MS,PM,AC,RM,A,B,MA
 component/node_agent/main           ADM         MS,PM,AC,RM,A,B,MA
-control/scaling                     CLI,ADM     PM
-control/mode                        CLI,ADM     MS,PM,RM
+control/scaling                     PM,CLI,ADM  PM
+control/mode                        PM,CLI,ADM  PM
+control/state                       PM          MS,PM,RM
 deadletter/monitoring_server        MS          -
 deadletter/policy_manager           PM          -
 deadletter/action_controller        AC          -

@@ -1,11 +1,8 @@
 """Which workloads automatic scaling is paused for: everything, a node, a workload, or one workload of one node."""
 
 from dataclasses import dataclass
-from typing import Final
 
-from schemas.scaling import ScalingControl
-
-PAUSES_MAX: Final = 1_000
+from schemas.scaling import PAUSES_MAX, ScalingControl
 
 
 @dataclass(frozen=True)

@@ -22,7 +22,7 @@ from components.common.shell.outbox import Log
 from components.common.shell.status import OwnStatus, identity_of
 from schemas.enums import ConnectionState
 from schemas.message import Wire
-from schemas.topics import Role
+from schemas.topics import Role, is_control
 
 _log = logging.getLogger(__name__)
 
@@ -205,7 +205,10 @@ class Shell:
             soon(partial(loop().call_later, after_s, turn) if after_s else turn)
 
     def _take_all(self) -> None:
-        """Handle what has arrived, in its order. When the turn's time is over, QoS 0 messages wait."""
+        """Handle what has arrived, in its order. When the turn's time is over, QoS 0 messages wait.
+
+        An order must keep its place even with QoS 0, or an old one could pass for a new one.
+        """
         self._turn_due = False
         until = time.monotonic() + (OBSERVER_DELAY_S if self.component.observes_only else TURN_S)
         for _ in range(len(self._events)):
@@ -213,7 +216,9 @@ class Shell:
             match event:
                 case _ if self._stopping:
                     pass  # what is not acknowledged comes again
-                case Delivery(qos=0) if self._metrics or time.monotonic() >= until:
+                case Delivery(qos=0) if (self._metrics or time.monotonic() >= until) and not is_control(
+                    event.topic
+                ):
                     self._metrics.put(event)
                 case Delivery():
                     self._take(event, arrived_at)

@@ -1,4 +1,4 @@
-"""Handlers for the reports of other components, and for pauses and vehicle modes. They only edit inputs."""
+"""Handlers for the reports of other components. They only edit inputs."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -8,7 +8,6 @@ from components.common.labels.scope import without
 from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.memory_peaks import STEADY_S
 from components.common.measurement.signs import Signs, unseen_in
-from components.common.messaging.pauses import after
 from components.common.pullpiri.cpu_thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
 from components.policy_manager.allocation.pinning import takes_all
@@ -29,7 +28,7 @@ from schemas.limits import Limits, is_lowest_weight
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import NodeLoans, ScalingControl, VehicleMode
+from schemas.scaling import NodeLoans
 from schemas.sizing import Recommendation
 
 
@@ -307,18 +306,6 @@ def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:
         state.changed.add(node.name)
 
 
-def on_control(state: State, control: ScalingControl, work: Work) -> None:
-    """Pause or resume automatic scaling."""
-    if (pauses := after(state.pauses, control)) != state.pauses:
-        work.change.pauses = pauses
-
-
-def on_mode(state: State, message: VehicleMode, work: Work) -> None:
-    """Switch to the policies of a vehicle mode."""
-    if message.mode != state.mode:
-        work.change.mode = message.mode
-
-
 def on_cleared(state: State, item: Cleared, work: Work) -> None:
     """Handle the deletion of a retained message."""
     node = state.nodes.get(item.values.get("node", ""))
@@ -335,9 +322,3 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
         node.permit, node.instant = None, {}
     elif item.message is Recommendation:
         work.out += state.sizing.reset(item.values["node"], item.values["workload_id"])
-    elif item.message is VehicleMode and state.mode is not None:
-        work.change.mode = ""
-        work.change.notices.append(f"mode {state.mode} ended: control/mode was deleted")
-    elif item.message is ScalingControl and state.pauses:
-        work.change.pauses = ()
-        work.change.notices.append("automatic scaling resumed: control/scaling was deleted")

@@ -1,11 +1,12 @@
 """PolicyManager's SQLite journal. Each decision is stored here before it is published."""
 
 import logging
+import sqlite3
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
@@ -14,6 +15,7 @@ from components.common.database.bodies import body_of
 from components.common.database.storage import Database
 from components.common.messaging.pauses import Pause
 from components.policy_manager.inputs.record import Record
+from components.policy_manager.storage.control import Control, Receipt
 from components.policy_manager.storage.migrations import LegacyRecord
 from schemas.message import Wire
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
@@ -107,6 +109,12 @@ _MIGRATIONS: Final = (
     """,
     # Readings have the metric's slope, and an episode notes raises that have proved necessary.
     "UPDATE record SET body = json_remove(body, '$.cpu_unproven') WHERE json_valid(body);",
+    # The mode and the pauses have a revision, and orders leave receipts.
+    """
+    CREATE TABLE control (revision INTEGER NOT NULL);
+    INSERT INTO control SELECT epoch_ms FROM clock;
+    CREATE TABLE receipt (digest TEXT NOT NULL, revision INTEGER NOT NULL);
+    """,
 )
 _RECORD: Final = TypeAdapter(Record)
 
@@ -134,9 +142,7 @@ class Change:
     """The workloads whose rows from an earlier version of the journal have now been converted to a record."""
     begins: list[ScalingAction] = field(default_factory=list)
     ends: list[str] = field(default_factory=list)
-    pauses: tuple[Pause, ...] | None = None
-    mode: str | None = None
-    """The new mode of the vehicle; empty: none; None: unchanged."""
+    control: Control | None = None
     notices: list[str] = field(default_factory=list)
     """Texts that `piriscale history` shows, such as the end of a mode."""
     clock: bool = False
@@ -213,15 +219,17 @@ class Journal:
             found[node, workload].loans.append(body)
         return dict(found)
 
-    def pauses(self) -> tuple[Pause, ...]:
-        """The pauses in force, oldest first."""
-        rows = self.database.query("SELECT paused, node, workload FROM pause ORDER BY number")
-        typed = cast("list[tuple[int, str | None, str | None]]", rows)
-        return tuple(Pause(bool(paused), node, workload) for paused, node, workload in typed)
-
-    def mode(self) -> str | None:
-        """The mode of the vehicle; None: that of the configuration."""
-        return next((name for (name,) in self._texts("SELECT name FROM mode")), None)
+    def control(self) -> Control:
+        """The mode and the pauses in force."""
+        query = cast("Callable[[str], list[Any]]", self.database.query)
+        pauses = query("SELECT paused, node, workload FROM pause ORDER BY number")
+        receipts = query("SELECT digest, revision FROM receipt ORDER BY rowid")
+        return Control(
+            revision=next((revision for (revision,) in query("SELECT revision FROM control")), 0),
+            mode=next((name for (name,) in query("SELECT name FROM mode")), None),
+            pauses=tuple(Pause(bool(paused), node, workload) for paused, node, workload in pauses),
+            receipts=tuple(Receipt(digest, revision, is_unique=True) for digest, revision in receipts),
+        )
 
     def _texts(self, statement: str, *values: str) -> list[tuple[str, ...]]:
         return cast("list[tuple[str, ...]]", self.database.query(statement, *values))
@@ -266,13 +274,8 @@ class Journal:
                 kept,
             )
             run("INSERT INTO notice VALUES (?, NULL, NULL, ?)", [(now.epoch_ms, text) for text in change.notices])
-            if change.pauses is not None:
-                connection.execute("DELETE FROM pause")
-                rows = [(pause.paused, pause.node, pause.workload) for pause in change.pauses]
-                run("INSERT INTO pause (paused, node, workload) VALUES (?, ?, ?)", rows)
-            if change.mode is not None:
-                connection.execute("DELETE FROM mode")
-                run("INSERT INTO mode (name) VALUES (?)", [(change.mode,)] if change.mode else [])
+            if change.control is not None:
+                _write_control(connection, change.control)
 
     def prune(self, older_than_ms: int, keep: int = EVENTS_MAX) -> None:
         """Delete answered events that are older than `older_than_ms`, or not among the newest `keep`."""
@@ -286,6 +289,22 @@ class Journal:
                 "DELETE FROM notice WHERE rowid <= (SELECT max(rowid) FROM notice) - ?",
                 (NOTICES_MAX,),
             )
+
+
+def _write_control(connection: sqlite3.Connection, control: Control) -> None:
+    for table in ("control", "mode", "pause", "receipt"):
+        connection.execute(f"DELETE FROM {table}")  # noqa: S608
+    run = connection.executemany
+    run("INSERT INTO control VALUES (?)", [(control.revision,)])
+    run("INSERT INTO mode VALUES (?)", [(control.mode,)] if control.mode else [])
+    run(
+        "INSERT INTO pause (paused, node, workload) VALUES (?, ?, ?)",
+        [(one.paused, one.node, one.workload) for one in control.pauses],
+    )
+    run(
+        "INSERT INTO receipt VALUES (?, ?)",
+        [(one.digest, one.revision) for one in control.receipts if one.is_unique],
+    )
 
 
 def _text(message: BaseModel) -> str:

@@ -96,11 +96,6 @@ def add_journals(overview: Overview, settings: Settings) -> None:
     if belongs_to_broker(settings, settings.action_controller.database):
         with suppress(CliError):  # `history` says why
             read_file(database_of(Role.ACTION_CONTROLLER, settings), lambda path: _add_actions(overview, path))
-    if (
-        belongs_to_broker(settings, settings.policy_manager.database)
-        and (pauses := kept_pauses(settings)) is not None
-    ):
-        overview.pauses_are(pauses)
 
 
 def _add_history(overview: Overview, history: HistoryFile) -> None:

@@ -347,12 +347,6 @@ def _paused(overview: Overview) -> Iterable[Need]:
             f"`piriscale resume{_options(pause.node, pause.workload)}` ends that"
         )
         yield Need(text, Level.WARN, f"paused {pause}", pause.node, pause.workload)
-    if not overview.pauses_known:
-        text = (
-            "an earlier pause of automatic scaling may still hold elsewhere. The broker keeps only the last pause "
-            "or resume, and that named a node or a workload. `piriscale resume` ends all pauses"
-        )
-        yield Need(text, Level.WARN, "paused earlier")
 
 
 def _options(node: str | None, workload: str | None) -> str:

@@ -1,6 +1,5 @@
 """The state of the whole system: nodes, workloads, actions, components, pauses, and the last events."""
 
-import contextlib
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -9,7 +8,8 @@ from typing import Any, Final
 
 from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
-from components.common.messaging.pauses import Pause, TooManyPausesError, after, pause_of
+from components.common.messaging.control import is_copy
+from components.common.messaging.pauses import Pause, pause_of
 from components.common.messaging.presence import away, same_machine, supersedes
 from components.common.ranking import is_service
 from components.tools.overview.actions import Actions
@@ -21,6 +21,7 @@ from components.tools.overview.instant import as_status
 from components.tools.overview.kills import Kill
 from components.tools.overview.measures import Measures
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, K, Key, RecentIds, V
+from components.tools.overview.orders import Orders
 from components.tools.overview.record import Changes, Record
 from components.tools.overview.steps import event_of
 from schemas.allocation import WorkloadDemand
@@ -42,7 +43,15 @@ from schemas.performance import (
     WorkloadHealth,
 )
 from schemas.resources import NodeCapacity, ResourceState
-from schemas.scaling import NodeLoans, ScalingAction, ScalingControl, ScalingStatus, SignedAction, VehicleMode
+from schemas.scaling import (
+    ControlState,
+    NodeLoans,
+    ScalingAction,
+    ScalingControl,
+    ScalingStatus,
+    SignedAction,
+    VehicleMode,
+)
 from schemas.sizing import Recommendation
 from schemas.sources import NodeSources
 from schemas.topics import Role, topic_of
@@ -53,6 +62,7 @@ RETAINED: Final[tuple[type[Message], ...]] = (
     NodeSnapshot,
     ResourceState,
     ComponentStatus,
+    ControlState,
     ScalingControl,
     PerfState,
     NodeLoans,
@@ -136,14 +146,7 @@ class Overview:
         """What was measured of workloads over the last minutes."""
         self.components: dict[tuple[str, str], ComponentStatus] = {}
         self.actions = Actions()
-        self.control: ScalingControl | None = None
-        """The last pause or resume. The broker retains only this one."""
-        self.pauses: tuple[Pause, ...] = ()
-        """The pauses in force, the latest last; see `pauses_known`."""
-        self.pauses_known = True
-        """False if a pause from before we listened may still be in force."""
-        self.mode: str | None = None
-        """The mode of the vehicle, if `control/mode` names one."""
+        self._orders = Orders()
         self.dead_letters: dict[str, DeadLetters] = {}
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         """What happened, the latest last."""
@@ -153,8 +156,6 @@ class Overview:
         self._ids: RecentIds[int] = RecentIds(_IDS_MAX)
         self.lost_ms: int | None = None
         """Since when there is no connection to the broker; None: there is one."""
-        self._controls_missed = True
-        """Whether we may have missed a pause or a resume."""
         self._states: dict[type, tuple[dict[Any, Any], int]] = {
             NodeCapacity: (self.nodes, NODES_MAX),
             NodeInfo: (self.infos, NODES_MAX),
@@ -213,15 +214,18 @@ class Overview:
         """
         self.lost_ms = None
         self.actions.mark_stale(now_ms)
-        self._controls_missed = True
         self._settles_ms = now_ms + SETTLE_MS
         self._unconfirmed = {(kind, key) for kind, (kept, _) in self._states.items() for key in kept}
 
-    def pauses_are(self, pauses: tuple[Pause, ...]) -> None:
-        """Take all pauses in force from PolicyManager's journal."""
-        self.pauses, self.pauses_known = pauses, True
-        with contextlib.suppress(TooManyPausesError):  # then PolicyManager refused it, too
-            self.pauses = pauses if self.control is None else after(pauses, self.control)
+    @property
+    def pauses(self) -> tuple[Pause, ...]:
+        """The pauses in force, the latest last."""
+        return self._orders.pauses
+
+    @property
+    def mode(self) -> str | None:
+        """The mode of the vehicle; None: that of the configuration."""
+        return self._orders.mode
 
     def recall(self, key: Key, episode: Episode | None, kill: Kill | None) -> None:
         """Take a workload's last episode and kill from the history, if they are those that the broker shows."""
@@ -337,23 +341,19 @@ class Overview:
             case InstantChange():
                 self.measures.add_unrecorded(message)
                 self._take(as_status(message, now_ms), now_ms)
-            case ScalingControl():
-                self._take_control(message)
+            case ControlState() | ScalingControl() | VehicleMode():
+                self._orders.take(message)
             case DeadLetter():
                 known = self.dead_letters.get(message.component)
                 letters = DeadLetters(known.count + 1 if known else 1, message, now_ms)
                 self._put(self.dead_letters, message.component, letters, DEAD_LETTERS_MAX)
-            case VehicleMode():
-                self.mode = message.mode
             case Message() if type(message) in self._states:
                 self._take_state(message)
 
     def _take_deletion(self, cleared: Cleared) -> None:
         kind = cleared.message
-        if kind is VehicleMode:
-            self.mode = None
-        elif kind is ScalingControl:
-            self._take_control(ScalingControl(paused=False))
+        if kind in (ScalingControl, VehicleMode):
+            self._orders.end(kind)
         elif kind in self._states:
             self._forget(kind, itemgetter(*topic_of(kind).fields)(cleared.values))
 
@@ -364,18 +364,6 @@ class Overview:
         self._unconfirmed.discard((type(state), key))
         if not isinstance(state, ComponentStatus) or supersedes(kept.get(key), state):
             self._put(kept, key, state, most)
-
-    def _take_control(self, control: ScalingControl) -> None:
-        missed, self._controls_missed = self._controls_missed and control != self.control, False
-        if control.node is None and control.workload is None:
-            self.pauses_known = True
-        elif missed:
-            self.pauses_known = False  # earlier ones may have been about other workloads
-        self.control = control
-        try:
-            self.pauses = after(self.pauses, control)
-        except TooManyPausesError:
-            self.pauses_known = False
 
     def _forget(self, kind: type, key: Any) -> None:
         self._states[kind][0].pop(key, None)
@@ -405,7 +393,7 @@ class Overview:
                 gist = attrgetter("state", "boot_id", "problem")
                 return supersedes(status, message) and (gist(status) != gist(message) if status else not retained)
             case ScalingControl() | VehicleMode():
-                return not retained
+                return not (retained or is_copy(message))
             case Cleared(message=kind):
                 paused = any(pause.paused for pause in self.pauses)
                 return (kind is ScalingControl and paused) or (kind is VehicleMode and self.mode is not None)

@@ -18,7 +18,7 @@ from schemas.limits import Limits
 from schemas.message import Message, Wire
 from schemas.performance import PerfOutcome
 from schemas.resources import ResourceState
-from schemas.scaling import ScalingAction, ScalingControl
+from schemas.scaling import ScalingAction
 from tests.fixtures.disk import full_disk
 from tests.policy_manager.driver import BUSY, IDLE, PolicyDriver, degraded, final, recovered, state
 
@@ -165,15 +165,15 @@ def test_failures_that_wait_for_the_journal_are_bounded(driver, monkeypatch):
 
 def test_a_pause_that_cannot_be_journaled_holds_all_the_same(driver):
     driver.break_journal()
-    assert refused(driver, ScalingControl(paused=True)) == []
+    driver.pause()
     driver.break_journal(broken=False)
     assert driver.outcome(degraded("e-1")).reason is Reason.PAUSED
 
 
 def test_pauses_that_could_not_be_journaled_are_as_soon_as_they_can(driver):
     driver.break_journal()
-    for node in ("hpc-1", "hpc-2"):  # the broker keeps the second word only
-        assert refused(driver, ScalingControl(paused=True, node=node)) == []
+    for node in ("hpc-1", "hpc-2"):
+        driver.pause(node=node)
     driver.break_journal(broken=False)
     driver.wait(2)
     driver.restart()

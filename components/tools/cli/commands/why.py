@@ -206,7 +206,7 @@ def _note_remedies_taken(episode: Episode, overview: Overview | None, settings: 
     if overview is not None:
         episode.add_deployments(overview.measures)
     if settings and overview:
-        episode.pause_ended = overview.pauses_known and overview.pause_of(key) is None
+        episode.pause_ended = overview.pause_of(key) is None
         episode.lenders += [
             name
             for (node, name), other in overview.workloads.items()

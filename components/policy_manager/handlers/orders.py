@@ -1,0 +1,176 @@
+"""Takes the orders on `control/mode` and `control/scaling`, and keeps the broker's retained copies true.
+
+A broker that was killed comes back with an old store, and then delivers old orders again. An order need not have
+an id or a time, so its content cannot tell an old one from a new one. Therefore PolicyManager replaces each order
+that it has taken by a *copy* under its own name. A stale copy is no order, and what is not a copy is new.
+
+That leaves an order which waited for PolicyManager, and which the broker saved meanwhile. Its `Receipt` tells it.
+"""
+
+import hashlib
+from collections import deque
+from dataclasses import replace
+from typing import Final, TypeVar
+
+from components.common.messaging.control import is_copy, pauses_of
+from components.common.messaging.pauses import Pause, after
+from components.policy_manager.state import State, Work
+from components.policy_manager.storage.control import Control, Receipt
+from schemas.codec import Cleared
+from schemas.message import LARGEST_INTEGER, Message, Wire
+from schemas.scaling import DECIDER, ControlState, PauseInForce, ScalingControl, VehicleMode
+
+RECEIPTS_MAX: Final = 100
+UNECHOED_MAX: Final = 10_000
+"""The bound on own messages that have not come back. Access rules may withhold them for ever."""
+
+Order = VehicleMode | ScalingControl | Cleared
+_Own = TypeVar("_Own", bound=Message)
+
+
+class Orders:
+    """What PolicyManager knows of its present connection's orders.
+
+    A connection begins with a *backlog*: what the broker has queued and retained. It ends when PolicyManager
+    receives its own `ControlState` back, because the broker delivers in order.
+    """
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._unechoed: deque[str] = deque(maxlen=UNECHOED_MAX)
+        self._own_deletions = 0
+        self._in_backlog = True
+        self._backlog: list[Order] = []
+        """The orders that were taken from the backlog."""
+        self._retained: set[type[Message]] = set()
+        """The kinds of order of which the backlog had any message."""
+        self._known_revision = 0
+        """The revision in force when the backlog began."""
+        self._stored_revision = 0
+        """The revision that the broker had. It holds no order that was taken before that."""
+
+    def expect_backlog(self) -> None:
+        """Call this at the start, and when the connection is lost."""
+        self._unechoed.clear()
+        self._in_backlog, self._backlog, self._retained = True, [], set()
+        self._own_deletions = self._stored_revision = 0
+        self._known_revision = self._state.control.revision
+
+    def publish_state(self, work: Work) -> None:
+        """Publish the mode and the pauses in force."""
+        control = self._state.control
+        pauses = tuple(PauseInForce(**vars(one)) for one in control.pauses)
+        state = ControlState(revision=control.revision, mode=control.mode, pauses=pauses)
+        work.out.append(self._own(state, work))
+
+    def on_order(self, order: VehicleMode | ScalingControl, work: Work) -> None:
+        """Carry out an order, unless it is an old one. Raises TooManyPausesError."""
+        if self._is_echo(order):
+            return
+        self._retained.add(type(order))
+        if self._in_backlog and (is_copy(order) or self._was_taken(order)):
+            return
+        self._take(order, work)
+        work.out.append(self._own(order, work))
+
+    def on_deletion(self, deletion: Cleared, work: Work) -> None:
+        """End the mode or all pauses, if somebody has deleted their topic."""
+        if deletion.message is ControlState:
+            self.publish_state(work)
+        elif deletion.message is VehicleMode and self._own_deletions:
+            self._own_deletions -= 1
+        elif not (self._in_backlog and self._was_taken(deletion)):
+            before = self._state.control
+            self._take(deletion, work)
+            if deletion.message is VehicleMode and before.mode is not None:
+                work.change.notices.append(f"mode {before.mode} ended: control/mode was deleted")
+            elif deletion.message is ScalingControl and before.pauses:
+                work.change.notices.append("automatic scaling resumed: control/scaling was deleted")
+
+    def on_state(self, received: ControlState, work: Work) -> None:
+        """Handle the echo of the own state, the broker's stored one, or one that somebody else has published."""
+        if self._is_echo(received):
+            if self._in_backlog:
+                self._in_backlog, self._backlog = False, []
+                self._restore_copies(work)
+        elif not self._in_backlog:
+            self._put_in_force(self._state.control, work, above=received.revision)
+        else:
+            self._stored_revision = max(self._stored_revision, received.revision)
+            if received.revision > self._known_revision:
+                self._adopt(received, work)
+
+    def _adopt(self, stored: ControlState, work: Work) -> None:
+        """Continue from the broker's state, which is newer than a journal that was lost or put back."""
+        control = replace(self._state.control, mode=stored.mode, pauses=pauses_of(stored))
+        for order in self._backlog:
+            control = _after(control, order)
+        self._put_in_force(control, work, above=stored.revision)
+
+    def _take(self, order: Order, work: Work) -> None:
+        before = self._state.control
+        control = _after(before, order)
+        if control == before and not self._in_backlog:
+            return  # a program may repeat the mode each second, and that must not wear the disk
+        is_unique = isinstance(order, Message) and bool(order.id or order.ts)
+        if is_unique or self._in_backlog:
+            receipt = Receipt(_digest(order), _next_revision(before.revision, work), is_unique)
+            control = replace(control, receipts=(*control.receipts, receipt)[-RECEIPTS_MAX:])
+        if self._in_backlog:
+            self._backlog.append(order)
+        self._put_in_force(control, work, above=before.revision)
+
+    def _was_taken(self, order: Order) -> bool:
+        """Whether an earlier connection has brought this order, and the broker's store is older than that."""
+        digest = _digest(order)
+        return any(
+            receipt.digest == digest and self._stored_revision < receipt.revision <= self._known_revision
+            for receipt in self._state.control.receipts
+        )
+
+    def _put_in_force(self, control: Control, work: Work, *, above: int) -> None:
+        revision = _next_revision(max(control.revision, above), work)
+        self._state.set_control(replace(control, revision=revision))
+        self.publish_state(work)
+
+    def _restore_copies(self, work: Work) -> None:
+        """Make both topics say what is in force. The broker may have lost them, or gone back to old ones."""
+        control = self._state.control
+        if control.mode is not None:
+            work.out.append(self._own(VehicleMode(mode=control.mode, wire=Wire.JSON), work))
+        elif VehicleMode in self._retained:
+            self._own_deletions += 1
+            work.out.append(Cleared(VehicleMode, {}))
+        if control.pauses or ScalingControl in self._retained:
+            last = control.pauses[-1] if control.pauses else Pause(paused=False)
+            work.out.append(self._own(ScalingControl(**vars(last), wire=Wire.JSON), work))
+
+    def _own(self, message: _Own, work: Work) -> _Own:
+        own = message.model_copy(update={**work.stamp(), "source": DECIDER})
+        self._unechoed.append(own.id)
+        return own
+
+    def _is_echo(self, message: Message) -> bool:
+        """Each copy comes back once. If it comes again, somebody has published it anew, perhaps edited."""
+        if message.id not in self._unechoed:
+            return False
+        self._unechoed.remove(message.id)
+        return True
+
+
+def _after(control: Control, order: Order) -> Control:
+    if isinstance(order, VehicleMode):
+        return replace(control, mode=order.mode)
+    if isinstance(order, ScalingControl):
+        return replace(control, pauses=after(control.pauses, order))
+    return replace(control, mode=None) if order.message is VehicleMode else replace(control, pauses=())
+
+
+def _next_revision(revision: int, work: Work) -> int:
+    """The clock keeps revisions growing even if both the journal and the broker's store are lost."""
+    return min(max(revision + 1, work.now.epoch_ms), LARGEST_INTEGER)
+
+
+def _digest(order: Order) -> str:
+    text = order.address if isinstance(order, Cleared) else order.model_dump_json()
+    return hashlib.sha256(text.encode()).hexdigest()[:32]
