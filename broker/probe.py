@@ -121,7 +121,7 @@ class Probe(contextlib.AbstractContextManager["Probe"]):
         kind, length = self._take(1)[0] >> 4, self._take(1)
         while length[-1] & _MORE_FOLLOWS:
             length += self._take(1)
-        body = self._take(VariableByteIntegers.decode(length)[0])
+        body = self._take(VariableByteIntegers.decode(length)[0])  # type: ignore[no-untyped-call]
         if kind != PacketTypes.PUBREC:
             raise self._error("ends the connection when it is asked for a right to publish")
         return int.from_bytes(body[:2]), int.from_bytes(body[2:3])

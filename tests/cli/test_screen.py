@@ -30,6 +30,15 @@ def test_a_table_does_the_same() -> None:
     assert stream.getvalue().splitlines()[1].split(maxsplit=1) == ["nav", SHOWN]
 
 
+def test_a_styled_cell_does_the_same_and_a_row_in_a_pipe_is_one_line_of_any_length() -> None:
+    stream = io.StringIO()
+    show_table(
+        console(stream), "", ("STATE", "NOTE"), [(Text("a\nb\x1b[2J", "red"), "word " * 99 + "end"), ("ok", "")]
+    )
+
+    assert stream.getvalue().splitlines()[1:] == [f"a\\nb\\x1b[2J  {'word ' * 99}end", "ok"]
+
+
 def test_tail_does_the_same_with_topics_names_and_values() -> None:
     heard = Delivery("scaling/\x1b[31m", b'{"a\\nb": "c\\u001b[2J\\nd"}', retained=False)
 
@@ -40,16 +49,16 @@ def test_other_letters_and_signs_stay() -> None:
     assert printed("Größe – 2000m, 日本, ✗ 100 %") == "Größe – 2000m, 日本, ✗ 100 %\n"
 
 
-def test_a_name_that_is_too_long_for_a_terminal_stands_above_its_row_and_is_whole() -> None:
+def test_a_long_name_stays_whole_and_moves_the_last_column_below() -> None:
     stream, long = io.StringIO(), "perception_object-fusion-of-the-front-camera"
     screen = console(stream)
     screen._force_terminal, screen._width, screen.no_color = True, 60, True
     rows = [("hpc-1", "cam", "ready", "2 of 8"), ("hpc-1", long, "lost", "1 of 8")]
     show_table(screen, "", ("NODE", "WORKLOAD", "STATE", "CPU"), rows)
-    _, cam, name, rest = (line.rstrip() for line in stream.getvalue().splitlines())
+    *_, row, below = stream.getvalue().splitlines()
 
-    assert name == long
-    assert rest.index("lost") == cam.index("ready")
+    assert row.split() == ["hpc-1", long, "lost"]
+    assert below.rstrip().endswith("1 of 8")
 
 
 def test_a_number_that_moves_below_its_row_takes_its_head_along() -> None:

@@ -68,10 +68,13 @@ def test_what_journalctl_prints_is_local_time_and_what_the_tables_print_is_utc(i
 
 @pytest.mark.parametrize(
     "text",
-    ["", "7", "ago", "Mon 2026-05-08", "monday", "25:00", "1h30", "08.05.2026", "Feb 30 11:00", "11:00 Mars"],
+    [
+        *("", "7", "ago", "Mon 2026-05-08", "monday", "25:00", "1h30", "08.05.2026", "Feb 30 11:00", "11:00 Mars"),
+        *("2026-05", "05/08/2026", "11:00 PST", "2026-05-08 11:00 UTC+2", "2026-13-05", "May 2026"),
+    ],
 )
 def test_an_unclear_moment_is_refused(text):
-    with pytest.raises(ValueError, match=r"isoformat|another day|hour|no date"):
+    with pytest.raises(ValueError, match=r"another day|hour|month|no date|no known zone|Unknown string"):
         read_moment(text, NOW)
 
 

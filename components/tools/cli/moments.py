@@ -7,22 +7,27 @@ and journalctl prints it in this machine's local time.
 import re
 import time
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from datetime import UTC, date, datetime, timedelta, timezone, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from dateutil.parser import parse, parserinfo
 
 from components.common.settings.history import read_period
 
 _DAYS: Final = {"yesterday": -1, "today": 0, "tomorrow": 1}
-_WEEKDAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
-_SYSLOG: Final = re.compile(rf"({'|'.join(_MONTHS)}) (\d\d?)(?: (\d.*))?", re.IGNORECASE)
+_NAMES: Final = parserinfo()
+_CLEAR_START: Final = re.compile(
+    r"\d{4}-\d\d?-\d\d?(?!\d)|\d{8}(?!\d)|\d\d?:|(?P<month>[a-z]{3}) \d\d?( \d\d?:|$)", re.IGNORECASE
+)
+"""A date that begins with its year, a time of day, or `Dec 28`. dateutil would guess at `7` or `08.05.2026`."""
+_SHIFTED_ZONE: Final = re.compile(r"[a-z] ?[+-]\d", re.IGNORECASE)
+"""dateutil reads `UTC+2` as two hours behind UTC."""
 _EPOCH_S: Final = re.compile(r"@\d{1,11}(\.\d+)?|\d{10}(\.\d+)?")
 _EPOCH_US: Final = re.compile(r"\d{16}")
 _ZONE_NAME: Final = re.compile(r"(.+) ([A-Z][A-Za-z_]+(?:/[\w+-]+)*)")
 _YEARS_BETWEEN_LEAP_DAYS: Final = 8
 _PERIOD: Final = re.compile(r"\+(?P<ahead>.+)|(?P<left>.+) left|-?(?P<ago>.+?)(?: ago)?", re.IGNORECASE)
-_LONE_DIGIT: Final = re.compile(r"(?<![\d.,W])(?=\d(?!\d))")
 
 
 def read_moment(text: str, now: datetime) -> datetime:
@@ -56,40 +61,42 @@ def _without_zone(text: str) -> tuple[str, tzinfo | None]:
         return text, None
 
 
-def _without_year(month: str, day: str, clock: str | None, now: datetime, zone: tzinfo | None) -> datetime:
-    """The latest such moment that is at most a day ahead. In January, "Dec 28" is in the previous year."""
-    for year in range(now.year + 1, now.year - _YEARS_BETWEEN_LEAP_DAYS - 1, -1):
-        with suppress(ValueError):  # February 29 is not in every year
-            moment = _iso(f"{year}-{_MONTHS.index(month.lower()) + 1}-{day} {clock or '00:00'}")
-            moment = moment.replace(tzinfo=moment.tzinfo or zone).astimezone(moment.tzinfo or zone)
-            if moment <= now + timedelta(days=1):
-                return moment
-    raise ValueError(f"{month} {day} {clock or ''} is no date")
-
-
 def _dated(text: str, now: datetime, zone: tzinfo | None) -> datetime:
-    if syslog := _SYSLOG.fullmatch(text):
-        return _without_year(syslog[1], syslog[2], syslog[3], now, zone)
     word, _, rest = text.partition(" ")
-    word = word.lower()
-    if any(word in (day, day[:3]) for day in _WEEKDAYS):
+    if (weekday := _NAMES.weekday(word)) is not None:
         moment = _dated(rest, now, zone)
-        if not _WEEKDAYS[moment.weekday()].startswith(word):
+        if moment.weekday() != weekday:
             raise ValueError(f"{rest} is another day of the week")
         return moment
     today = now.astimezone(zone or UTC).date()
-    if word in _DAYS:
-        text = f"{today + timedelta(days=_DAYS[word])} {rest}".strip()
-    elif re.match(r"\d\d?:", text):
-        text = f"{today} {text}"
-    moment = _iso(text)
+    if word.lower() in _DAYS:
+        text = f"{today + timedelta(days=_DAYS[word.lower()])} {rest}"
+    if not (start := _CLEAR_START.match(text)) or _SHIFTED_ZONE.search(text):
+        raise ValueError(f"{text!r} is no date")
+    if start["month"]:
+        return _without_year(text, now, zone)
+    moment = _parsed(text, today)
     return moment.replace(tzinfo=moment.tzinfo or zone or UTC)
 
 
-def _iso(text: str) -> datetime:
-    """Read ISO 8601, also without leading zeros, and with a space before an offset such as +03."""
-    text = re.sub(r" (?=[+-]\d\d(\d\d)?$)", "", text)
-    try:
-        return datetime.fromisoformat(text)
-    except ValueError:
-        return datetime.fromisoformat(_LONE_DIGIT.sub("0", text))
+def _without_year(text: str, now: datetime, zone: tzinfo | None) -> datetime:
+    """The latest such moment that is at most a day ahead. In January, "Dec 28" is in the previous year."""
+    for year in range(now.year + 1, now.year - _YEARS_BETWEEN_LEAP_DAYS - 1, -1):
+        with suppress(ValueError):  # February 29 is not in every year
+            moment = _parsed(text, date(year, 1, 1))
+            moment = moment.replace(tzinfo=moment.tzinfo or zone).astimezone(moment.tzinfo or zone)
+            if moment <= now + timedelta(days=1):
+                return moment
+    raise ValueError(f"{text!r} is no date")
+
+
+def _parsed(text: str, day: date) -> datetime:
+    """What the text leaves out is taken from the start of `day`."""
+    return parse(text, default=datetime.combine(day, datetime.min.time()), tzinfos=_known_offset)
+
+
+def _known_offset(name: str | None, offset_s: int | None) -> int | None:
+    """Refuse an unknown zone, which dateutil would ignore."""
+    if name and offset_s is None:
+        raise ValueError(f"{name} is no known zone")
+    return offset_s

@@ -3,12 +3,14 @@
 import errno
 import os
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate
 from typing import Any, Final, TextIO
 
 from rich.cells import cell_len
 from rich.console import Console
 from rich.padding import Padding
+from rich.table import Column, Table
 from rich.text import Text
 
 from components.tools.overview.events import LEVEL_OF_OUTCOME, LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
@@ -18,10 +20,8 @@ from schemas.limits import ROOMS
 PIPE_WIDTH: Final = 200
 """Columns when the output is no terminal: tables are not squeezed for a script."""
 
-BESIDE_MIN: Final = 3
-"""Columns that stand beside each other on the narrowest terminal."""
-NAMES: Final = ("NODE", "WORKLOAD", "INSTANCE")
-"""Heads of columns with names, which may be long and are never cut."""
+GAP: Final = 2
+"""Blanks between two columns."""
 PROSE: Final = ("NOTE", "WHY", "WHAT", "MESSAGE", "REMARK")
 """How the heads of columns with sentences begin."""
 ROOM_HEADS: Final = tuple(kind.noun.upper() for kind in ROOMS.values())
@@ -75,39 +75,44 @@ def show_table(
 ) -> None:
     """Print a table, without its empty columns. If there are no rows, print `none`.
 
-    On a narrow terminal the last columns move below each row, each with its head. Long names move above the row.
-    In a pipe a row is always one line.
+    On a narrow terminal the last columns move below each row, each with its head. In a pipe a row is one line.
     """
-    cells = [[one if isinstance(one, Text) else Text(printable(one)) for one in row] for row in rows]
+    cells = [[_cell(one) for one in row] for row in rows]
     if title:
         screen.print()
-    if not cells:
+    widths = _widths(heads, cells)
+    if not widths:
         screen.print(none or f"no {title}")
         return
-    widths = _widths(screen, heads, cells)
-    kept, beside = list(widths), list(widths)
-    while (
-        screen.is_terminal and len(beside) > BESIDE_MIN and sum(widths[n] + 2 for n in beside) > screen.width + 2
-    ):
-        beside.pop()
+    ends = list(accumulate(width + GAP for width in widths.values()))
+    fitting = sum(end <= screen.width + GAP or not screen.is_terminal for end in ends)
+    beside, below = list(widths)[: fitting or 1], list(widths)[fitting or 1 :]
+    table = Table(*(Column(Text(heads[n])) for n in beside), box=None, padding=(0, GAP, 0, 0), pad_edge=False)
+    for row in cells:
+        table.add_row(*(row[n] for n in beside))
     if title:
         screen.print(title, style="bold")
-    for row in ([Text(head, "bold") for head in heads], *cells):
-        _print_cells(screen, row, {n: widths[n] for n in beside})
-        below = [_with_head(heads[n], row[n]) for n in kept[len(beside) :] if row[n].plain]
-        if below and row in cells:
-            screen.print(Padding(Text(" · ").join(below), (0, 0, 0, 2)))
+    head, *lines = _lines(screen, table, ends[-1])
+    screen.print(head, soft_wrap=True)
+    for line, row in zip(lines, cells, strict=True):
+        screen.print(line, soft_wrap=True)
+        if rest := [_with_head(heads[n], row[n]) for n in below if row[n].plain]:
+            screen.print(Padding(Text(" · ").join(rest), (0, 0, 0, GAP)))
 
 
-def _print_cells(screen: Console, row: Sequence[Text], widths: dict[int, int]) -> None:
-    """Print the columns that `widths` names on one line. A cell that is too wide goes on a line above."""
-    above = [row[n] for n in widths if row[n].cell_len > widths[n]]
-    if above:
-        screen.print(Text(" · ").join(above))
-    shown = {n: Text() if row[n] in above else row[n] for n in widths}
-    line = Text("  ").join(cell + " " * (widths[n] - cell.cell_len) for n, cell in shown.items())
-    line.rstrip()
-    screen.print(line, soft_wrap=not screen.is_terminal)
+def _cell(content: str | Text) -> Text:
+    """A cell of one line. A text with control characters loses its styles."""
+    if isinstance(content, Text) and content.plain.isprintable():
+        return content
+    return Text(printable(str(content)))
+
+
+def _lines(screen: Console, table: Table, width: int) -> Iterator[Text]:
+    """The lines of a table, without the blanks with which rich fills the last column."""
+    for segments in screen.render_lines(table, screen.options.update_width(width), pad=False):
+        line = Text.assemble(*((one.text, one.style or "") for one in segments))
+        line.rstrip()
+        yield line
 
 
 def _with_head(head: str, cell: Text) -> Text:
@@ -123,14 +128,10 @@ def styled(text: str) -> str:
     return STYLE_OF.get(text, "")
 
 
-def _widths(screen: Console, heads: Sequence[str], cells: Sequence[Sequence[Text]]) -> dict[int, int]:
-    """The width of each column that is not empty, by its number. Names that are too long do not count."""
-    kept = [number for number in range(len(heads)) if any(row[number].plain for row in cells)]
-    longest = {n: screen.width // 3 if screen.is_terminal and heads[n] in NAMES else sys.maxsize for n in kept}
-    widths = {n: cell_len(heads[n]) for n in kept}
-    for row in cells:
-        widths |= {n: max(widths[n], row[n].cell_len) for n in kept if row[n].cell_len <= longest[n]}
-    return widths
+def _widths(heads: Sequence[str], cells: Sequence[Sequence[Text]]) -> dict[int, int]:
+    """The width of each column that is not empty, by its number."""
+    widest = {n: max((row[n].cell_len for row in cells), default=0) for n in range(len(heads))}
+    return {n: max(width, cell_len(heads[n])) for n, width in widest.items() if width}
 
 
 def ago(epoch_ms: int, now_ms: int) -> str:
