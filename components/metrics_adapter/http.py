@@ -4,23 +4,35 @@ import socket
 import ssl
 import threading
 import time
-from contextlib import ExitStack, suppress
-from functools import lru_cache
+from contextlib import closing, suppress
+from functools import lru_cache, partial
+from http.client import HTTPException
 from pathlib import Path
 from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
+from urllib3.connection import HTTPConnection
+from urllib3.exceptions import HTTPError
+from urllib3.response import HTTPResponse
+
 from components.common.settings.sources import DEFAULT_PORTS
-from components.metrics_adapter.exchange import Exchange
+from components.metrics_adapter.response import BoundedResponse, time_left_s
 from components.metrics_adapter.source import (
+    ANSWER_MAX,
+    DAMAGED,
+    TOO_LARGE,
     Answer,
     NoAnswerError,
     OtherProtocolError,
     SourceError,
+    TooLargeError,
     UnfinishedError,
     refused,
 )
 
+CHUNKS_MAX: Final = 65_536
+"""Each chunk costs CPU time, however small it is. A server may still send each line as a chunk."""
+_HEADERS: Final = {"User-Agent": "piriscale", "Accept": "*/*", "Connection": "close"}
 _MAKING_CONTEXT: Final = threading.Lock()
 _READ_BYTES: Final = 65_536
 _HANG_UPS: Final = (ConnectionResetError, BrokenPipeError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
@@ -38,33 +50,53 @@ def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool
     """
     parts = urlsplit(url)
     context = _context_for(ca_file, verify) if parts.scheme == "https" else None
-    exchange, began = Exchange(parts), time.monotonic()
-    deadline = began + timeout_s
+    began, is_open_ended = time.monotonic(), False
+    connection = HTTPConnection(parts.hostname or "", parts.port or DEFAULT_PORTS[parts.scheme], timeout=timeout_s)
     try:
-        with ExitStack() as opened:
-            address = (parts.hostname, parts.port or DEFAULT_PORTS[parts.scheme])
-            connection = opened.enter_context(socket.create_connection(address, timeout_s))
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            if context:
-                connection = opened.enter_context(_shake_hands(_until(deadline, connection), context, parts))
-            _converse(connection, exchange, deadline)
-            return exchange.answer(time.monotonic() - began)
-    except TimeoutError as error:
-        kind = UnfinishedError if exchange.is_open_ended else NoAnswerError
-        raise kind(f"no whole answer within {timeout_s:g} s") from error
-    except _HANG_UPS as error:
-        raise _hung_up(over_tls=context is not None) from error
-    except (OSError, UnicodeError) as error:
-        raise _in_words(error, parts.netloc) from error
+        with closing(connection), _request(connection, parts, context, began + timeout_s) as response:
+            is_open_ended = response.length_remaining is None
+            body = _body_of(response)
+    except (OSError, UnicodeError, HTTPException, HTTPError) as error:
+        cause = error.__cause__ if isinstance(error, HTTPError) and error.__cause__ else error
+        if isinstance(cause, TimeoutError):
+            kind = UnfinishedError if is_open_ended else NoAnswerError
+            raise kind(f"no whole answer within {timeout_s:g} s") from error
+        if isinstance(cause, _HANG_UPS):
+            raise _hung_up(over_tls=context is not None) from error
+        raise _in_words(cause, parts.netloc) from error
+    encoding, location = (response.headers.get(name, "") for name in ("content-encoding", "location"))
+    return Answer(response.status, body, time.monotonic() - began, encoding.lower(), location)
 
 
-def _until(deadline: float, connection: socket.socket) -> socket.socket:
-    """Allow only the time that is left. A time-out for each read never ends an answer that trickles."""
-    left_s = deadline - time.monotonic()
-    if left_s <= 0:
-        raise TimeoutError
-    connection.settimeout(left_s)
-    return connection
+def _request(
+    connection: HTTPConnection, parts: SplitResult, context: ssl.SSLContext | None, deadline: float
+) -> HTTPResponse:
+    """Connect, send the request, and read the head of the answer. Each step gets only the time that is left."""
+    connection.response_class = partial(BoundedResponse, deadline=deadline)  # type: ignore[assignment]
+    connection.connect()
+    if context and connection.sock:
+        connection.sock.settimeout(time_left_s(deadline))
+        connection.sock = _shake_hands(connection.sock, context, parts)
+    connection.timeout = time_left_s(deadline)
+    target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+    headers = {"Host": parts.netloc.removesuffix(f":{DEFAULT_PORTS[parts.scheme]}"), **_HEADERS}
+    with suppress(*_HANG_UPS):  # the server may have sent its reason before it hung up, so that is read first
+        connection.request("GET", target, headers=headers, preload_content=False, decode_content=False)
+    return connection.getresponse()
+
+
+def _body_of(response: HTTPResponse) -> bytes:
+    if (response.length_remaining or 0) > ANSWER_MAX:
+        raise TooLargeError(TOO_LARGE)
+    body = bytearray()
+    if response.length_remaining != 0:  # 204 and 304 have no body, whatever their headers say
+        for count, piece in enumerate(response.stream(_READ_BYTES, decode_content=False), 1):
+            body += piece
+            if len(body) > ANSWER_MAX:
+                raise TooLargeError(TOO_LARGE)
+            if count > CHUNKS_MAX:
+                raise TooLargeError(f"the answer has more than {CHUNKS_MAX} chunks; name a smaller one")
+    return bytes(body)
 
 
 def _shake_hands(connection: socket.socket, context: ssl.SSLContext, parts: SplitResult) -> ssl.SSLSocket:
@@ -77,13 +109,6 @@ def _shake_hands(connection: socket.socket, context: ssl.SSLContext, parts: Spli
         ) from error
 
 
-def _converse(connection: socket.socket, exchange: Exchange, deadline: float) -> None:
-    with suppress(*_HANG_UPS):  # the server may have sent its reason before it hung up, so that is read first
-        _until(deadline, connection).sendall(exchange.request)
-    while not exchange.receive(_until(deadline, connection).recv(_READ_BYTES)):
-        pass
-
-
 def _hung_up(*, over_tls: bool) -> SourceError:
     if over_tls:
         return OtherProtocolError(
@@ -93,10 +118,12 @@ def _hung_up(*, over_tls: bool) -> SourceError:
     return OtherProtocolError("the port hangs up without an answer, as one that does not speak HTTP does")
 
 
-def _in_words(error: Exception, address: str) -> SourceError:
+def _in_words(error: BaseException, address: str) -> SourceError:
     match error:
         case ConnectionRefusedError():
             return refused(address)
+        case HTTPException() | HTTPError():
+            return SourceError(DAMAGED)
         case ssl.SSLCertVerificationError():
             remedy = "name its CA with ca_file, and a host that the certificate names; or set verify = false"
             return SourceError(f"the certificate is refused: {error.verify_message.rstrip('.')}; {remedy}")

@@ -11,12 +11,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from components.metrics_adapter.source import SourceError
+from schemas.payload_text import number_of, text_of
 
 PAYLOAD_MAX: Final = 256 * 1024
 DEPTH_MAX: Final = 12
-_NUMBER: Final = r"[-+]?(?:(?:\d++\.?\d*+|\.\d++)(?:e[-+]?\d++)?|nan|inf(?:inity)?)"
-_BARE: Final = re.compile(_NUMBER, re.IGNORECASE | re.ASCII)
-_COLLECTD: Final = re.compile(rf"(\d{{9,}}+\.?\d*+|N)((?::(?:{_NUMBER}|U))++)", re.IGNORECASE | re.ASCII)
+_COLLECTD: Final = re.compile(r"(\d{9,}+\.?\d*+|N):(\S++)", re.IGNORECASE | re.ASCII)
 _WORD: Final = r"(?:[^\\,= \n]|\\.)++"
 _TAG: Final = re.compile(rf",({_WORD})=({_WORD})")
 _FIELD: Final = re.compile(rf'({_WORD})=("(?:[^"\\]|\\.)*+"|[^, \r\n]++)')
@@ -51,15 +50,13 @@ def records_in(payload: bytes, topic: str) -> list[PayloadRecord]:
     """
     if len(payload) > PAYLOAD_MAX:
         raise SourceError(f"a message is larger than the limit of {PAYLOAD_MAX // 1024} KiB; send smaller batches")
-    wide = payload.startswith((b"\xff\xfe", b"\xfe\xff"))
-    text = payload.decode("utf-16" if wide else "utf-8-sig", errors="replace").strip("\0 \t\r\n")
+    text = text_of(payload)
     level = topic.rpartition("/")[2]
     if text.startswith(("{", "[")):
         return _json(text)
-    if _BARE.fullmatch(bare := text.strip('"')):
-        return [PayloadRecord({f"fields.{level}": float(bare)})]
-    if values := _COLLECTD.fullmatch(text):
-        numbers = [math.nan if one.upper() == "U" else float(one) for one in values[2].split(":")[1:]]
+    if (bare := number_of(text.strip('"'))) is not None:
+        return [PayloadRecord({f"fields.{level}": bare})]
+    if (values := _COLLECTD.fullmatch(text)) and (numbers := _collectd_numbers(values[2])):
         names = [level] if len(numbers) == 1 else range(len(numbers))
         named = {f"fields.{name}": number for name, number in zip(names, numbers, strict=True)}
         return [PayloadRecord(named, stamp_ms=_stamp_ms(values[1]))]
@@ -79,7 +76,13 @@ def number_in(value: Any) -> float | None:
 def _float(value: Any) -> float | None:
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return None
-    return float(text) if _BARE.fullmatch(text := str(value).strip()) else None
+    return number_of(str(value))
+
+
+def _collectd_numbers(values: str) -> list[float]:
+    """Empty if one of them is no number. `U` stands for an unknown value."""
+    numbers = [math.nan if value.upper() == "U" else number_of(value) for value in values.split(":")]
+    return [] if None in numbers else [number for number in numbers if number is not None]
 
 
 def _json(text: str) -> list[PayloadRecord]:

@@ -1,11 +1,13 @@
 """Reading Prometheus' text format, quickly enough for many endpoints.
 
-prometheus_client takes tens of microseconds for a line. So only the lines of the wanted metric are picked out, and
-it parses the labels of each series only once.
+prometheus_client takes tens of microseconds for a line, and gives up on a whole answer for one bad line. So the
+lines are only cut into name, labels and value here. It parses the labels of the wanted series, each only once.
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Final
 
@@ -13,19 +15,21 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from components.common.settings.sources import METRIC_PATTERN
 from components.metrics_adapter.source import SourceError
+from schemas.payload_text import number_of
 
 SERIES_MAX: Final = 10_000
 """The most lines that one metric may have."""
 LABELS_LENGTH_MAX: Final = 2048
-_PLAIN: Final = re.compile(METRIC_PATTERN)
-_ANY_NAME: Final = rf'{METRIC_PATTERN}|"[^"\\\n]{{1,512}}+"'
-_TYPE: Final = re.compile(rf"\n# TYPE ({_ANY_NAME}) (\w+)")
-_NAME: Final = re.compile(rf"\n({_ANY_NAME})(?:\{{|[ \t]+[-+\dN])")
-_QUOTED: Final = re.compile(r'\n\{ *+"([^"\\\n]++)" *+(?:, *+|(?=\}))')
-"""A UTF-8 name stands inside the braces. It is moved before them, where all other names are."""
-_REST: Final = r'[ \t]*+(\{(?:[^"}\n]++|"(?:[^"\\\n]++|\\.)*+")*+\})?[ \t]*+(\S*+)'
-"""The labels and the value, which follow a name. A time stamp or an exemplar may follow them."""
-_START_TIME: Final = re.compile(rb"\nprocess_start_time_seconds(?:\{[^}\n]*+\})? ++(\S{1,40})")
+"""prometheus_client's time grows with the square of the length of a line."""
+_STRING: Final = r'"(?:[^"\\\n]++|\\.)*+"'
+_LINE: Final = re.compile(
+    rf"\n[ \t]*+(?:#[ \t]++(TYPE|UNIT)[ \t]++)?({METRIC_PATTERN}|{_STRING}|)(?=[{{ \t])"
+    rf'[ \t]*+(\{{(?:[^"}}\n]++|{_STRING})*+\}})?[ \t]*+(\S*+)'
+)
+"""The keyword of a comment, a name, labels, and a value. A time stamp or an exemplar may follow them."""
+_TERM: Final = re.compile(rf'(?:[^",]++|{_STRING})++')
+"""What stands between two commas of the labels."""
+_START_TIME: Final = "process_start_time_seconds"
 _PARTS: Final = ("_bucket", "_sum", "_count")
 
 Labels = tuple[tuple[str, str], ...]
@@ -36,18 +40,24 @@ class Scrape:
     """One answer of a Prometheus endpoint."""
 
     def __init__(self, body: bytes) -> None:
-        self._text = "\n" + body.decode("utf-8-sig", errors="replace")
-        if "\n " in self._text:  # the format allows it
-            self._text = re.sub(r"\n +", "\n", self._text)
-        if "\n{" in self._text:
-            self._text = _QUOTED.sub(lambda quoted: f"\n{_written(quoted[1])}{{", self._text)
+        self._declared: dict[str, dict[str, str]] = {"TYPE": {}, "UNIT": {}}
+        self._samples: defaultdict[str, list[tuple[str, str]]] = defaultdict(list)
+        """The labels and the value of each line as they are written, by name."""
+        for keyword, name, labels, value in _LINE.findall("\n" + body.decode("utf-8-sig", errors="replace")):
+            if keyword:
+                self._declared[keyword].setdefault(name.strip('"'), value)
+            elif name:
+                self._samples[name.strip('"')].append((labels, value))
+            elif len(labels) <= LABELS_LENGTH_MAX and (found := _name_among(labels)):
+                self._samples[found[0]].append((found[1], value))
 
     def metrics(self) -> dict[str, str]:
         """The type of each metric that has samples, by name."""
-        declared = {name.strip('"'): kind for name, kind in _TYPE.findall(self._text)}
+        declared = self._declared["TYPE"]
         found: dict[str, str] = {}
-        for written in dict.fromkeys(_NAME.findall(self._text)):
-            name = written.strip('"')
+        for name, lines in self._samples.items():
+            if not any(labels or number_of(value) is not None for labels, value in lines):  # a line of prose
+                continue
             stem = name.rpartition("_")[0]
             if name.endswith("_bucket") or (
                 name.endswith(_PARTS) and declared.get(stem) in ("histogram", "summary")
@@ -60,24 +70,23 @@ class Scrape:
     def find(self, name: str) -> tuple[str, str] | None:
         """The name and type of the metric that a person means by `name`; None: there is none."""
         stem = name.removesuffix("_bucket")
-        if self._has(f"{stem}_bucket"):
+        if f"{stem}_bucket" in self._samples:
             return stem, "histogram"
-        if not self._has(name) and self._has(f"{name}_total"):
+        if name not in self._samples and f"{name}_total" in self._samples:
             return f"{name}_total", "counter"
         for declared in (name, f"{name}_total"):
-            if kind := re.search(rf'\n# TYPE "?{re.escape(declared)}"? (\w+)', self._text):
-                return declared, _type_of(declared, kind[1])
-        return (name, _type_of(name, None)) if self._has(name) else None
+            if kind := self._declared["TYPE"].get(declared):
+                return declared, _type_of(declared, kind)
+        return (name, _type_of(name, None)) if name in self._samples else None
 
     def unit(self, name: str) -> str | None:
         """What `# UNIT` says of a metric."""
-        stem = re.escape(name.removesuffix("_total").removesuffix("_sum"))
-        unit = re.search(rf'\n# UNIT "?{stem}(?:_total)?"? +(\S{{1,32}})', self._text)
-        return unit[1] if unit else None
+        stem, units = name.removesuffix("_total").removesuffix("_sum"), self._declared["UNIT"]
+        return units.get(stem, units.get(f"{stem}_total", ""))[:32] or None
 
     def series(self, name: str, wanted: Mapping[str, str]) -> Series:
         """The values of the samples that have this name and these labels. Raises SourceError."""
-        lines = re.findall(rf"\n{re.escape(_written(name))}(?=[{{ \t]){_REST}", self._text)
+        lines = self._samples.get(name, [])
         if len(lines) > SERIES_MAX:
             raise SourceError(f"{name} has more than {SERIES_MAX} series; choose a smaller metric")
         found: Series = {}
@@ -89,9 +98,6 @@ class Scrape:
                 raise SourceError(f"this line is not in Prometheus' text format: {line!r}") from None
         return {key: value for key, value in found.items() if wanted.items() <= set(key)} if wanted else found
 
-    def _has(self, name: str) -> bool:
-        return re.search(rf"\n{re.escape(_written(name))}[{{ \t]", self._text) is not None
-
 
 def lines_about(body: bytes, names: Iterable[str]) -> bytes:
     """The part of an answer from the first to the last line with one of these names. Searching it is quicker."""
@@ -101,14 +107,22 @@ def lines_about(body: bytes, names: Iterable[str]) -> bytes:
     return body if first < 0 else body[body.rfind(b"\n", 0, first) + 1 : end if end >= 0 else None]
 
 
-def start_time(body: bytes) -> bytes | None:
-    """The start time of the process that answered, unparsed; None: the answer has none."""
-    found = _START_TIME.search(body)
-    return found[1] if found else None
+def start_time(body: bytes) -> float | None:
+    """The start time of the process that answered; None: the answer has none."""
+    if _START_TIME.encode() in body:
+        with suppress(SourceError):
+            return next(iter(Scrape(lines_about(body, [_START_TIME])).series(_START_TIME, {}).values()), None)
+    return None
 
 
-def _written(name: str) -> str:
-    return name if _PLAIN.fullmatch(name) else f'"{name}"'
+def _name_among(labels: str) -> tuple[str, str] | None:
+    """A UTF-8 name, which stands in quotes among the labels, and the labels without it; None: there is none.
+
+    Debian 13 has prometheus_client 0.21, which does not know such names.
+    """
+    terms = [term.strip() for term in _TERM.findall(labels[1:-1])]
+    name = next((term for term in terms if term.startswith('"') and term.count('"') == 2 and term[-1] == '"'), "")
+    return (name[1:-1], "{" + ",".join(term for term in terms if term != name) + "}") if name else None
 
 
 def _type_of(name: str, declared: str | None) -> str:

@@ -40,7 +40,7 @@ class Scraped(NamedTuple):
     """The labels by which series were left out."""
     note: str | None = None
     is_guess: bool = False
-    started: bytes | None = None
+    started: float | None = None
     """The start time of the process that answered."""
 
 

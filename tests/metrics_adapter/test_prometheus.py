@@ -155,6 +155,27 @@ def test_the_text_format_is_read_as_programs_write_it(body):
 
 
 @pytest.mark.parametrize(
+    "declared", ["# TYPE frames counter", "#\tTYPE\tframes\tcounter", " #  TYPE  frames  counter"]
+)
+def test_a_counter_is_no_gauge_however_its_type_is_spaced(declared):
+    adapter = AdapterDriver(prometheus=URL, metric="frames", as_="fps")
+    assert [adapter.poll(f"{declared}\nframes {count}\n") for count in (900, 925)] == [[], [{"fps": 25}]]
+
+
+@pytest.mark.parametrize(
+    "series", ['{"queue.depth",a="x,",b=",y"}', '{a="x,", "queue.depth" ,b=",y"}', '{b=",y",a="x,","queue.depth"}']
+)
+def test_a_quoted_name_is_found_anywhere_among_the_labels(series):
+    adapter = AdapterDriver(prometheus=URL, metric="queue.depth", labels={"a": "x,", "b": ",y"})
+    assert adapter.poll(f'{series} 7\n{{"other",a="queue.depth"}} 9\n') == [{"queue.depth": 7}]
+
+
+def test_a_broken_line_of_another_metric_and_an_exemplar_cost_nothing():
+    body = '# HELP depth x\nother{a=b} 1,5\ndepth{a="b"} 7 # {trace_id="c"} 0.5\n'
+    assert AdapterDriver(prometheus=URL, metric="depth").poll(body) == [{"depth": 7}]
+
+
+@pytest.mark.parametrize(
     ("answer", "keys", "said"),
     [
         ("queue_depth 1\n", {"metric": "queue_dept"}, "but queue_depth"),
