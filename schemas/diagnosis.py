@@ -9,10 +9,6 @@ from schemas.message import Frozen, Name, Text
 
 NAMED_MAX: Final = 8
 """The most workloads that one diagnosis names."""
-PEAKS_DO_NOT_FIT: Final = "the peaks of the services do not fit together"
-IN_HEADROOM: Final = "Part of that is headroom, which a job may use with piriscale.class=background"
-STARVED_JOB: Final = "is a background job that was starved, and may have held a lock"
-"""The tools of releases up to 0.5.0 search the evidence for these three phrases. Later ones read `detail`."""
 DIAGNOSES_MAX: Final = 16
 
 

@@ -5,7 +5,6 @@ from typing import Annotated, ClassVar, Final, Literal
 
 from pydantic import Field
 
-from schemas import _sentences
 from schemas.diagnosis import Diagnoses
 from schemas.enums import EventOutcome, PerfStatus, Reason
 from schemas.limits import Amount, Limits
@@ -208,11 +207,6 @@ class PerfState(Message):
             text += f"; {outcome.reason or outcome.outcome}" + f": {outcome.message}" * bool(outcome.message)
         return text[:1024]
 
-    @property
-    def last_reason(self) -> Reason | None:
-        """The reason of the last outcome, also from a sender that has it only in `message`."""
-        return _sentences.outcome_in(self.message)[0] if self.outcome_message is None else self.reason
-
 
 class Watched(Frozen):
     """A threshold on an application's own metric, and how its samples arrive."""
@@ -278,7 +272,7 @@ class WorkloadHealth(Message):
 
     @property
     def each_kill(self) -> tuple[OomKill, ...]:
-        """Its newest kills. A sender before 0.8.0 has only the time and the limit of the last one."""
+        """Its newest kills. A stored report may have only the time and the limit of the last one."""
         if self.kills or not (self.oom_kills and self.killed_at):
             return self.kills or ()
         return (OomKill(at=self.killed_at, limit=self.oom_limit, cause=self.oom_cause, likely=self.oom_likely),)
@@ -316,9 +310,8 @@ class PerfEffect(Message):
 
     @property
     def judged(self) -> RaiseVerdict:
-        """The verdict, also of a sender that tells only `helped`."""
-        in_vain = RaiseVerdict.NEEDLESS if _sentences.was_needless(self.message) else RaiseVerdict.DID_NOT_HELP
-        return self.verdict or (RaiseVerdict.HELPED if self.helped else in_vain)
+        """The verdict. A stored effect may have only `helped`."""
+        return self.verdict or (RaiseVerdict.HELPED if self.helped else RaiseVerdict.DID_NOT_HELP)
 
 
 class PerfOutcome(Message):

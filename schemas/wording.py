@@ -11,9 +11,7 @@ import shlex
 from collections.abc import Iterable
 from typing import Final
 
-from schemas import _sentences
 from schemas.capacity import overcommit_for
-from schemas.enums import Reason
 from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.node import UnitReport
@@ -85,11 +83,6 @@ def for_people(message: str) -> str:
     parts = _VERBATIM.split(message)
     parts[::2] = (_QUANTITY.sub(lambda one: _BY_UNIT[one[2]].plain(int(one[1])), part) for part in parts[::2])
     return "".join(parts)
-
-
-def root_reason(reason: Reason | None, message: str) -> Reason | None:
-    """The reason to show for a message without `shortage`. A COOLDOWN or an EXPIRED may come from a full node."""
-    return _sentences.shortage_in(reason, message) or reason
 
 
 def override_remedy(unit: UnitReport, desired: Limits | None) -> str:

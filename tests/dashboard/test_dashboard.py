@@ -338,7 +338,7 @@ def test_where_names_are_proved_nobody_changes_on_the_page_what_another_asked() 
         forged = asked.model_copy(update={"action_id": action_id, "target": Limits(cpu_limit=1), "dry_run": True})
         desk.hear(forged, signed(forged, "cli/mallory"))
 
-    assert [desk.ask(Query("timeline", (key,))) | {"repeats": 0} for key in ("e-1", "cli-1")] == before
+    assert [desk.ask(Query("timeline", (key,))) for key in ("e-1", "cli-1")] == before
 
 
 def test_the_form_says_at_once_that_512m_is_not_podman_s() -> None:

@@ -42,8 +42,9 @@ def health(name="web", *, fresh=True):
 def demand(
     bottleneck=None, name="web", *, evidence="throttled in 98 % of its periods", others=(), limit=None, **fields
 ):
+    codes = {key: fields.pop(key, None) for key in ("detail", "overcommit")}
     diagnoses = bottleneck and (
-        Diagnosis(bottleneck=bottleneck, evidence=evidence, workloads=others, limit=limit),
+        Diagnosis(bottleneck=bottleneck, evidence=evidence, workloads=others, limit=limit, **codes),
     )
     plain = {"priority": 50, "baseline": OWN, "demand": OWN, "given": OWN, "extra": Amount()}
     return WorkloadDemand(**about(name), diagnoses=diagnoses, **plain | fields)

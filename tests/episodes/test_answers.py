@@ -11,7 +11,7 @@ from components.tools.cli.commands.why import answer
 from components.tools.overview.decisions import result_of
 from components.tools.overview.rows import workload_row
 from components.tools.overview.timeline import Timelines
-from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT, STARVED_JOB, Bottleneck
+from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType, ConnectionState
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
@@ -58,11 +58,11 @@ REMEDIES = [
     ("NEIGHBOURS", {"others": ["xz"]}, "piriscale scale xz --node hpc-1 --cpu-shares"),
     ("OUTSIDE_LOAD", {}, "ps -eo"),
     ("PARENT_LIMIT", {"limit": "memory_limit"}, "piriscale recommend --node hpc-1"),
-    ("PARENT_LIMIT", {"evidence": "see piriscale.scale-unit"}, "Label=piriscale.scale-unit=true"),
+    ("PARENT_LIMIT", {"detail": "unit"}, "Label=piriscale.scale-unit=true"),
     ("NODE_FULL", {"others": ["cam"]}, "piriscale.priority=71"),
     ("NODE_FULL", {"others": ["idle"]}, "piriscale.lend=true"),
-    ("NODE_FULL", {"others": ["cam"], "evidence": IN_HEADROOM}, "piriscale.class=background"),
-    ("NODE_FULL", {"evidence": f"{PEAKS_DO_NOT_FIT}: overcommit = {{ cpu = 1.5 }}"}, "overcommit = { cpu = 1.5 }"),
+    ("NODE_FULL", {"others": ["cam"], "detail": "in_headroom"}, "piriscale.class=background"),
+    ("NODE_FULL", {"detail": "peaks_do_not_fit", "overcommit": 1.5}, "overcommit = { cpu = 1.5 }"),
     ("MAXIMUM", {"limit": "cpu_limit"}, "piriscale.cpu-max=400m"),
     ("THREADS", {}, "podman top web"),
     ("HARDWARE", {}, "podman top web"),
@@ -266,7 +266,7 @@ def test_a_stable_name_finds_the_episodes_of_all_deployments(drive):
 )
 def test_a_starved_job_is_named_instead_of_the_application(drive, others, cause, paste):
     drive.degrade()
-    drive.say(demand("NEIGHBOURS", others=others, evidence=f"indexer {STARVED_JOB}"))
+    drive.say(demand("NEIGHBOURS", others=others, detail="starved_job"))
     drive.samples(500)
     drive.say(demand("NONE"))
     drive.samples(500, 500, 500)

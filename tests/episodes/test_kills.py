@@ -155,12 +155,12 @@ def test_a_kill_in_a_history_of_version_2_comes_first_too(drive):
     drive.boot()
     assert drive.text("why", "web") == before
     assert drive.episodes[0].limits == Limits(cpu_limit=200, memory_limit=64)
-    assert drive.component._store.database.query("PRAGMA user_version")[0][0] == 9
+    assert drive.component._store.database.query("PRAGMA user_version")[0][0] == 10
 
 
 @pytest.mark.parametrize("verdict", ["HELPED", "NEEDLESS", "DID_NOT_HELP"])
 def test_a_verdict_that_knows_nothing_of_the_kill_is_not_repeated(drive, verdict):
-    """Releases up to 0.5.0 judged the raise after a kill by the usage of the next run."""
+    """A stored verdict may have judged the raise after a kill by the usage of the next run."""
     drive.degrade()
     drive.say(demand("MEMORY_LIMIT", limit="memory_limit"))
     kill(drive)

@@ -3,7 +3,6 @@
 import pytest
 
 from components.policy_manager.inputs.headroom import Headroom
-from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.metrics import AppMetrics
@@ -41,7 +40,7 @@ def test_a_service_is_ready_after_ten_idle_minutes_beside_a_job_of_its_priority(
     plan = vehicle.plan("app")
     assert (plan.phase, plan.peak_need) == ("READY", pytest.approx(750, abs=130))
     assert plan.headroom == pytest.approx(plan.peak_need - 50, abs=80)
-    assert IN_HEADROOM in vehicle.plan("job").diagnoses[0].evidence
+    assert "a job may use with piriscale.class=background" in vehicle.plan("job").diagnoses[0].evidence
     assert vehicle.plan("job").diagnoses[0].detail == "in_headroom"
     assert (peak(vehicle, app), vehicle.actions("app", since)) == (0, [])
 
@@ -147,7 +146,7 @@ def test_peaks_that_do_not_fit_together_take_turns_and_name_overcommit(queues, o
     services = [helped(vehicle, f"app-{rank}", 0.8, labels={"priority": rank}) for rank in ("100", "50", "0")]
     late_s = max(peak(vehicle, one, 0.9) for one in services)
     told = [one.evidence for said in vehicle.all(PerfOutcome) for one in said.diagnoses or ()]
-    advice = any(PEAKS_DO_NOT_FIT in text and "overcommit = { cpu = 2.0 }" in text for text in told)
+    advice = any("do not fit together" in text and "overcommit = { cpu = 2.0 }" in text for text in told)
     assert (0 < late_s <= 2 and advice) if overcommit == 1 else (late_s == 0 and not advice)
     codes = {(one.detail, one.overcommit) for said in vehicle.all(PerfOutcome) for one in said.diagnoses or ()}
     assert (("peaks_do_not_fit", 2.0) in codes) is advice

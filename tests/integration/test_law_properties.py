@@ -5,7 +5,6 @@ import random
 
 import pytest
 
-from schemas.diagnosis import PEAKS_DO_NOT_FIT
 from tests.integration.marks import both_ways
 
 SEEDS = [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 24))]
@@ -90,7 +89,7 @@ def test_under_any_settings_peaks_that_fit_are_late_once_and_the_limits_rest(que
         assert one.late_s(since) == 0, vehicle.history()
         plan = vehicle.plan(name)
         assert plan or (instant and vehicle.cpu(name) == 200), "only a service at its baseline has no demand"
-        overbooked = plan and PEAKS_DO_NOT_FIT in plan.message  # by the margin of a low cpu_percent
+        overbooked = plan and "do not fit together" in plan.message  # by the margin of a low cpu_percent
         assert overbooked or len(vehicle.actions(name, since)) <= 2, vehicle.history()
         # In samples of several seconds, these short peaks look like bursts.
         as_bursts = 3000 if vehicle.settings.node_agent.metrics_interval_s > 1 else 0

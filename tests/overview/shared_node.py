@@ -61,14 +61,14 @@ def taken_back():
 def observed(event_id="e1", episode_id="p1"):
     """One event of a workload that is only observed."""
     cause = Cause(type=CauseType.PERF, event_id=event_id, message=BECAUSE)
-    end = {"outcome": EventOutcome.NOT_REQUIRED, "reason": Reason.PAUSED, "message": WOULD}
+    end = {"outcome": EventOutcome.NOT_REQUIRED, "reason": Reason.PAUSED, "message": WOULD, "observed": True}
     outcome = PerfOutcome(event_id=event_id, **end, **about("radar"))
-    message = PerfState.message_of(SLOW, outcome)
+    last = {"reason": Reason.PAUSED, "outcome_message": WOULD, "observed": True}
     return [
         PerfDegraded(event_id=event_id, episode_id=episode_id, indicators=SLOW, **about("radar")),
         outcome,
         *scaling(f"act-{event_id}", "radar", 200, 400, cause, dry_run=True),
-        PerfState(episode_id=episode_id, since=NOW_MS, indicators=SLOW, message=message, **about("radar")),
+        PerfState(episode_id=episode_id, since=NOW_MS, indicators=SLOW, **last, **about("radar")),
     ]
 
 

@@ -236,7 +236,7 @@ def test_an_inconsistent_end_is_called_to_attention_until_the_workload_agrees_ag
 def test_a_degraded_workload_is_called_to_attention_until_it_recovers() -> None:
     over = Indicator(metric="latency_ms", value=450, threshold=300)
     episode = PerfState(episode_id="e", since=1, node="hpc-1", workload_id="cam", indicators=(over,))
-    stuck = episode.model_copy(update={"message": "latency_ms 450, threshold 300; AT_MAXIMUM"})
+    stuck = episode.model_copy(update={"reason": Reason.AT_MAXIMUM})
     over_now = Cleared(PerfState, {"node": "hpc-1", "workload_id": "cam"})
 
     assert words(episode) == ["cam · hpc-1 · 450 > 300 ms"]

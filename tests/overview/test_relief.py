@@ -5,7 +5,7 @@ from components.tools.overview.conditions import last_done
 from components.tools.overview.decisions import result_of
 from schemas.enums import ActionOutcome, CauseType, Phase, SyncState, TaskState
 from schemas.limits import Limits
-from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfState
+from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfState, RaiseVerdict
 from schemas.resources import ResourceState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from tests.overview.test_attention import seen
@@ -81,7 +81,8 @@ def test_a_problem_is_one_line_with_what_was_done_and_why_no_more() -> None:
         episode_id="p-1",
         since=1,
         indicators=OVER,
-        message="latency_ms 451, threshold 100; AT_MAXIMUM: it has 1000m",
+        reason="AT_MAXIMUM",
+        outcome_message="it has 1000m",
         **ABOUT,
     )
 
@@ -90,15 +91,13 @@ def test_a_problem_is_one_line_with_what_was_done_and_why_no_more() -> None:
     assert need.why == "degraded · stuck: at its maximum"
 
     (need,) = attention(
-        seen(SLOW, first, ended(first, ONE), effect(helped=False), stuck.model_copy(update={"message": ""}))
+        seen(SLOW, first, ended(first, ONE), effect(helped=False), stuck.model_copy(update={"reason": None}))
     )
     assert need.text.endswith("CPU → 1 · did not help: 900 → 95.2 ms")
 
 
 def test_a_metric_that_became_good_by_itself_says_why_the_raise_did_not_help():
-    needless = effect(helped=False).model_copy(
-        update={"message": "latency_ms 900, then 95; the raise was needless"}
-    )
+    needless = effect(helped=False).model_copy(update={"verdict": RaiseVerdict.NEEDLESS})
     assert result_of(needless) == "needless: 900 → 95.2 ms"
 
 

@@ -12,7 +12,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import Amount, Limits
-from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfState
+from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome
 from schemas.scaling import Cause, ScalingAction
 from tests.cli.commands.test_status import printed
 from tests.cli.fleet import NOW_MS, capacity, picture, well
@@ -207,9 +207,10 @@ def test_a_later_event_of_an_observed_episode_is_not_called_a_pause():
         outcome=EventOutcome.NOT_REQUIRED,
         reason=Reason.PAUSED,
         message="radar is only observed",
+        observed=True,
         **about("radar"),
     )
-    state = observed()[-1].model_copy(update={"message": PerfState.message_of(SLOW, outcome)})
+    state = observed()[-1].model_copy(update={"outcome_message": outcome.message})
     wants = demand("radar", 200, 0, 400, observe=True, message=BECAUSE)
     seen = picture([*well(NODE), holds("radar", 200), *observed(), wants, outcome, state])
 

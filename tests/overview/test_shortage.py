@@ -1,5 +1,7 @@
 """A workload on a full node gets a part, and waits for the rest: every view says so."""
 
+from contextlib import closing
+
 from components.tools.dashboard.picture import timeline_row
 from components.tools.overview.attention import attention
 from components.tools.overview.timeline import Timelines
@@ -9,6 +11,7 @@ from schemas.message import Message
 from schemas.performance import Indicator, PerfDegraded, PerfEffect, PerfOutcome, PerfState
 from schemas.scaling import Cause, ScalingAction, ScalingStatus
 from tests.cli.fleet import NOW_MS, picture, well, workload
+from tests.integration.queues import QueueVehicle
 
 CAM = {"node": "hpc-1", "workload_id": "cam"}
 OVER = (Indicator(metric="latency_ms", value=130, threshold=100),)
@@ -18,6 +21,7 @@ LACK = "needs 200m more CPU, node hpc-1 has 0m available"
 def scaling(action_id: str, before: int, asked: int, reason: Reason | None = None, why: str = "") -> list[Message]:
     target, cause = Limits(cpu_limit=asked), Cause(type=CauseType.PERF, event_id="e")
     end = {"state": TaskState.FAILED, "outcome": ActionOutcome.REJECTED, "reason": reason, "message": why}
+    end["shortage"] = Reason.INSUFFICIENT_CPU if reason is Reason.EXPIRED else None
     done = {"state": TaskState.SUCCEEDED, "outcome": ActionOutcome.COMPLETED, "actual": target}
     return [
         ScalingAction(action_id=action_id, current=Limits(cpu_limit=before), target=target, cause=cause, **CAM),
@@ -25,8 +29,9 @@ def scaling(action_id: str, before: int, asked: int, reason: Reason | None = Non
     ]
 
 
-def cooling(why: str) -> PerfState:
-    return PerfState(episode_id="p", since=1, indicators=OVER, message=f"latency_ms 130; COOLDOWN: {why}", **CAM)
+def cooling(why: str, shortage: Reason | None = None) -> PerfState:
+    last = {"reason": Reason.COOLDOWN, "outcome_message": why, "shortage": shortage}
+    return PerfState(episode_id="p", since=1, indicators=OVER, **last, **CAM)
 
 
 def shortage(*, helped: bool = True) -> list[Message]:
@@ -64,9 +69,18 @@ def test_the_full_node_is_the_reason_and_not_the_cooldown_after_it() -> None:
 
 
 def test_a_viewer_that_starts_late_learns_that_reason_too() -> None:
-    state = cooling(f"action a:rest waits for room: {LACK}")
+    state = cooling(f"its last action is tried again in 1 s: {LACK}", Reason.INSUFFICIENT_CPU)
     (need,) = attention(picture([*well("hpc-1"), workload("cam"), state]), NOW_MS)
     assert need.text.endswith("stuck: no CPU left on its node")
+
+
+def test_the_components_send_the_codes_of_an_observed_workload():
+    with closing(QueueVehicle()) as vehicle:
+        vehicle.serve("web", load=0.8, labels={"observe": "true"})
+        vehicle.wait(4)
+        outcome, state = vehicle.all(PerfOutcome)[-1], vehicle.all(PerfState)[-1]
+    assert (outcome.observed, state.observed, state.reason) == (True, True, "PAUSED")
+    assert state.outcome_message == outcome.message
 
 
 def test_events_that_lead_to_nothing_do_not_push_out_what_was_done() -> None:

@@ -7,7 +7,7 @@ import logging
 import os
 import sqlite3
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
@@ -27,6 +27,9 @@ LOG_PAGES: Final = 512
 PRIVATE: Final = 0o600
 _REFUSALS: Final = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
 _REMEDY: Final = "; free space, or make it writable"
+
+Migration = str | Callable[[sqlite3.Connection], None]
+"""An SQL script, or a function for what SQL cannot do."""
 
 
 class StorageError(Exception):
@@ -72,7 +75,7 @@ class Database:
     instance, started by mistake, would overwrite data that the first also keeps in memory.
     """
 
-    def __init__(self, path: Path | None, migrations: tuple[str, ...]) -> None:
+    def __init__(self, path: Path | None, migrations: Sequence[Migration]) -> None:
         """Open or create `path` (None: in memory, for tests). `migrations[k]` leads from version k to k + 1.
 
         Raises StorageError when the file can neither be used nor set aside, or has an owner.
@@ -143,8 +146,7 @@ class Database:
         version = connection.execute("PRAGMA user_version").fetchone()[0]
         if version > len(self._migrations):
             raise _UnusableError(f"its schema version {version} is newer than ours, {len(self._migrations)}")
-        for number, script in enumerate(self._migrations[version:], start=version + 1):
-            connection.executescript(f"BEGIN IMMEDIATE; {script}; PRAGMA user_version = {number}; COMMIT;")
+        migrate(connection, self._migrations, version)
 
     def _set_aside(self, why: str) -> None:
         if self.path is None:
@@ -214,6 +216,18 @@ class Database:
         """Close the file, and let another process have it."""
         self._wal = None
         self._files.close()
+
+
+def migrate(connection: sqlite3.Connection, migrations: Sequence[Migration], version: int) -> None:
+    """Lead a database from `version` to the newest one, each step in a transaction. Raises sqlite3.Error."""
+    for number, step in enumerate(migrations[version:], start=version + 1):
+        if isinstance(step, str):
+            connection.executescript(f"BEGIN IMMEDIATE; {step}")
+        else:
+            connection.execute("BEGIN IMMEDIATE")
+            step(connection)
+        connection.execute(f"PRAGMA user_version = {number}")
+        connection.commit()
 
 
 def read_rows(path: Path, statement: str, *values: object) -> list[tuple[object, ...]]:

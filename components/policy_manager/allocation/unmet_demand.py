@@ -9,7 +9,6 @@ from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT
 from components.policy_manager.inputs.workload import Workload
 from schemas.capacity import overcommit_for
-from schemas.diagnosis import IN_HEADROOM, PEAKS_DO_NOT_FIT
 from schemas.kinds import Kind
 from schemas.limits import CPU, ROOMS
 from schemas.room import HOLDERS_NAMED
@@ -83,7 +82,9 @@ def _remedy(kind: Kind, *, exceeded: bool, could_borrow: bool) -> str:
     if exceeded:
         setting = f"[resource_manager] overcommit = {{ {kind.part} = 2.0 }}"
         return f". Their limits exceed the node; allow that with {setting}"
-    return f". {IN_HEADROOM}" if could_borrow else ""
+    return (
+        ". Part of that is headroom, which a job may use with piriscale.class=background" if could_borrow else ""
+    )
 
 
 def _present(claim: Claim) -> int:
@@ -110,7 +111,7 @@ def _note_overbooking(node: Node, wanted: Mapping[Plan, int], capacity: int) -> 
     factor = math.ceil(2 * overcommit_for(CPU, node.capacity, node.capacity.grantable.cpu + asked - capacity)) / 2
     named = ", ".join(f"{plan.facts.name} {CPU.show(peaks[plan])}" for plan in services[:HOLDERS_NAMED])
     text = (
-        f"{PEAKS_DO_NOT_FIT} on {node.name}: {named}. "
+        f"the peaks of the services do not fit together on {node.name}: {named}. "
         f"If they come at different times, set [resource_manager] overcommit = {{ cpu = {factor} }}"
     )
     for plan in services:

@@ -18,7 +18,7 @@ from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES, new_diagnosis
 from components.policy_manager.rules.demand import Ceiling, ceiling
 from schemas.codec import TEXT_LENGTH_MAX
-from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, STARVED_JOB, Bottleneck, Detail, Diagnosis
+from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
 from schemas.limits import CPU, MEMORY
 from schemas.node import Parent
@@ -217,7 +217,7 @@ def _starved_jobs(survey: Survey, plan: Plan) -> Iterator[Diagnosis]:
     for job in survey.node.workloads.values() if plan.facts.episode.urgent else ():
         starvation = job.record.starvation
         if job is not plan.workload and starvation is not None and plan.facts.now - starvation.at < DRAIN_S:
-            evidence = f"{job.name} {STARVED_JOB}: {starvation}"
+            evidence = f"{job.name} is a background job that was starved, and may have held a lock: {starvation}"
             yield new_diagnosis(
                 Bottleneck.NEIGHBOURS, evidence, None, job.name, *starvation.by, detail=Detail.STARVED_JOB
             )

@@ -2,7 +2,7 @@
 
 - `dashboard` is the component; `picture` makes its rows; `requested` repeats the form's action.
 - `server` and `web` serve HTTP from a thread. They reach the component only by `items`, so it needs no locks.
-- `gate` says who may ask. `first_release` keeps the JSON keys that programs may still read.
+- `gate` says who may ask.
 - `page/` is plain HTML, CSS and ES modules, without a build step. The server words all rows.
 
 Starlette on uvicorn is small enough to be a thread of `up`. Server-sent events are enough, since data flows

@@ -13,7 +13,6 @@ from components.common.component import Component, Instant, Output
 from components.common.messaging.manual_action import action_of, warnings_about
 from components.common.metrics import counter, from_zero
 from components.common.settings.http import FormUse
-from components.tools.dashboard import first_release
 from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
@@ -238,7 +237,7 @@ class Dashboard(Component):
     def _timeline(self, key: str) -> Document:
         if (line := self._timelines.get(key)) is None:
             raise QueryError("this scaling is not known, or not any more", 404)
-        steps = [asdict(step) | first_release.of_step(step) for step in line.steps]
+        steps = [asdict(step) for step in line.steps]
         timings_ms = line.action.status.timings_ms if line.action else {}
         return {**timeline_row(line), "timings_ms": timings_ms, "left_out": line.left_out, "steps": steps}
 

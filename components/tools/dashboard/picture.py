@@ -5,12 +5,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 from components.common.settings.http import FormUse
-from components.tools.dashboard import first_release
+from components.tools.overview.actions import Action
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
-from components.tools.overview.codes import refusal_in
 from components.tools.overview.conditions import presence_of
-from components.tools.overview.decisions import changed, for_whom, proposal_of, result_of, why_of
-from components.tools.overview.events import Level
+from components.tools.overview.decisions import changed, for_whom, proposal_of, result_of, root_reason, why_of
+from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.rows import node_rows, workload_row
@@ -21,7 +20,7 @@ from components.tools.overview.words import describe_indicators, dotted
 from schemas.enums import Reason, SyncState
 from schemas.limits import KINDS, ROOMS
 from schemas.performance import PerfDegraded, PerfOutcome
-from schemas.wording import for_people
+from schemas.wording import describe, describe_actual, for_people
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
 """If there are more, the healthy ones are left out first."""
@@ -39,6 +38,18 @@ _ROOMS: Final = [
     for name, kind in ROOMS.items()
 ]
 """The page makes a bar, a column and a chart for each."""
+_OF_STATUS: Final = {
+    "action_id",
+    "node",
+    "state",
+    "phase",
+    "outcome",
+    "reason",
+    "message",
+    "dry_run",
+    "timings_ms",
+}
+"""The keys that the row of an action takes from its status."""
 
 Row = Any
 """A JSON map, or an object whose fields are one."""
@@ -73,7 +84,6 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
                 "needs": len(needs),
                 "lost": overview.lost_ms,
                 "simulated": any(info.simulated for info in overview.infos.values()),
-                **first_release.of_page(overview, form_use),
             }
         },
         "attention": {
@@ -84,14 +94,11 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
                 "clear": all_clear(noted, shown=True).capitalize(),
             }
         },
-        "nodes": {row.node: vars(row) | first_release.of_node(overview, row.node) for row in node_rows(overview)},
+        "nodes": {row.node: row for row in node_rows(overview)},
         "stacks": stacks_of(overview),
         "cpu": cpu_stacks_of(overview),
-        "workloads": {
-            "/".join(key): vars(workload_row(overview, key, now_ms)) | first_release.of_workload(overview, key)
-            for key in _shown(overview)
-        },
-        "actions": {one.status.action_id: first_release.of_action(one) for one in actions},
+        "workloads": {"/".join(key): _workload_row(overview, key, now_ms) for key in _shown(overview)},
+        "actions": {one.status.action_id: _action_row(one) for one in actions},
         "timelines": {line.key: timeline_row(line) for line in timelines},
         "events": {"latest": {"items": [vars(event) | {"at": event.at_ms} for event in events]}},
         "components": {
@@ -99,7 +106,7 @@ def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now
                 "name": component if instance == "main" else f"{component} {instance}",
                 "condition": presence_of(status),
                 "version": status.version,
-                **first_release.of_component(status),
+                "level": LEVEL_OF_PRESENCE[status.state],
             }
             for (component, instance), status in sorted(overview.components.items())
         },
@@ -121,12 +128,47 @@ def _shown(overview: Overview) -> Iterable[Key]:
     return ranked[:WORKLOADS_SHOWN_MAX]
 
 
+def _workload_row(overview: Overview, key: Key, now_ms: int) -> dict[str, Any]:
+    state = overview.workloads[key]
+    return {
+        **vars(workload_row(overview, key, now_ms)),
+        **state.model_dump(include={"reason", "message", "generation"}, exclude_none=True),
+        "degraded": key in overview.degraded,
+        "desired_text": describe(state.desired),
+        "actual_text": describe_actual(state.actual, state.desired),
+    }
+
+
+def _action_row(action: Action) -> dict[str, Any]:
+    status = action.status
+    return {
+        **status.model_dump(include=_OF_STATUS),
+        "workload": status.workload_id,
+        "waiting": action.waiting,
+        "level": level_of_outcome(status.outcome, status.reason) if status.outcome else Level.BUSY,
+        "cause": status.cause.type,
+        "began": action.began_ms,
+        "since": action.since_ms,
+        **_limit_texts(action),
+    }
+
+
+def _limit_texts(action: Action | None) -> dict[str, str | None]:
+    """What an action asked for, and what is in force after it."""
+    actual = action.status.actual if action else None
+    return {
+        "target_text": describe(action.target) if action else None,
+        "actual_text": describe_actual(actual, action.target) if action and actual else None,
+    }
+
+
 def timeline_row(line: Timeline) -> dict[str, Any]:
     """One scaling at a glance: what was changed and whether it helped, or why not. The page fetches its steps."""
     action, end = line.action, line.end
     status = action.status if action else None
     cause, dry_run = status.cause if status else None, bool(status and status.dry_run)
-    reason = refusal_in(end).root_reason if end else None
+    before = action.before if action else line.event and line.event.limits
+    reason = root_reason(end) if end else None
     proposal = proposal_of(end) if isinstance(end, PerfOutcome) else ""
     if action and action.proposal:
         proposal = action.proposal
@@ -154,7 +196,9 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "judged_episode": line.effect and line.effect.episode_id,
         "text": proposal or _summary_of(line),
         "steps": len(line.steps),
-        **first_release.of_timeline(line),
+        "action_id": status and status.action_id,
+        "before_text": describe(before) if before and not before.empty else None,
+        **_limit_texts(action),
     }
 
 

@@ -12,7 +12,6 @@ from components.common.measurement.garbage_collector import Collector, suspect_c
 from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.measurement.ramps import is_short_ramp
 from components.common.refusal_wording import diagnosis_of
-from components.tools.overview.codes import detail_of
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.heaps import HeapCrash
@@ -208,7 +207,7 @@ def _decisive(episode: Episode) -> tuple[Diagnosis, ...]:
     # A starved job is diagnosed only for a moment. It still explains more than "nothing is short".
     neighbours = findings.get(Bottleneck.NEIGHBOURS)
     if found and found[0].bottleneck is Bottleneck.NONE and neighbours is not None:
-        return neighbours.diagnoses if detail_of(neighbours.diagnoses[0]) == Detail.STARVED_JOB else found
+        return neighbours.diagnoses if neighbours.diagnoses[0].detail == Detail.STARVED_JOB else found
     return found
 
 

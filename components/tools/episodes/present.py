@@ -74,7 +74,7 @@ def open_episode(overview: Overview, key: Key, stored: Episode | None, now_ms: i
         return stored
     if found is not stored:
         found = found.model_copy(deep=True, update={"partial": True})
-        found.refusal = refusal_of(state) if state.last_reason else ""
+        found.refusal = refusal_of(state) if state.reason else ""
         if demand is not None and not (raised := _raised_limits(demand)).empty:
             found.raised[key[1]] = Change(before=demand.baseline, after=raised)
     if found.is_late and not found.resumed and is_seen(overview, key, now_ms):

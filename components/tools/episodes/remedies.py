@@ -6,7 +6,6 @@ from typing import Final
 from components.common.measurement.garbage_collector import Collector
 from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, give_variable, switch_on
-from components.tools.overview.codes import detail_of, overcommit_of
 from components.tools.overview.episode import Change, Episode, EpisodeState
 from components.tools.overview.kills import MEMORY_LIMIT
 from schemas.allocation import Leak
@@ -161,7 +160,7 @@ def _recommend(episode: Episode, text: str, other: str | None = None) -> Remedy:
 
 def _against_processors(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     name, pools = episode.workload_id, _POOLS.get(episode.heap.runtime if episode.heap else None)
-    if detail_of(diagnosis) == Detail.SHARED_CPUS:
+    if diagnosis.detail == Detail.SHARED_CPUS:
         text = "create it with other CPUs in --cpuset-cpus, or without that option; see which it has"
         return Remedy(text, f"podman inspect --format '{{{{.HostConfig.CpusetCpus}}}}' {name}")
     text = f"give it more {'workers' if diagnosis.bottleneck is Bottleneck.THREADS else 'hardware'} or less work"
@@ -186,9 +185,9 @@ def _without_rival(episode: Episode, holders: tuple[str, ...]) -> Remedy:
 
 def _starved(workload: str, diagnosis: Diagnosis) -> tuple[str, ...]:
     """The background job that was starved, and then those that starved it; empty: the cause is another."""
-    if detail_of(diagnosis) == Detail.BORROWING_STOPPED:
+    if diagnosis.detail == Detail.BORROWING_STOPPED:
         return (workload, *diagnosis.workloads)
-    return diagnosis.workloads if detail_of(diagnosis) == Detail.STARVED_JOB else ()
+    return diagnosis.workloads if diagnosis.detail == Detail.STARVED_JOB else ()
 
 
 def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:
@@ -199,9 +198,9 @@ def _against_starving(episode: Episode, job: str, *starved_by: str) -> Remedy:
 
 
 def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
-    if detail_of(diagnosis) == Detail.IN_HEADROOM:
+    if diagnosis.detail == Detail.IN_HEADROOM:
         return label_for(episode, "class", "background").after("let it borrow the CPU that others leave idle:")
-    if factor := overcommit_of(diagnosis):
+    if factor := diagnosis.overcommit:
         return Remedy(
             "if the peaks come at different times, add to [resource_manager]", f"overcommit = {{ cpu = {factor} }}"
         )
@@ -209,7 +208,7 @@ def _against_others(episode: Episode, diagnosis: Diagnosis) -> Remedy:
         return _spare(episode)
     other, rival = diagnosis.workloads[0], episode.rival_priority
     if diagnosis.bottleneck is Bottleneck.NEIGHBOURS:
-        return _against_neighbour(episode, other, detail_of(diagnosis))
+        return _against_neighbour(episode, other, diagnosis.detail)
     if rival is None:
         return _without_rival(episode, diagnosis.workloads)
     if rival < PRIORITY_MAX:
@@ -237,7 +236,7 @@ def _against_bound(
     name = diagnosis.limit if diagnosis.limit and diagnosis.limit in ROOMS else "cpu_limit"
     killed_under = episode.killed_under_mib if name == MEMORY_LIMIT else None
     reached = max(killed_under or 0, episode.limits.number(name) or 0, episode.demand.number(name) or 0)
-    if detail_of(diagnosis) == Detail.UNIT:
+    if diagnosis.detail == Detail.UNIT:
         return Remedy("let piriscale scale its unit: add to the quadlet", "Label=piriscale.scale-unit=true")
     if diagnosis.bottleneck is Bottleneck.PARENT_LIMIT:
         return Remedy(

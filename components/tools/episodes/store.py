@@ -4,17 +4,26 @@ import json
 import math
 import sqlite3
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.common.clock_steps import corrected
 from components.common.database.readonly import open_readonly
-from components.common.database.storage import LOG_PAGES, Database, DiskRefusedError, StorageError
+from components.common.database.sentence_migration import add_codes
+from components.common.database.storage import (
+    LOG_PAGES,
+    Database,
+    DiskRefusedError,
+    Migration,
+    StorageError,
+    migrate,
+)
 
-_MIGRATIONS: Final = (
+_MIGRATIONS: Final[tuple[Migration, ...]] = (
     """
     CREATE TABLE entry (
         seq INTEGER PRIMARY KEY, kind TEXT NOT NULL, id TEXT NOT NULL, at_ms INTEGER NOT NULL,
@@ -25,7 +34,7 @@ _MIGRATIONS: Final = (
     """,
     "CREATE TABLE writer (running INTEGER PRIMARY KEY)",  # a row: newer entries may be in the write-ahead log
     "SELECT 1",  # an episode has keys for its OOM kills and its preallocation, and each has a default
-    "SELECT 1",  # entries have codes beside their sentences; those without them are read by their sentences
+    "SELECT 1",  # new entries have codes beside their sentences
     # In the same version, an episode has keys for its deployments and its switch, and each has a default.
     # An episode and a kill may also have the key `missed_raise`, and a scaling may be an instant change.
     "SELECT 1",  # there are entries of the kind `peak`, and a missed raise has further keys with defaults
@@ -35,6 +44,7 @@ _MIGRATIONS: Final = (
     # In the same version, a leak may have paused, or have grown while CPU was short.
     "SELECT 1",  # an episode may say when its container was restarted
     "SELECT 1",  # there is the kind `silence`; an episode may hang, begin in time, or be lowered for others
+    partial(add_codes, table="entry", column="body"),
 )
 _SELECT: Final = (
     "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
@@ -297,7 +307,7 @@ def missing_log(path: Path) -> Path | None:
     if log.exists():
         return None
     tables = {name for (name,) in _read(path, "SELECT name FROM sqlite_master", ())}
-    return log if not tables or ("writer" in tables and _read(path, "SELECT 1 FROM writer", ())) else None
+    return log if not tables or _read(path, "SELECT 1 FROM writer", ()) else None
 
 
 def _read(path: Path, statement: str, values: tuple[object, ...]) -> list[Any]:
@@ -306,6 +316,11 @@ def _read(path: Path, statement: str, values: tuple[object, ...]) -> list[Any]:
             version = connection.execute("PRAGMA user_version").fetchone()[0]
             if version > len(_MIGRATIONS):
                 raise StorageError(f"{path}: a newer piriscale wrote it; read it with that one")
-            return connection.execute(statement, values).fetchall() if version else []
+            if version in (0, len(_MIGRATIONS)):
+                return connection.execute(statement, values).fetchall() if version else []
+            with closing(sqlite3.connect(":memory:")) as copy:  # only its recorder may migrate the file itself
+                connection.backup(copy)
+                migrate(copy, _MIGRATIONS, version)
+                return copy.execute(statement, values).fetchall()
     except sqlite3.Error as error:
         raise StorageError(f"{path}: {error}") from error

@@ -7,8 +7,7 @@ from typing import Final
 
 from components.common.messaging.presence import away
 from components.tools.overview.actions import Action
-from components.tools.overview.codes import refusal_in
-from components.tools.overview.decisions import changed, proposal_of, result_of, would_meet
+from components.tools.overview.decisions import changed, proposal_of, result_of, root_reason, would_meet
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck, some_of
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.heaps import heap_crash_of
@@ -54,8 +53,6 @@ ASKED_TO_END: Final = (0, 130, 137, 143)
 """Exit codes of success, and of SIGINT, SIGKILL and SIGTERM. An OOM kill is told by the workload's health."""
 BY_SIGNAL: Final = 128
 """Exit codes above this tell of a signal."""
-_SILENT_ON_USE: Final = ("0.1.", "0.2.", "0.3.")
-"""A MonitoringServer of these releases does not tell whom it watches by use alone."""
 
 
 @dataclass(frozen=True)
@@ -136,9 +133,6 @@ def care_of(overview: Overview, key: Key) -> str:
         return "protected"
     if health is not None and (health.watched or health.watched_by):
         return "watched"
-    server = overview.components.get((Role.MONITORING_SERVER, "main"))
-    if server and server.version.startswith(_SILENT_ON_USE):
-        return "running" if overview.workloads[key].generation else "not scaled"
     return "unwatched"
 
 
@@ -186,7 +180,7 @@ def _on_health(overview: Overview, key: Key, now_ms: int, *, has_broken_source: 
     elif health.attention and health.takes_all:
         yield Remark("cpu", health.attention, "takes all CPU")
     elif health.attention and is_more_than_kills and not (has_broken_source or health.starving):
-        # A broken source has the better remedy. Throttling is a note, though an older server asks for attention.
+        # A broken source has the better remedy. Throttling is only a note.
         text = for_people(health.attention)
         if overview.record.may_hang(key):
             text = f"{MAY_HANG}: unless it is idle, restart it, or see `piriscale sources`"
@@ -294,7 +288,7 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
         is_no_maximum = diagnosis is not None and reason is Reason.AT_MAXIMUM
         why = common = f"stuck: {'no further raise' if is_no_maximum else reason.short}"
     else:
-        why = result or (Reason.COOLDOWN.short if episode.last_reason is Reason.COOLDOWN else "")
+        why = result or (Reason.COOLDOWN.short if episode.reason is Reason.COOLDOWN else "")
     over = describe_indicators(episode.indicators) or "no new samples"
     latest = known.latest if (known := overview.record.episode_of(key)) else None
     if latest and latest.is_app_metric and latest not in episode.indicators:  # the event's value may be 10 s old
@@ -310,9 +304,9 @@ def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Co
 
 def _obstacle(episode: PerfState, last: Action | None) -> Reason | None:
     """Why nothing more is done. A cooldown passes by itself, so then the end of the last action counts."""
-    reason = refusal_in(episode).root_reason
+    reason = root_reason(episode)
     if reason is Reason.COOLDOWN:
-        reason = refusal_in(last.status).root_reason if last else None
+        reason = root_reason(last.status) if last else None
     return None if reason is Reason.SUPERSEDED else reason
 
 

@@ -2,7 +2,6 @@
 
 from typing import Final
 
-from components.tools.overview.codes import detail_of, refusal_in
 from components.tools.overview.diagnoses import name_bottleneck
 from components.tools.overview.words import compared, joined, measure, number
 from schemas.allocation import WorkloadDemand
@@ -51,15 +50,22 @@ def why_of(cause: Cause | None) -> str:
     return for_people(cause.message or "") if cause else ""
 
 
+def root_reason(end: ScalingStatus | PerfOutcome | PerfState) -> Reason | None:
+    """The reason to show. It is the node's shortage if a COOLDOWN or an EXPIRED came from that."""
+    return end.shortage or end.reason
+
+
+def _message_of(end: ScalingStatus | PerfOutcome | PerfState) -> str:
+    return (end.outcome_message or "") if isinstance(end, PerfState) else end.message
+
+
 def refusal_of(end: ScalingStatus | PerfOutcome | PerfState) -> str:
     """The reason of an action or an event, with its numbers."""
-    refusal = refusal_in(end)
     diagnoses = end.diagnoses if isinstance(end, PerfOutcome) and end.reason is Reason.AT_MAXIMUM else None
-    if diagnoses and detail_of(diagnoses[0]) == Detail.BORROWING_STOPPED:
-        return name_bottleneck(
-            diagnoses[0]
-        )  # the wire has no better reason for a job that is held at its baseline
-    return for_people(joined(refusal.reason, refusal.message))
+    if diagnoses and diagnoses[0].detail == Detail.BORROWING_STOPPED:
+        # The wire has no better reason for a job that is held at its baseline.
+        return name_bottleneck(diagnoses[0])
+    return for_people(joined(end.reason, _message_of(end)))
 
 
 def is_observed(one: ScalingAction | ScalingStatus) -> bool:
@@ -81,8 +87,7 @@ def would(before: Limits | None, target: Limits, cause: Cause) -> str:
 
 def proposal_of(one: PerfOutcome | PerfState) -> str:
     """What an observed workload's event was answered with; empty: the workload is not observed."""
-    refusal = refusal_in(one)
-    return for_people(refusal.message) if refusal.observed else ""
+    return for_people(_message_of(one)) if one.observed else ""
 
 
 def would_meet(demand: WorkloadDemand | None) -> str:

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from typing import Final
 
-from components.tools.overview.codes import detail_of
 from schemas.diagnosis import Bottleneck, Detail, Diagnosis
 from schemas.limits import KINDS
 
@@ -31,18 +30,18 @@ _WORDS: Final = {
 
 def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str:
     """What holds a workload back: "the node is full: it waits for camera"."""
-    if diagnosis.workloads and detail_of(diagnosis) == Detail.STARVED_JOB:
+    if diagnosis.workloads and diagnosis.detail == Detail.STARVED_JOB:
         job, *others = diagnosis.workloads
         starved = f"the background job {job} was starved" + (f" by {some_of(others)}" if others else "")
         return starved if with_workloads else "a background job was starved"
-    if detail_of(diagnosis) == Detail.BORROWING_STOPPED:
+    if diagnosis.detail == Detail.BORROWING_STOPPED:
         by = f": {some_of(diagnosis.workloads)}" if with_workloads and diagnosis.workloads else ""
         load = "load outside containers" if diagnosis.bottleneck is Bottleneck.OUTSIDE_LOAD else "other load"
         return f"{load} stopped its borrowing{by}"
-    if diagnosis.workloads and detail_of(diagnosis) == Detail.BORROWING_JOB:
+    if diagnosis.workloads and diagnosis.detail == Detail.BORROWING_JOB:
         job = f"the background job {diagnosis.workloads[0]}" if with_workloads else "a background job"
         return f"{job} occupies the processors"
-    if detail_of(diagnosis) == Detail.SHARED_CPUS:
+    if diagnosis.detail == Detail.SHARED_CPUS:
         return f"it is pinned to the same CPUs as {some_of(diagnosis.workloads) if with_workloads else 'others'}"
     words, lead = _WORDS[diagnosis.bottleneck]
     noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"

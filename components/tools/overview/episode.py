@@ -111,7 +111,7 @@ class Episode(BaseModel):
     since: int
     """When the first bad sample came, UTC epoch ms."""
     lasted_ms: int | None = None
-    """The time from `since` to its end; None: it is open, or a release before 0.5.0 recorded it."""
+    """The time from `since` to its end; None: it is open, or that was not recorded."""
     state: EpisodeState = EpisodeState.OPEN
     ending: Ending | None = None
     """As MonitoringServer reported it; None: the episode is open, or that report was missed."""
@@ -176,7 +176,7 @@ class Episode(BaseModel):
     kill_limits: list[int] | None = None
     """The memory limit of each of its newest kills, as far as they are known."""
     reported_as: str = Field("", exclude=True)
-    """The words for a kill of a release before 0.5.0, which has its limit nowhere else."""
+    """The words for a kill whose cause was not recorded."""
     leak: Leak | None = None
     memory_used: int | None = None
     """The usage at its newest event, MiB."""

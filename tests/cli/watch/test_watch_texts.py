@@ -19,7 +19,8 @@ STUCK = PerfState(
     episode_id="e",
     since=1,
     indicators=(Indicator(metric="latency_ms", value=451, threshold=100),),
-    message="latency_ms 451, threshold 100; AT_MAXIMUM: it has 2000m",
+    reason="AT_MAXIMUM",
+    outcome_message="it has 2000m",
 )
 
 

@@ -1,11 +1,11 @@
-"""A program that read the first release's routes finds all its keys."""
+"""Programs find the keys that the manual names in the answers of the page's routes."""
 
 import json
 
 import pytest
 
 from components.tools.dashboard.items import Query
-from schemas.metrics import AppMetrics, NodeMetrics
+from schemas.metrics import AppMetrics
 from tests.cli.fleet import use
 from tests.dashboard.desk import DashboardDriver
 from tests.overview.shared_node import NODE, about, shared, taken_back
@@ -15,15 +15,14 @@ TIMELINE = (
     "target_text actual_text steps"
 )
 SECTIONS = {
-    "about": "scale_form meaning workloads left_out simulated",
+    "about": "workloads simulated",
     "attention": "count items",
-    "nodes": "node agent simulated runtime unlimited cpu memory load",
-    "workloads": "node workload state level desired actual desired_text actual_text "
-    "generation since degraded use measures",
+    "nodes": "node agent simulated runtime",
+    "workloads": "node workload state level desired desired_text actual_text generation since degraded",
     "actions": "action_id node workload state phase waiting outcome level reason message "
     "target_text actual_text dry_run cause began since timings_ms",
     "timelines": TIMELINE,
-    "components": "component instance state level version",
+    "components": "name condition level version",
     "requested": "action_id node workload dry_run since answered given_up",
 }
 
@@ -31,8 +30,7 @@ SECTIONS = {
 @pytest.fixture(scope="module")
 def desk():
     desk = DashboardDriver()
-    load = NodeMetrics(node=NODE, cpu_usage=12.34, cpu_count=8, used_memory=2**30, total_memory=2**34)
-    desk.hear(*shared(), *taken_back(), load, use(NODE, camera=900), AppMetrics(latency_ms=9, **about("camera")))
+    desk.hear(*shared(), *taken_back(), use(NODE, camera=900), AppMetrics(latency_ms=9, **about("camera")))
     desk.submit()
     return desk
 
@@ -49,20 +47,16 @@ def test_values_of_the_event_stream(desk):
     camera = screen.sections["workloads"]["hpc-1/camera"]
 
     assert frame["heard"] == screen.sections["events"]["latest"]["items"][0]["at"] == desk.now.epoch_ms
-    assert (camera["actual"], camera["use"]) == ({"cpu": 2000, "memory": 512}, {"cpu": 900, "memory": 90})
-    assert screen.sections["nodes"][NODE]["cpu"] == {
-        "total": 8000,
-        "allocated": 3750,
-        "reserved": 800,
-        "available": 3450,
-    }
-    assert screen.sections["nodes"][NODE]["load"] == {"cpu_percent": 12.3, "memory": 1024, "memory_total": 16_384}
+    assert camera["actual_text"] == "2 CPU, 512 MiB"
+    assert camera["degraded"] is False
 
 
 def test_a_time_line_and_the_marks_of_a_series(desk):
     line = json.loads(json.dumps(desk.ask(Query("timeline", ("act-7",)))))
     (mark,) = desk.ask(Query("series", (NODE, "indexer", 0)))["marks"]
 
-    assert {*TIMELINE.split(), "timings_ms", "left_out", "repeats"} <= line.keys()
-    assert {"at", "after_ms", "took_ms", "who", "topic", "title", "text", "level"} <= line["steps"][0].keys()
+    assert {*TIMELINE.split(), "timings_ms", "left_out"} <= line.keys()
+    assert {"at_ms", "since_start_ms", "since_last_ms", "who", "topic", "title", "text", "level"} <= line["steps"][
+        0
+    ].keys()
     assert (line["action_id"], mark["action_id"], mark["before_text"]) == ("act-7", "act-7", "1.6 CPU")
