@@ -135,6 +135,8 @@ class Identity:
     """Whether to subscribe before the birth is published, to receive the retained message that it replaces."""
     principal: str = ""
     """The client's name in the broker's access rules (`broker.access`). If empty, the options decide."""
+    unguessable: bool = False
+    """Whether each connection adds a random suffix to the client id, so that nobody can displace the client."""
     read_after_s: float = 0.0
     """How long messages may lie unread. Reading them at once would delay the other clients of the process."""
 

@@ -169,8 +169,11 @@ class MqttBus:
         if self._dialled is not None:
             await asyncio.wait([self._dialled])  # or a broker that hangs would cost a thread for each attempt
         self._connections += 1
+        identity = self._identity
+        if identity.unguessable:
+            identity = replace(identity, client_id=f"{identity.client_id}-{uuid.uuid4().hex}")
         self._connection = connection = Connection(
-            self._connections, options, self._identity, self._sending, self.counts, self._deliver, tls=self._tls
+            self._connections, options, identity, self._sending, self.counts, self._deliver, tls=self._tls
         )
         try:
             end = await connection.run()

@@ -58,6 +58,7 @@ class MosquittoConfiguration:
     """
 
     port: int = 1883
+    """0: it is private, and listens only on `socket`."""
     bind: str = "127.0.0.1"
     password_file: Path | None = None
     acl_file: Path | None = None
@@ -66,6 +67,8 @@ class MosquittoConfiguration:
     """More lines, for settings that have no field here, such as a bridge or a plugin."""
     socket: Path | None = None
     """A Unix socket to listen on as well. Its clients have the same rights as those of the port."""
+    disposable: bool = False
+    """Whether it saves nothing, and may be restarted empty. That suits the public broker."""
 
     def __post_init__(self) -> None:
         if self.anonymous and not is_loopback(self.bind):
@@ -82,39 +85,41 @@ class MosquittoConfiguration:
     def text(self, data_dir: Path, user: str | None = None) -> str:
         """The text of mosquitto.conf. Mosquitto switches to `user` when root starts it."""
         given = {
-            "persistence_location": f"{data_dir}/",
+            "persistence_location": None if self.disposable else f"{data_dir}/",
             "user": user,
             "password_file": self.password_file,
             "acl_file": self.acl_file,
         }
         files = [f"{option} {value}" for option, value in given.items() if value is not None]
         packet = f"max_packet_size {OPEN_PACKET_MAX if self.anonymous else PACKET_MAX}"
-        return "\n".join([*self._listener(), *_STORE, packet, *files, *_LOG, *self.extra, ""])
+        store = _QUEUES if self.disposable else (*_PERSISTENCE, *_QUEUES, f"memory_limit {MEMORY_MAX}")
+        return "\n".join([*self._listener(), *store, packet, *files, *_LOG, *self.extra, ""])
 
     def _listener(self) -> list[str]:
         on_socket = [f"listener 0 {self.socket}", f"max_connections {CONNECTIONS_MAX}"] if self.socket else []
+        on_port = [f"listener {self.port} {self.bind}", f"max_connections {CONNECTIONS_MAX}"] if self.port else []
         lines = [
             "# Written by piriscale; changes are lost when it writes again.",
             *on_socket,
-            f"listener {self.port} {self.bind}",
-            f"max_connections {CONNECTIONS_MAX}",
+            *on_port,
             f"allow_anonymous {'true' if self.anonymous else 'false'}",
             "set_tcp_nodelay true",
         ]
         return [*lines, *(self.tls.lines() if self.tls is not None else ())]
 
 
-_STORE: Final = (
+_PERSISTENCE: Final = (
     # The default saves every 1800 s, and a killed broker loses everything since the last save.
     "persistence true",
     "autosave_interval 10",
+)
+_QUEUES: Final = (
     # By default the broker queues only 1000 messages. It drops the rest, although it acknowledged them.
     "max_queued_messages 100000",
     f"max_queued_bytes {QUEUE_BYTES_MAX}",
     f"max_inflight_messages {BrokerOptions.receive_maximum}",
     # This is for third-party MQTT 3.1.1 clients. Our own sessions expire earlier by themselves.
     "persistent_client_expiration 7d",
-    f"memory_limit {MEMORY_MAX}",
 )
 _LOG: Final = (
     # Unbuffered, and without a line for each save. The parent process redirects stderr to the log file.

@@ -22,7 +22,7 @@ import psutil
 
 from broker import leash
 from broker.backoff import Backoff
-from broker.configuration import MosquittoConfiguration
+from broker.configuration import MEMORY_MAX, MosquittoConfiguration
 from broker.disk import REFUSALS, unless_refused
 from broker.options import BrokerOptions
 from broker.probe import Probe
@@ -39,12 +39,15 @@ LOG_BYTES_MAX: Final = 5 * 1024 * 1024
 LOG_CHECK_S: Final = 60.0
 FOLDER_RETRY_S: Final = 0.5
 LOG_TAIL_LINES: Final = 5
+FULL_BYTES: Final = MEMORY_MAX * 3 // 4
+FULL_CHECK_S: Final = 2.0
+"""A disposable broker that has grown to `FULL_BYTES` is restarted, because it would soon refuse every client."""
 
 _UNREAD: Final = "Error: Couldn't open database."
 """Mosquitto logs this when it cannot read its database."""
 SOCKET: Final = Path("socket", "mqtt.sock")
 """Below the broker's directory. It has a folder of its own to mount, because each start makes a new socket."""
-_SOCKET_BYTES_MAX: Final = 107
+SOCKET_BYTES_MAX: Final = 107
 _USERS: Final = ("mosquitto", "nobody")
 _PLACES: Final = ("/usr/sbin", "/usr/local/sbin", "/usr/local/bin")
 
@@ -68,17 +71,20 @@ def find_mosquitto() -> str:
 class ManagedBroker:
     """Runs Mosquitto from `start` until `stop`. Its files are in `directory`, which is made if needed.
 
-    Started by root, it runs as the user mosquitto (if missing: nobody), if that user can reach the directory.
+    Started by root, a broker with a port runs as the user mosquitto (if missing: nobody), if that user can reach
+    the directory. A private broker stays with our user, so that whoever breaks into the public one cannot use it.
     """
 
-    def __init__(self, directory: Path, configuration: MosquittoConfiguration) -> None:
+    def __init__(self, directory: Path, configuration: MosquittoConfiguration, home: Path | None = None) -> None:
+        """Unless the configuration names a socket, it is below `home`, which is by default the directory."""
         self.host = configuration.bind
         self.port = configuration.port
         self.problem: str | None = "not started"
         """A description of the current problem, or None while the broker runs."""
         self._directory = directory.absolute()
-        self.socket = configuration.socket or (_socket_in(self._directory) if configuration.anonymous else None)
-        """Its Unix socket, for containers without a network; None: it has none."""
+        self._home = (home or directory).absolute()
+        self.socket = configuration.socket or (_socket_in(self._home) if configuration.anonymous else None)
+        """Its Unix socket, such as for containers without a network; None: it has none."""
         self._configuration = replace(configuration, socket=self.socket)
         self._log_from = 0
         self._command: list[str] = []
@@ -97,9 +103,10 @@ class ManagedBroker:
         return self._directory / "mosquitto.log"
 
     def start(self) -> None:
-        """Start it, and wait until its port answers. Raises BrokerError."""
+        """Start it, and wait until it answers. Raises BrokerError."""
         program = find_mosquitto()
-        _check_port(self.host, self.port)
+        if self.port:
+            check_port(self.host, self.port)
         self._prepare(program)
         self._thread.start()
         self._settled.wait()
@@ -127,7 +134,7 @@ class ManagedBroker:
             self._directory.mkdir(parents=True, exist_ok=True)
             self._directory.chmod(0o755)
         existing = next(one for one in written.parents if one.exists())
-        if os.geteuid() == 0 and (account := account_for(existing)):
+        if self.port and os.geteuid() == 0 and (account := account_for(existing)):
             self._owner = (account.pw_uid, account.pw_gid)
         try:
             self._make_folders()
@@ -137,8 +144,10 @@ class ManagedBroker:
                 raise
             _log.error("mosquitto saves nothing until %s can be written: %s", self._directory, error.strerror)
             written = self._configure_in_memory(data)
-        ids = (os.getpid(), *self._owner)
-        self._command = [sys.executable, "-I", "-S", leash.__file__, *map(str, ids), program, "-c", str(written)]
+        # Mosquitto before 2.0.21 miscounts its heap, so a guest could use up a limit that it keeps itself.
+        numbers = (os.getpid(), *self._owner, MEMORY_MAX if self._configuration.disposable else 0)
+        leashed = [sys.executable, "-I", "-S", leash.__file__, *map(str, numbers)]
+        self._command = [*leashed, program, "-c", str(written)]
 
     def _configure_in_memory(self, data: Path) -> Path:
         if self.socket is not None:
@@ -158,7 +167,7 @@ class ManagedBroker:
         data.chmod(0o700)
         for path in (data, *data.iterdir()):
             os.chown(path, user, group, follow_symlinks=False)
-        if self.socket == self._directory / SOCKET:
+        if self.socket == self._home / SOCKET:
             self.socket.parent.mkdir(exist_ok=True)
             self.socket.parent.chmod(0o755)
             os.chown(self.socket.parent, user, group)
@@ -208,7 +217,7 @@ class ManagedBroker:
 
     def _open_socket(self) -> None:
         """Let a container's every user connect, as every user may to the port. Mosquitto allows its group only."""
-        if self.socket == self._directory / SOCKET:
+        if self.socket == self._home / SOCKET:
             descriptor = os.open(self.socket, os.O_PATH | os.O_NOFOLLOW)  # the folder is the broker's, not ours
             try:
                 if stat.S_ISSOCK(os.fstat(descriptor).st_mode):
@@ -218,6 +227,8 @@ class ManagedBroker:
 
     def _open_log(self) -> BinaryIO:
         with unless_refused(), suppress(FileNotFoundError):  # its folder may not exist yet
+            self.log_file.touch()
+            self.log_file.chmod(0o600)  # it has the client ids, and whoever knows one can displace that client
             return self.log_file.open("ab")
         return Path(os.devnull).open("ab")
 
@@ -240,13 +251,14 @@ class ManagedBroker:
 
     def _await_answer(self, process: subprocess.Popen[bytes]) -> str | None:
         until = time.monotonic() + ANSWER_S
+        address = BrokerOptions(self.host, self.port) if self.port else BrokerOptions().on_socket(str(self.socket))
         while time.monotonic() < until:
             if process.poll() is not None:
                 return f"it ended with exit code {process.returncode}{self._log_tail()}"
-            if _answers(self.host, self.port):
+            if _answers(address):
                 return None
             self._stopping.wait(0.01)
-        return f"port {self.port} on {self.host} does not answer after {ANSWER_S} s{self._log_tail()}"
+        return f"{address} does not answer after {ANSWER_S} s{self._log_tail()}"
 
     def _await_end(self, process: subprocess.Popen[bytes]) -> None:
         """A thread waits: `wait` with a time-out would poll, and some builds of Python have no `pidfd_open`."""
@@ -254,7 +266,11 @@ class ManagedBroker:
         waiter.start()
         while waiter.is_alive():
             homeless = bool(self._in_memory) and not (self._directory / "data").exists()
-            waiter.join(FOLDER_RETRY_S if homeless else LOG_CHECK_S)
+            disposable = self._configuration.disposable
+            waiter.join(FOLDER_RETRY_S if homeless else FULL_CHECK_S if disposable else LOG_CHECK_S)
+            if disposable and waiter.is_alive() and _resident_bytes(process) > FULL_BYTES:
+                _log.error("the clients of port %d have filled its broker, so it is emptied", self.port)
+                process.kill()
             if homeless:
                 with suppress(OSError):
                     self._make_folders()
@@ -282,11 +298,11 @@ class ManagedBroker:
 
 def _socket_in(directory: Path) -> Path | None:
     path = directory / SOCKET
-    if len(bytes(path)) > _SOCKET_BYTES_MAX or any(each.isspace() for each in str(path)):
+    if len(bytes(path)) > SOCKET_BYTES_MAX or any(each.isspace() for each in str(path)):
         _log.warning(
             "the broker has no Unix socket: %s has a space, or more than %d bytes; set another [broker] data_dir",
             path,
-            _SOCKET_BYTES_MAX,
+            SOCKET_BYTES_MAX,
         )
         return None
     return path
@@ -324,13 +340,20 @@ def _may_enter(account: pwd.struct_passwd, directory: Path) -> bool:
     return bool(found.st_mode & stat.S_IXOTH)
 
 
-def _answers(host: str, port: int) -> bool:
-    """Whether Mosquitto responds on this port. An open port is not enough: it listens long before it reads."""
+def _answers(address: BrokerOptions) -> bool:
+    """Whether Mosquitto responds there. An open port is not enough: it listens long before it reads."""
     try:
-        with Probe(BrokerOptions(host, port), f"piriscale-start-{os.getpid()}", 1.0):
+        with Probe(address, f"piriscale-start-{os.getpid()}", 1.0):
             return True
     except OSError as error:  # a refusal is an answer, and so is the end of the connection if it wants TLS
         return isinstance(error, ConnectionError) and not isinstance(error, ConnectionRefusedError)
+
+
+def _resident_bytes(process: subprocess.Popen[bytes]) -> int:
+    try:
+        return psutil.Process(process.pid).memory_info().rss
+    except psutil.Error:  # it has just ended
+        return 0
 
 
 def _end(process: subprocess.Popen[bytes]) -> None:
@@ -346,7 +369,8 @@ def _end(process: subprocess.Popen[bytes]) -> None:
     process.wait()
 
 
-def _check_port(host: str, port: int) -> None:
+def check_port(host: str, port: int) -> None:
+    """Raises BrokerError if no broker can listen there."""
     try:
         socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET).close()
     except OSError as error:
@@ -357,9 +381,9 @@ def _check_port(host: str, port: int) -> None:
         with suppress(psutil.Error, OSError):  # this user may not see the process
             who = next((f" ({one.name()}, process id {one.pid})" for one in listeners(port)), "")
         raise BrokerError(
-            f"port {port} on {host} is taken by another process{who}. Does `piriscale up` run "
-            f'already, or the mosquitto service? Use its broker: [broker] url = "mqtt://{host}:{port}"; or end it '
-            "(Ctrl-C there; systemctl disable --now mosquitto); or choose another [broker] port"
+            f"port {port} on {host} is taken by another process{who}. Does `piriscale up` run already, or the "
+            "mosquitto service? End it (Ctrl-C there; systemctl disable --now mosquitto), or choose another "
+            "[broker] port"
         ) from error
 
 

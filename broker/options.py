@@ -90,6 +90,10 @@ class BrokerOptions:
         addresses = ((self.host, self.port), *self.others)
         return [replace(self, host=host, port=port, others=()) for host, port in addresses]
 
+    def on_socket(self, path: str) -> "BrokerOptions":
+        """The same settings for the broker on this Unix socket."""
+        return replace(self, host=path, port=0, others=(), transport="unix")
+
     def __str__(self) -> str:
         unix = self.transport == "unix"
         return " or ".join(member.host if unix else f"{member.host}:{member.port}" for member in self.members)

@@ -24,6 +24,11 @@ services:
       - 127.0.0.1:${PIRISCALE_GUESTS_PORT:-8884}:8884
     volumes:
       - ${PIRISCALE_BROKER:-/etc/piriscale/broker}:${PIRISCALE_BROKER:-/etc/piriscale/broker}:z
+      - broker:/var/lib/mosquitto
+  # The locked broker takes its place, and its volume. It only stays because the other services depend on it.
+  private-broker:
+    volumes:
+      - unused:/var/lib/mosquitto
   resource-manager:
     volumes:
       - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/resource_manager:/etc/piriscale/certs/resource_manager:ro,z
@@ -50,3 +55,6 @@ services:
       PIRISCALE_BROKER_URL: mqtts://localhost:${PIRISCALE_SECURED_PORT:-8883}
     volumes:
       - ${PIRISCALE_CERTS:-/etc/piriscale/certs}/metrics_adapter/node-1:/etc/piriscale/certs/metrics_adapter/node-1:ro,z
+
+volumes:
+  unused:

@@ -1,10 +1,10 @@
-# piriscale on one node: broker, its agent and adapter, the control plane, the page, Prometheus and Grafana.
+# piriscale on one node: two brokers, its agent and adapter, the control plane, the page, Prometheus and Grafana.
 #
 #   sudo systemctl enable --now podman.socket     # the agent scales the containers of this Podman
 #   sudo podman-compose --podman-run-args=--cgroupns=host -f $PWD/compose/compose.yaml up --build --detach
 #
 # podman-compose 1.3 or newer; it does not know `cgroup: host`, hence the option. Ports are opened on loopback only. The
-# broker takes everybody in this network at his word; compose.secured.yaml locks it.
+# components talk on the private broker. compose.secured.yaml puts a locked broker in the place of both brokers.
 name: piriscale
 
 x-confined: &confined
@@ -15,7 +15,13 @@ x-confined: &confined
   security_opt: ["no-new-privileges"]
   mem_limit: 512m
   ulimits: {nofile: 4096}
-  depends_on: [broker]
+  depends_on: [broker, private-broker]
+  group_add: ["10002"]                    # the private broker's socket is open to this group
+  environment: &environment
+    PIRISCALE_PRIVATE_SOCKET: /run/piriscale-broker/mqtt.sock
+
+# Commands on the machine look for the socket under the number of the public port.
+x-private-socket: &private-socket /run/piriscale-broker/${PIRISCALE_BROKER_PORT:-1883}:/run/piriscale-broker:ro,z
 
 x-piriscale: &piriscale
   <<: *confined
@@ -32,15 +38,31 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges"]
-    mem_limit: 384m                       # above the memory_limit of mosquitto.conf
+    mem_limit: 384m                       # if clients fill it, it is restarted
     ulimits: {nofile: 16384}
     networks: [piriscale]
     ports: ["127.0.0.1:${PIRISCALE_BROKER_PORT:-1883}:1883"]
     volumes:
       - ./mosquitto/mosquitto.conf:/etc/mosquitto/mosquitto.conf:ro,z
       - ./mosquitto/open:/etc/mosquitto/conf.d:ro,z
-      - broker:/var/lib/mosquitto
       - socket:/run/mosquitto             # for a container without a network: -v piriscale-socket:/run/mqtt:ro
+
+  # It has no port, and of the machine's users only root can open its socket.
+  private-broker:
+    image: localhost/piriscale-broker:0.11.0
+    command: [-c, /etc/mosquitto/private.conf]
+    restart: unless-stopped
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges"]
+    mem_limit: 384m                       # above the memory_limit of private.conf
+    ulimits: {nofile: 16384}
+    networks: [piriscale]                 # for a bridge to a fleet
+    healthcheck:
+      test: [CMD, test, -S, /run/piriscale-broker/mqtt.sock]
+    volumes:
+      - broker:/var/lib/mosquitto
+      - /run/piriscale-broker/${PIRISCALE_BROKER_PORT:-1883}:/run/piriscale-broker:U,z
 
   resource-manager:
     <<: *piriscale
@@ -51,6 +73,7 @@ services:
     command: [run, resource_manager, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
       - resource-manager:/var/lib/piriscale
 
   action-controller:
@@ -58,6 +81,7 @@ services:
     command: [run, action_controller, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
       - action-controller:/var/lib/piriscale
 
   policy-manager:
@@ -65,6 +89,7 @@ services:
     command: [run, policy_manager, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
       - policy-manager:/var/lib/piriscale
 
   monitoring-server:
@@ -72,12 +97,14 @@ services:
     command: [run, monitoring_server, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
 
   debug-tap:
     <<: *piriscale
     command: [run, debug_tap, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
 
   # The web page. It has no login, so through this one nobody scales; see [dashboard] in the manual.
   dashboard:
@@ -86,6 +113,7 @@ services:
     ports: ["127.0.0.1:${PIRISCALE_DASHBOARD_PORT:-9465}:9465"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
       - dashboard:/var/lib/piriscale      # the history, for `piriscale why`
 
   # Root, for Podman's socket is root's, but without any capability; and in the host's namespaces of processes and
@@ -100,6 +128,7 @@ services:
     command: [run, node_agent, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
       - ${PIRISCALE_PODMAN_SOCKET:-/run/podman/podman.sock}:/run/podman/podman.sock
       - /sys/fs/cgroup:/sys/fs/cgroup
       - /etc/machine-id:/etc/machine-id:ro   # tells this machine from another one of the same node name
@@ -107,8 +136,8 @@ services:
       # With root's Podman, to scale containers that have devices, and any container under Podman 5.1 to 5.3:
       # - /var/lib/containers/storage/overlay-containers:/var/lib/containers/storage/overlay-containers:ro
 
-  # In the host's network, because only the host reaches all containers. So it finds the broker at the published port,
-  # and its own metrics stay on the host's loopback.
+  # In the host's network, because only the host reaches all containers. So it finds a locked or open broker at the
+  # published port, and its own metrics stay on the host's loopback.
   metrics-adapter:
     <<: *confined
     network_mode: host
@@ -116,10 +145,12 @@ services:
     command: [run, metrics_adapter, --config, /etc/piriscale/piriscale.toml, --metrics-host, 127.0.0.1,
               --metrics-port, "${PIRISCALE_ADAPTER_PORT:-9478}"]
     environment:
+      <<: *environment
       PIRISCALE_BROKER_URL: mqtt://127.0.0.1:${PIRISCALE_BROKER_PORT:-1883}
       METRICS_PORT: ${PIRISCALE_ADAPTER_PORT:-9478}
     volumes:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
+      - *private-socket
 
   prometheus:
     image: docker.io/prom/prometheus:v3.5.0

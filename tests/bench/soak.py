@@ -1,6 +1,6 @@
 """What a node writes to its flash, and what a churn of one-off containers leaves behind.
 
-The broker is the supplied local.conf with spare-flash.conf. Idle writes are the same few things again and again,
+The broker saves as seldom as the supplied private one. Idle writes are the same few things again and again,
 so a phase must last for several of the broker's saves. The whole run takes about an hour.
 """
 
@@ -14,13 +14,13 @@ from typing import NamedTuple
 
 import psutil
 
+from broker.configuration import MosquittoConfiguration
 from components.tools.cli.demo.private_podman import PrivatePodman
 from components.tools.cli.demo.twins import CREATED_MIB, LABEL, SCRIPT, survives_its_peak
 from tests.bench.report import Report
 from tests.bench.scale import Progress, Scale
-from tests.fixtures.broker import free_port
+from tests.fixtures.broker import free_port, running_broker
 from tests.fixtures.plain import PlainClient
-from tests.fixtures.supplied_broker import SuppliedBroker
 from tests.fixtures.up import RunningSystem, toml
 from tests.fixtures.waiting import eventually
 
@@ -54,9 +54,8 @@ class Node(contextlib.ExitStack):
 
     def __enter__(self):
         self.folder = folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="soak-", dir="/tmp")))
-        self.podman, self.port = self.enter_context(PrivatePodman(folder / "p")), free_port()
-        self.broker = self.enter_context(SuppliedBroker(folder, self.port))
-        self.broker.start_saver()
+        self.broker = self.enter_context(running_broker(MosquittoConfiguration(extra=("autosave_interval 300",))))
+        self.podman, self.port = self.enter_context(PrivatePodman(folder / "p")), self.broker.port
         settings = {
             "broker": {"url": f"mqtt://127.0.0.1:{self.port}"},
             "node_agent": {"node": "soak", "podman_url": self.podman.url, "state_dir": str(folder / "agent")},
@@ -71,7 +70,7 @@ class Node(contextlib.ExitStack):
         self.process = psutil.Process(up._child.pid)
         for number in range(SERVICES):
             self.start(f"service-{number}")
-        eventually(lambda: self.broker.is_listened_to, "piriscale has started")
+        eventually(lambda: "policy_manager" in self.broker.log, "piriscale has started")
         return self
 
     def start(self, name, *options):
@@ -88,7 +87,7 @@ class Node(contextlib.ExitStack):
         return len(topics)
 
     def _counters(self):
-        broker = psutil.Process(self.broker.process.pid)
+        broker = psutil.Process(self.broker.pid)
         written = (one.io_counters().write_bytes for one in (self.process, broker))
         return time.monotonic(), *written, sum(self.process.cpu_times()[:2])
 

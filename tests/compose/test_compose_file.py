@@ -84,6 +84,20 @@ def test_every_image_is_one_of_ours_or_pinned(plain: dict[str, dict[str, Any]]) 
     assert re.fullmatch(r"docker\.io/library/debian:[a-z]+-\d{8}-slim", base[0])
 
 
+def test_the_components_use_the_private_broker_which_has_no_port(plain):
+    assert "ports" not in plain["private-broker"]
+    folder = "/run/piriscale-broker/1883:/run/piriscale-broker:"
+    assert f"{folder}U,z" in plain["private-broker"]["volumes"]
+    for name, service in ours(plain).items():
+        assert service["environment"]["PIRISCALE_PRIVATE_SOCKET"] == "/run/piriscale-broker/mqtt.sock", name
+        assert f"{folder}ro,z" in service["volumes"] and service["group_add"] == ["10002"], name
+
+
+def test_the_store_of_the_components_has_one_broker(plain, locked):
+    for read, owner in ((plain, "private-broker"), (locked, "broker")):
+        assert [name for name, one in read.items() if "broker:/var/lib/mosquitto" in one["volumes"]] == [owner]
+
+
 def test_ports_are_opened_on_loopback_only(locked: dict[str, dict[str, Any]]) -> None:
     ports = [str(port) for service in locked.values() for port in service.get("ports", [])]
     assert ports and all(port.startswith("127.0.0.1:") for port in ports)

@@ -1,5 +1,6 @@
-"""The broker of compose.yaml keeps messages as the one that `piriscale up` starts: both are written down apart."""
+"""The supplied brokers keep messages as those that `piriscale up` starts: both are written down apart."""
 
+import re
 import subprocess
 import tempfile
 import time
@@ -21,33 +22,32 @@ MOSQUITTO = Path(__file__).parents[2] / "compose" / "mosquitto"
 PLACES = {"listener", "persistence_location", "include_dir", "per_listener_settings"}
 """Options that say where things are; they differ, and may."""
 WITHIN_S = 20.0
-OF_MESSAGES = {
-    "persistence",
-    "autosave_interval",
-    "max_queued_messages",
-    "max_queued_bytes",
-    "max_inflight_messages",
-    "persistent_client_expiration",
-    "max_packet_size",
-    "memory_limit",
-}
 
 
-def options(text: str) -> set[tuple[str, str]]:
-    """Every option with its value, but for those that say where things are."""
-    lines = [line.split(maxsplit=1) for line in text.splitlines() if line.strip() and not line.startswith("#")]
-    return {(name, value) for name, value in lines if name not in PLACES}
+def options(*texts: str) -> dict[str, str]:
+    """Every option with its last value, but for those that say where things are."""
+    lines = [line.split(maxsplit=1) for text in texts for line in text.splitlines() if line[:1].isalpha()]
+    return {name: value for name, value in lines if name not in PLACES}
 
 
-MANAGED = options(MosquittoConfiguration().text(Path("/data")))
-COMPOSED = options("\n".join((MOSQUITTO / name).read_text() for name in ("mosquitto.conf", "open/listener.conf")))
+def supplied(*names: str) -> dict[str, str]:
+    return options(*((MOSQUITTO / name).read_text() for name in names))
 
 
-@pytest.mark.parametrize("option", sorted(OF_MESSAGES))
-def test_both_lose_and_keep_the_same_messages(option: str) -> None:
-    """Mosquitto's default would take the place of a line that is missing in either, and lose messages."""
-    assert option in dict(MANAGED)
-    assert {value for name, value in COMPOSED if name == option} == {dict(MANAGED)[option]}
+def test_the_private_brokers_differ_only_in_how_often_they_save() -> None:
+    """Mosquitto's default would take the place of a line that is missing, and lose messages."""
+    unit = (MOSQUITTO.parent / "systemd/piriscale-private-broker.service").read_text().replace("%%", "%")
+    managed = options(MosquittoConfiguration(port=0, socket=Path("/s")).text(Path("/data")))
+    seldom = managed | supplied("spare-flash.conf")
+    assert supplied("private.conf") == options(*re.findall(r"(?m)^StandardInputText=(.*)", unit)) == seldom
+    assert supplied("mosquitto.conf").items() <= managed.items()
+
+
+def test_the_public_brokers_keep_nothing_and_are_otherwise_the_same() -> None:
+    managed = options(MosquittoConfiguration(disposable=True).text(Path("/data"))) | {"persistence": "false"}
+    assert supplied("local.conf") == managed
+    without_effect = {"autosave_interval": "10", "memory_limit": "0"}
+    assert supplied("mosquitto.conf", "open/listener.conf") == managed | without_effect
 
 
 def await_entry(options: BrokerOptions) -> None:
@@ -131,8 +131,3 @@ def test_the_shipped_configuration_listens_on_a_port_and_on_a_socket(
             await_entry(BrokerOptions(f"{name}/mqtt.sock", 0, transport="unix"))
         finally:
             process.terminate()
-
-
-def test_nothing_else_is_set_in_one_of_them_only() -> None:
-    """Two brokers with different options are two systems, of which one was tried."""
-    assert sorted(COMPOSED) == sorted(MANAGED) == sorted(options((MOSQUITTO / "local.conf").read_text()))

@@ -64,6 +64,7 @@ def test_locked_each_has_its_own_certificate_and_no_other(locked: dict[str, str]
         for name, command in containers(locked).items()
     }
     assert given.pop("piriscale@.service") == given.pop("piriscale-broker.service") == []
+    assert given.pop("piriscale-private-broker.service") == []
     names = {name: re.sub(r"^piriscale[@-]|\.service$", "", name) for name in given}
     names |= {"piriscale-agent.service": "node_agent", "piriscale-adapter.service": "metrics_adapter"}
     assert given == {name: [str(role_of(words))] for name, words in names.items()}
@@ -91,6 +92,8 @@ def test_images_are_those_of_the_containerfile_and_compose(units: dict[str, str]
     commands = containers(units)
     assert len(commands) == len(list(QUADLETS.glob("*.container")))
     assert BROKER in commands.pop("piriscale-broker.service")
+    assert BROKER in commands.pop("piriscale-private-broker.service")
+    assert all("PIRISCALE_PRIVATE_SOCKET=" in command for command in commands.values())
     assert all(PIRISCALE in command for command in commands.values())
     services = yaml.safe_load((COMPOSE / "compose.yaml").read_text(encoding="utf-8"))["services"]
     assert {services[name]["image"] for name in ("broker", "node-agent")} == {BROKER, PIRISCALE}

@@ -9,8 +9,10 @@ import pytest
 
 from broker.configuration import CONNECTIONS_MAX, MEMORY_MAX
 from components.common.settings import NodeAgentSettings
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.assembly import ROLES, role_of
 from components.tools.cli.commands.generated import systemd_units
+from components.tools.cli.private_socket import _RUN, _below
 from schemas.topics import Role
 from tests.requirements import require
 
@@ -22,6 +24,7 @@ EXPOSURE_MAX = {
     "piriscale@resource-manager.service": 15,
     "piriscale-control.service": 15,
     "piriscale-agent.service": 25,
+    "piriscale-private-broker.service": 20,
 }
 """Tenths; 100 is what a service without any protection has."""
 SYSTEM_UNITS = Path("/lib/systemd/system")
@@ -64,7 +67,7 @@ def analyze(root: Path, verb: str, *arguments: str) -> str:
     [
         [*INSTANCES, "piriscale.target"],
         ["piriscale-control.service", "piriscale-small.target"],
-        ["piriscale-broker-save.service"],
+        ["piriscale-private-broker.service"],
     ],
 )
 def test_systemd_has_nothing_to_say_against_the_units(machine: Path, units: list[str]) -> None:
@@ -124,6 +127,19 @@ def test_an_application_after_the_agent_waits_for_nothing_else_and_not_for_ever(
 @pytest.mark.parametrize("agent", ["piriscale-agent.service", "../quadlet/piriscale-agent.container"])
 def test_the_slice_passes_on_the_memory_protection_of_the_agent(agent: str) -> None:
     assert values(agent, "MemoryMin") == values("system.slice.d/00-piriscale.conf", "MemoryMin") != set()
+
+
+def test_all_services_use_the_private_broker_where_the_commands_look_for_it() -> None:
+    broker = "piriscale-private-broker.service"
+    socket = Path("/run", *values(broker, "RuntimeDirectory"), "mqtt.sock")
+    assert socket == _below(_RUN, BrokerSettings())
+    assert values(broker, "RuntimeDirectoryMode") == {"0750"}
+    assert re.findall(r"listener (.*)", (UNITS / broker).read_text(encoding="utf-8")) == [f"0 {socket}"]
+    for unit in ("piriscale-agent.service", "piriscale-control.service", "piriscale@.service"):
+        assert f"PIRISCALE_PRIVATE_SOCKET={socket}" in values(unit, "Environment")
+        assert values(broker, "Group") <= values(unit, "Group") | values(unit, "SupplementaryGroups")
+    for unit in ("piriscale-control.service", "piriscale@monitoring-server.service.d/broker.conf"):
+        assert broker in values(unit, "Wants")
 
 
 def test_every_component_serves_its_metrics_on_a_port_of_its_own() -> None:

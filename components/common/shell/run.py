@@ -67,6 +67,7 @@ class Process:
             wire=wire,
             configuration=configuration,
             warnings=warnings,
+            broker_problem=also,
         )
         self._new_log = new_log
         self._also = also

@@ -69,6 +69,7 @@ class Shell:
         log: Log | None = None,
         on_end: Callable[[], None] = lambda: None,
         warnings: Sequence[str] = (),
+        broker_problem: Callable[[], str | None] = lambda: None,
     ) -> None:
         self.fatal: str | None = None
         self.renewal: str | None = None
@@ -79,6 +80,8 @@ class Shell:
         self._posts = 0
         self.component = component = build(self.post)
         self._on_end = on_end
+        # One component reports it: the one that hears no metrics while the public broker is away.
+        self._broker_problem = broker_problem if component.role is Role.MONITORING_SERVER else lambda: None
         self._wire = wire
         boot_id = component.boot_id or clock().epoch_ms
         self._status = OwnStatus(component.role, component.instance, boot_id, component.machine, configuration)
@@ -281,7 +284,7 @@ class Shell:
         if self._stopping:
             return
         now = time.monotonic()
-        self._dispatcher.tick(self._denial() or self._withheld_source() or self.beside)
+        self._dispatcher.tick(self._denial() or self._withheld_source() or self.beside or self._broker_problem())
         self._status.report("noisy", self.noise.report(now))
         self._check_denial(now)
         self._pause_s = min(self._pause_s * GROWTH, IDLE_TICK_S)

@@ -10,12 +10,14 @@ from typing import Final, Self
 
 from broker.bus import BusEvent, Connected, Delivery, Disconnected, Identity, Inbox, Subscription
 from broker.client import MqttBus
+from broker.guests import remedy
 from components.common.messaging.manual_action import OpenActions
 from components.common.messaging.presence import away
 from components.common.settings.broker import BrokerSettings
 from components.common.shell.shell import Connect
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import IDENTITY_VARIABLE, options_of, person
+from components.tools.cli.private_socket import denied_socket
 from components.tools.overview.instant import OF_INSTANT
 from components.tools.overview.overview import Overview
 from schemas.codec import Cleared, clear, encode
@@ -55,6 +57,7 @@ class Session:
         """`connect` makes the bus; the default is MQTT. Raises UsageError for unusable settings."""
         self._clock = clock
         self._options = options_of(settings)
+        self._closed_socket = denied_socket(settings) if self._options.port else None
         self._wire = settings.wire
         self._signs = settings.names_identities
         self._inbox = Inbox()
@@ -97,7 +100,9 @@ class Session:
         return self._inbox.dropped
 
     def publish(self, message: Message) -> None:
-        """Send a message, with an id, the time and its source."""
+        """Send a message, with an id, the time and its source. Raises CliError if only the owner may send it."""
+        if not isinstance(message, ScalingAction):  # the gateway answers an action with a status
+            self._must_be_owner()
         stamp = {"id": message.id or uuid.uuid4().hex, "ts": now_ms(), "source": "cli"}
         self._published = True
         if self._signs and isinstance(message, ScalingAction):
@@ -109,7 +114,8 @@ class Session:
         self.publish(self._actions.send(action, self._clock(), for_s))
 
     def clear(self, cleared: Cleared) -> None:
-        """Delete a retained topic."""
+        """Delete a retained topic. Raises CliError unless this user is the owner."""
+        self._must_be_owner()
         self._published = True
         self._bus.publish(clear(cleared))
 
@@ -167,6 +173,10 @@ class Session:
         for delivery in self.retained():
             overview.update(delivery.decoded, now_ms(), retained=delivery.retained)
         return overview
+
+    def _must_be_owner(self) -> None:
+        if self._closed_socket is not None:
+            raise CliError(f"nothing has changed: {remedy(str(self._closed_socket))}")
 
     def _refusal(self) -> str:
         topic, reason = next(iter(self._bus.counts.refused.items()))

@@ -15,6 +15,7 @@ from broker.options import BrokerOptions, TlsFiles
 from components.common.settings.broker import BrokerSettings
 from components.common.shell.shell import Connect
 from components.tools.cli.errors import UsageError, missing_package
+from components.tools.cli.private_socket import socket_for
 from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
@@ -38,7 +39,14 @@ _HINT: Final = (
 
 
 def options_of(settings: BrokerSettings, identity: str | None = None) -> BrokerOptions:
-    """How an identity, by default that of the person, reaches the configured broker.
+    """How a component's identity, or else the person, reaches piriscale. Raises as `configured_options`."""
+    options = configured_options(settings, identity)
+    private = socket_for(settings, is_component=identity is not None)
+    return options if private is None else options.on_socket(str(private))
+
+
+def configured_options(settings: BrokerSettings, identity: str | None = None) -> BrokerOptions:
+    """How an identity, by default that of the person, reaches the configured address.
 
     Raises UsageError when a file that the settings name cannot be used.
     """

@@ -13,7 +13,6 @@ from broker.mosquitto import SOCKET, find_mosquitto
 from broker.options import BrokerOptions
 from broker.probe import Probe
 from components.common.settings.broker import BrokerSettings
-from components.tools.cli.doctor import mosquitto_conf
 from components.tools.cli.doctor.broker import check_promises, judge
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.mosquitto_conf import check_configuration, running_at
@@ -195,11 +194,7 @@ def test_options_that_mosquitto_3_drops_are_named(real_processes: None) -> None:
     assert "3.0 drops acl_file" in found.text
 
 
-@pytest.mark.parametrize("saver_runs", [False, True])
-def test_seldom_saves_are_right_only_beside_the_unit_that_saves_pauses(
-    tmp_path, monkeypatch, saver_runs, real_processes
-):
-    monkeypatch.setattr(mosquitto_conf, "SAVER", tmp_path if saver_runs else tmp_path / "absent")
+def test_the_supplied_file_that_spares_flash_is_right(real_processes):
     with told((Path(__file__).parents[3] / "compose/mosquitto/spare-flash.conf").read_text()) as broker:
         (found,) = check_configuration(broker.host, broker.port)
-    assert found.level is (Level.OK if saver_runs else Level.WRONG)
+    assert found.level is Level.OK

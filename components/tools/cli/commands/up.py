@@ -15,20 +15,19 @@ import typer
 from pydantic import ValidationError
 
 from broker.access import component_identity
-from broker.configuration import MosquittoConfiguration
 from broker.options import BrokerOptions
 from broker.statistics import BrokerStatistics
 from components import __version__
-from components.common.settings import Settings, state_directory
+from components.common.settings import Settings
 from components.common.shell.exposition import CertificateCollector
 from components.common.shell.http import PortTakenError
 from components.common.shell.logs import start_logging
 from components.common.shell.run import Process
-from components.common.shell.shell import Build
+from components.common.shell.shell import Build, Connect
 from components.common.shell.status import client_id_of
 from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of, role_of, roles_of, temporary_name
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
-from components.tools.cli.identity import connector_for, options_of
+from components.tools.cli.identity import configured_options, connector_for, options_of
 from components.tools.cli.options import Configured, load
 from components.tools.cli.skipping import Tell, run_skippable
 from components.tools.overview.events import Event, Level
@@ -41,7 +40,8 @@ from schemas.resources import ResourceState
 from schemas.topics import Role
 
 if TYPE_CHECKING:
-    from broker.mosquitto import ManagedBroker
+    from broker.gateway import Gateway
+    from components.tools.cli.brokers import Brokers
 
 _log = logging.getLogger(__name__)
 
@@ -74,7 +74,9 @@ def up(
         bool, typer.Option("--preallocate", help="Raise limits from free capacity before they are needed.")
     ] = False,
 ) -> int:
-    """Run all components, and a broker if none is configured."""
+    """Run all components, and the brokers if none is configured."""
+    from components.tools.cli.brokers import running_brokers
+
     if observe:  # `reload` keeps the flag: it runs the same command line again
         settings = _with(settings, "policy_manager", observe=True)
     if preallocate:
@@ -83,15 +85,12 @@ def up(
         raise UsageError(f"--temporary: the broker {settings.broker.url} would remember; leave broker.url out")
     _start_logging(log_level, log_json)
     with contextlib.ExitStack() as cleanup:
-        managed = None
         if temporary:
             name = f"{temporary_name(settings)}{os.getpid()}-"  # so that `history` finds it
             folder = Path(cleanup.enter_context(TemporaryDirectory(prefix=name)))
             folder.chmod(0o711)  # Mosquitto's user has its own files in there
             settings = settings.kept_in(folder)
-        if settings.broker.url is None:
-            managed = _managed_broker(settings)
-            cleanup.callback(managed.stop)
+        managed = cleanup.enter_context(running_brokers(settings))
         roles, port = roles_of(settings), settings.metrics.port
         return _serve(context, settings, roles, port, managed, announce=not log_json, temporary=temporary)
 
@@ -114,6 +113,13 @@ def run(
         str | None,
         typer.Option(envvar="PIRISCALE_BROKER_URL", help="Instead of broker.url, such as in another network."),
     ] = None,
+    private_socket: Annotated[
+        Path | None,
+        typer.Option(
+            envvar="PIRISCALE_PRIVATE_SOCKET",
+            help="The default of broker.private_socket, unless the broker has a login or is open.",
+        ),
+    ] = None,
 ) -> int:
     """Run one or several components on the configured broker.
 
@@ -124,6 +130,8 @@ def run(
         settings = _with(settings, "metrics", host=metrics_host)
     if broker_url:
         settings = _with(settings, "broker", url=broker_url)
+    if private_socket and settings.broker.may_be_private and settings.broker.private_socket is None:
+        settings = _with(settings, "broker", private_socket=private_socket)
     _start_logging(log_level, log_json)
     return _serve(context, settings, roles, metrics_port, None, announce=not log_json, keep=len(roles) > 1)
 
@@ -144,22 +152,12 @@ def _start_logging(level: str, as_json: bool) -> None:
         start_logging(level, as_json=as_json)
 
 
-def _managed_broker(settings: Settings) -> "ManagedBroker":
-    from broker.mosquitto import BrokerError, ManagedBroker
-
-    directory = settings.broker.data_dir or state_directory() / f"broker-{settings.broker.port}"
-    managed = ManagedBroker(directory, MosquittoConfiguration(port=settings.broker.port))
-    with CliError.instead_of(BrokerError, OSError, lead="the broker cannot be started: "):
-        managed.start()
-    return managed
-
-
 def _serve(
     context: typer.Context,
     settings: Settings,
     roles: Sequence[Role],
     metrics_port: int | None,
-    managed: "ManagedBroker | None",
+    managed: "Brokers | None",
     *,
     announce: bool,
     temporary: bool = False,
@@ -176,22 +174,24 @@ def _serve(
     with contextlib.suppress(UsageError):  # MonitoringServer needs the same files, and reports what is wrong
         statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
     certificates: dict[str, Path] = {}
+    connect, gateway = _with_gateway(connector_for(settings.broker, certificates), settings, roles)
     with CliError.instead_of(PortTakenError):
         process = Process(
-            connector_for(settings.broker, certificates),
+            connect,
             topic_prefix=settings.broker.topic_prefix,
             wire=settings.broker.wire,
             metrics_port=metrics_port or None,
             metrics_host=settings.metrics.host,
-            collectors=(CertificateCollector(certificates), *((statistics,) if statistics else ())),
+            collectors=(CertificateCollector(certificates), *filter(None, (statistics, gateway))),
             configuration=settings.fingerprint,
             warnings=settings.warnings,
             new_log=EventLog,
-            also=lambda: f"broker: {managed.problem}" if managed and managed.problem else None,
+            also=lambda: (managed.problem if managed else None) or (gateway.problem if gateway else None),
         )
     (_keep_components if keep else _add_components)(process, roles, settings)
     with _signals_handled(process, context) as ends, contextlib.ExitStack() as listening:
         listening.enter_context(statistics or contextlib.nullcontext())
+        listening.enter_context(gateway or contextlib.nullcontext())
         if announce:
             _announce(process, settings, options, managed)
         process.start()
@@ -208,6 +208,15 @@ def _serve(
     if why is not None and why != _RELOAD:
         raise CliError(why)
     return EXIT_OK if clean else EXIT_FAILURE
+
+
+def _with_gateway(connect: Connect, settings: Settings, roles: Sequence[Role]) -> tuple[Connect, "Gateway | None"]:
+    if Role.MONITORING_SERVER not in roles:
+        return connect, None
+    from components.tools.cli.gateway import counting_floods, gateway_of  # an agent alone does not load it
+
+    gateway = gateway_of(settings)
+    return counting_floods(connect, gateway) if gateway else connect, gateway
 
 
 def _first_usable_options(settings: Settings, roles: Sequence[Role]) -> BrokerOptions:
@@ -366,14 +375,17 @@ def _signals_handled(process: Process, context: typer.Context) -> Iterator[list[
             signal.signal(number, handler)
 
 
-def _announce(
-    process: Process, settings: Settings, options: BrokerOptions, managed: "ManagedBroker | None"
-) -> None:
+def _announce(process: Process, settings: Settings, options: BrokerOptions, managed: "Brokers | None") -> None:
     """A short table of what runs, and where. Plain, since rich would stay in memory for good."""
-    where = f"{options}, log in {managed.log_file}" if managed else str(options)
+    public, private = (managed.public, managed.private) if managed else (None, None)
+    address = configured_options(settings.broker) if settings.broker.needs_private else options
+    where = f"{address}, log in {public.log_file}" if public else str(address)
     rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
-    if managed and managed.socket:
-        rows.append(("socket", f"{managed.socket}; for a container: -v {managed.socket.parent}:/run/mqtt:ro"))
+    if public and public.socket:
+        rows.append(("socket", f"{public.socket}; for a container: -v {public.socket.parent}:/run/mqtt:ro"))
+    if settings.broker.needs_private:
+        log = f", log in {private.log_file}" if private else ""
+        rows.append(("private", f"{options} takes actions, pauses and modes{log}"))
     rows += [row for shell in process.shells for row in places_of(shell.component, settings)]
     if settings.policy_manager.observe and any(shell.role is Role.POLICY_MANAGER for shell in process.shells):
         rows.append(("observing", "automatic scalings are only dry runs; see `piriscale recommend`"))

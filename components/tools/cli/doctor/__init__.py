@@ -15,12 +15,13 @@ from components.tools.cli.doctor.broker import check_cluster, check_connection, 
 from components.tools.cli.doctor.certificates import check_certificates
 from components.tools.cli.doctor.checks import Check, Finding, Level, run_all
 from components.tools.cli.doctor.kernel import check_kernel
-from components.tools.cli.doctor.mosquitto_conf import check_configuration
+from components.tools.cli.doctor.mosquitto_conf import check_storing
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
 from components.tools.cli.doctor.priority import check_priority
 from components.tools.cli.doctor.retained import check_retained
 from components.tools.cli.doctor.rights import check_rights, ourselves
 from components.tools.cli.doctor.storage import check_storage
+from components.tools.cli.doctor.strangers import check_strangers
 from components.tools.cli.doctor.system import check_system
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
 from components.tools.cli.options import Configured, Json
@@ -48,10 +49,11 @@ def doctor(
     found = run_all([Check("broker", lambda: check_connection(ours), _HANGS)], CONNECTION_WITHIN_S)
     on_the_bus = [
         Check("rights", lambda: check_rights(settings, roles), _HANGS),
+        Check("owner", lambda: check_strangers(ours), _HANGS),
         Check("limits", lambda: check_promises(ours), _HANGS),
         Check("retained", lambda: check_retained(ours), _HANGS),
         Check("cluster", lambda: check_cluster(ours), _HANGS),
-        Check("storing", lambda: check_configuration(*ours.addresses[0]), _HANGS),
+        Check("storing", lambda: check_storing(ours), _HANGS),
         Check("system", lambda: check_system(settings, ours), _HANGS),
     ]
     on_this_machine = [

@@ -11,13 +11,14 @@ import psutil
 
 from broker.configuration import GONE_IN_3, is_loopback
 from broker.mosquitto import listeners
+from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
+from components.tools.cli.identity import options_of
+from components.tools.cli.private_socket import denied_socket
 from schemas.codec import MESSAGE_BYTES_MAX
 
-AUTOSAVE_S_MAX: Final = 60
-SPARING_AUTOSAVE_S: Final = 300
-"""That of spare-flash.conf. It is safe while the unit runs whose folder is `SAVER`."""
-SAVER: Final = Path("/run/piriscale-broker-save")
+AUTOSAVE_S_MAX: Final = 300
+"""That of the supplied files which spare flash memory. The components store what must not be lost."""
 _LEAST: Final = {
     "max_queued_messages": (1000, 10_000, "further messages for an absent client are dropped"),
     "max_queued_bytes": (0, 16 * 2**20, "further messages for an absent client are dropped"),
@@ -26,6 +27,13 @@ _LEAST: Final = {
 """By option: its default, the least that is enough (0 is unlimited), and what happens below that."""
 
 Options = dict[str, str]
+
+
+def check_storing(settings: BrokerSettings) -> list[Finding]:
+    """Check the components' broker. The public one need not keep anything."""
+    options = options_of(settings)
+    is_public = options.port and (settings.needs_private or denied_socket(settings))
+    return [] if is_public else check_configuration(options.host, options.port)
 
 
 def check_configuration(host: str, port: int) -> list[Finding]:
@@ -41,17 +49,16 @@ def check_configuration(host: str, port: int) -> list[Finding]:
 def judge(file: Path | None, options: Options) -> list[Finding]:
     """The options that would lose messages."""
     how = f"in {file or 'a configuration file (it has none)'} and restart the broker"
-    longest_s = SPARING_AUTOSAVE_S if SAVER.exists() else AUTOSAVE_S_MAX
     found = []
     if options.get("persistence") != "true":
         text = "the broker keeps nothing over a restart: what waits and what is retained is lost"
         found.append(wrong(text, f"set persistence true and autosave_interval 10 {how}"))
-    elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= longest_s:
+    elif not 0 < (interval_s := _number(options, "autosave_interval", 1800)) <= AUTOSAVE_S_MAX:
         when = f"every {interval_s} s" if interval_s else "at its orderly end"
         found.append(
             wrong(
                 f"the broker saves {when} only: if it is killed, it loses all later messages",
-                f"set autosave_interval 10 {how}; with spare-flash.conf, start piriscale-broker-save.service",
+                f"set autosave_interval 10 {how}",
             )
         )
     for option, (default, least, means) in _LEAST.items():

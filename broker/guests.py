@@ -1,0 +1,89 @@
+"""What a guest may publish, and the answer to everything else. Pure.
+
+A guest is any client of the public broker. Nothing tells one guest from another, or from the owner.
+"""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from schemas.codec import HEAD_BYTES, TEXT_LENGTH_MAX, BadRequest, decode
+from schemas.enums import ActionOutcome, Phase, Reason, TaskState
+from schemas.message import Wire
+from schemas.operations import DeadLetter, RejectReason
+from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.topics import DEBUG_PREFIX, TOPICS, Role
+
+GATEWAY: Final = "gateway"
+"""The name under which refusals are published."""
+SECRETS_PREFIX: Final = "secrets/"
+
+READABLE: Final = (
+    *(topic.filter() for topic in TOPICS if not topic.template.startswith(SECRETS_PREFIX)),
+    f"{DEBUG_PREFIX}#",
+)
+"""The filters of all topics that guests can read. No two of them overlap, so each message arrives once."""
+
+
+def _any_of(filters: Iterable[str]) -> re.Pattern[str]:
+    """A pattern for the topics of these filters. It runs on every sample, where matching each filter is slow."""
+    return re.compile(
+        "|".join(each.replace("+", "[^/]*").replace("/#", "(?:/.*)?") for each in filters), re.DOTALL
+    )
+
+
+_METRICS: Final = _any_of(topic.filter() for topic in TOPICS if Role.APPLICATION in topic.writers)
+_OURS: Final = _any_of((*READABLE, f"{SECRETS_PREFIX}#"))
+
+
+def is_metric(topic: str) -> bool:
+    """Whether applications publish their metrics on this topic, which has no prefix."""
+    return _METRICS.fullmatch(topic) is not None
+
+
+def is_ours(topic: str) -> bool:
+    """Whether this topic, which has no prefix, is one of piriscale's. A source's wide filter can match those."""
+    return _OURS.fullmatch(topic) is not None
+
+
+def remedy(private_socket: str) -> str:
+    """Why a guest's message has no effect, and what to do."""
+    return (
+        "the public port only takes metrics. Run piriscale's commands as root, or as the user or group that runs "
+        f"piriscale; other programs of theirs publish on the socket {private_socket}. "
+        "On a test bench, set open = true under [broker]"
+    )
+
+
+def dead_letter(topic: str, payload: bytes, text: str) -> DeadLetter:
+    """The report of a refused message. It is JSON, because whoever sent that by hand must be able to read it."""
+    return DeadLetter(
+        component=GATEWAY,
+        topic=topic[:TEXT_LENGTH_MAX],
+        reason=RejectReason.FORBIDDEN,
+        message=text,
+        head=payload[:HEAD_BYTES].hex(),
+        wire=Wire.JSON,
+    )
+
+
+def rejection(topic: str, payload: bytes, text: str) -> ScalingStatus | None:
+    """The final status for an action, whose sender would otherwise repeat it. None for any other message."""
+    match decode(topic, payload):
+        case ScalingAction() as action:
+            identity, wire = action.model_dump(include={"action_id", "node", "workload_id"}), action.wire
+        case BadRequest() as bad if issubclass(bad.request, ScalingAction):
+            identity, wire = dict(bad.identity), bad.wire
+        case _:
+            return None
+    return ScalingStatus(
+        action_id=identity["action_id"],
+        node=identity.get("node", "-"),
+        workload_id=identity.get("workload_id", "-"),
+        state=TaskState.FAILED,
+        phase=Phase.DONE,
+        outcome=ActionOutcome.REJECTED,
+        reason=Reason.FORBIDDEN,
+        message=text,
+        wire=wire,
+    )

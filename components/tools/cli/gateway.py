@@ -1,0 +1,34 @@
+"""The gateway runs in the process of MonitoringServer, which needs the guests' metrics."""
+
+from broker.access import component_identity
+from broker.bus import Bus, Deliver, Identity
+from broker.gateway import Gateway
+from components import __version__
+from components.common.settings import Settings
+from components.common.shell.shell import Connect
+from components.tools.cli.identity import configured_options, options_of
+from schemas.topics import Role
+
+
+def gateway_of(settings: Settings) -> Gateway | None:
+    """None if there is no private broker, or if the first of several MonitoringServers has the gateway."""
+    broker, (part, _parts) = settings.broker, settings.monitoring.part
+    if not broker.may_be_private or part != 1:
+        return None
+    private = options_of(broker, component_identity(Role.MONITORING_SERVER, settings.node_agent.node))
+    public = configured_options(broker)
+    if private.host == public.host:
+        return None
+    return Gateway(private, public, (source.topic for source in settings.source if source.topic), __version__)
+
+
+def counting_floods(connect: Connect, gateway: Gateway) -> Connect:
+    """Let MonitoringServer report what the gateway drops under a flood, together with what it drops itself."""
+
+    def connected(identity: Identity, deliver: Deliver) -> Bus:
+        bus = connect(identity, deliver)
+        if identity.principal == Role.MONITORING_SERVER:
+            bus.counts.thinned = gateway.thinned
+        return bus
+
+    return connected

@@ -1,0 +1,79 @@
+"""Where the private broker's socket is, and who uses it."""
+
+import os
+import socket
+from collections.abc import Iterator
+from enum import Enum, auto
+from pathlib import Path
+from typing import Final
+
+from broker.configuration import is_loopback
+from components.common.settings import state_directory
+from components.common.settings.broker import BrokerSettings
+
+_RUN: Final = Path("/run")
+_RUN_OF_USERS: Final = _RUN / "user"
+
+
+class Access(Enum):
+    """What happens if this user connects to a socket."""
+
+    GRANTED = auto()
+    DENIED = auto()
+    NOBODY_LISTENS = auto()
+
+
+def access_to(path: Path) -> Access:
+    """Connect, and hang up at once."""
+    with socket.socket(socket.AF_UNIX) as probe:
+        probe.setblocking(False)
+        try:
+            probe.connect(str(path))
+        except PermissionError:
+            return Access.DENIED
+        except BlockingIOError:  # it listens, but is too busy to accept
+            return Access.GRANTED
+        except OSError:
+            return Access.NOBODY_LISTENS
+    return Access.GRANTED
+
+
+def own_socket(settings: BrokerSettings) -> Path:
+    """The socket of a private broker that this user starts. No other user can create the default path."""
+    if settings.private_socket is not None:
+        return settings.private_socket
+    if os.geteuid() == 0:
+        return _below(_RUN, settings)
+    runtime = _RUN_OF_USERS / str(os.geteuid())
+    return _below(runtime if runtime.is_dir() else state_directory(), settings)
+
+
+def socket_for(settings: BrokerSettings, *, is_component: bool) -> Path | None:
+    """The private broker's socket, or None if this client uses the configured address.
+
+    A command reads from the public broker if it cannot use the private one. A component that is meant for the
+    private broker never does that, because any user could then command it.
+    """
+    running = (path for path in _places(settings, is_component=is_component) if access_to(path) is Access.GRANTED)
+    return next(running, own_socket(settings) if is_component and settings.needs_private else None)
+
+
+def denied_socket(settings: BrokerSettings) -> Path | None:
+    """The socket of a private broker that is closed to this user, if there is one."""
+    return next((path for path in _places(settings, is_component=False) if access_to(path) is Access.DENIED), None)
+
+
+def _places(settings: BrokerSettings, *, is_component: bool) -> Iterator[Path]:
+    """Where the private broker behind the configured address may be."""
+    if not settings.may_be_private:
+        return
+    if settings.private_socket is not None:
+        yield settings.private_socket
+    elif settings.transport == "tcp" and is_loopback(settings.address[0]):
+        yield from dict.fromkeys((_below(_RUN, settings), own_socket(settings)))
+        if os.geteuid() == 0 and settings.url is None and not is_component:  # an ordinary user may run `up`
+            yield from (_below(runtime, settings) for runtime in sorted(_RUN_OF_USERS.glob("*")))
+
+
+def _below(runtime: Path, settings: BrokerSettings) -> Path:
+    return runtime / "piriscale-broker" / str(settings.address[1]) / "mqtt.sock"
