@@ -77,7 +77,7 @@ class Kind:
 
     @property
     def lack(self) -> str:
-        """The words after the missing amount in a refusal: "more CPU". The tools of 0.5.0 search for them."""
+        """The words after the missing amount in a refusal: "more CPU"."""
         return f"more {self.noun}"
 
     def show(self, value: Value) -> str:

@@ -1,4 +1,4 @@
-"""Compresses the end of a message that would be too large. An older reader still gets its beginning."""
+"""Compresses the end of a message that would be too large. A reader that does not unpack it gets its beginning."""
 
 import base64
 import zlib

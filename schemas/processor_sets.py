@@ -18,7 +18,7 @@ UNKNOWN: Final = frozenset[int]()
 
 
 def processors_of(place: CpuPlace | None, actual: Limits | None) -> frozenset[int]:
-    """The processors on which a container runs. An agent up to 0.9.0 reports only its cpuset."""
+    """The processors on which a container runs. A report names them only if they differ from its cpuset."""
     listed = (place and place.processors) or (actual and actual.cpuset_cpus)
     return parse_cpuset(listed) if listed else UNKNOWN
 

@@ -127,16 +127,14 @@ pullpiri = { models = ['/a'], max_factor = 2 }
 """
 
 
-@pytest.mark.parametrize(
-    ("text", "released"), [("", "313c4f0b"), ("[[policy]]\nworkload = 'a'", "f7284fdc"), (MANY_KEYS, "da8111bf")]
-)
-def test_the_fingerprint_is_the_one_that_the_second_release_computes(tmp_path, text, released):
-    assert load(tmp_path, text).fingerprint == released
+def test_what_may_differ_between_instances_keeps_the_fingerprint(tmp_path):
+    own = "monitoring.partition = '1/2'\nresource_manager.database = '/a'\nnode_agent.node = 'b'"
+    assert load(tmp_path, own).fingerprint == load(tmp_path, "").fingerprint
 
 
-def test_every_later_rule_changes_the_fingerprint(tmp_path):
+def test_every_rule_changes_the_fingerprint(tmp_path):
     later = ("", "observe = true", "reclaim = false", "restore_after_s = 'never'", "max_memory_factor = 'off'")
-    texts = [*(f"[[policy]]\n{line}" for line in later), "resource_manager.overcommit.cpu = 2", ""]
+    texts = [*(f"[[policy]]\n{line}" for line in later), "resource_manager.overcommit.cpu = 2", MANY_KEYS, ""]
     assert len({load(tmp_path, text).fingerprint for text in texts}) == len(texts)
 
 

@@ -24,7 +24,7 @@ _FROM_ZERO: Final = [
 class Exposition:
     """Counts the endings of actions. Reconciles are counted by ResourceManager.
 
-    A memory change counts whether an action or the agent has made it. Up to release 0.6.0, most were actions.
+    A memory change counts whether an action or the agent has made it.
     """
 
     def __init__(self) -> None:

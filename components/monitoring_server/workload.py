@@ -149,10 +149,7 @@ class Workload:
         self.limit_hits += use.memory_limit_hits or 0
         changed = before is not None and before.limits is not limits and _scaled(before.limits) != _scaled(limits)
         if use.oom_kills:
-            # Older agents report kills in a regular sample. If the memory limit changed during that sample, the
-            # kill may have happened under the old limit, and does not prove that the new one is too low.
-            spans = before is not None and before.limits.memory_limit != limits.memory_limit
-            self.add_kills(use, now, proof=not spans or use.memory_limit_hits is None)
+            self.add_kills(use, now)
         if self.starving is not None:
             self.starving.add(now, span, shown=starves(use))
         if not self.windows:

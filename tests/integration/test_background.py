@@ -166,7 +166,7 @@ def into_a_pod(car):
 )
 @pytest.mark.parametrize("degraded", [False, True])
 def test_a_job_that_does_not_yield_fits_the_node_and_says_why(lent, event, shares, why, degraded):
-    if degraded:  # as a MonitoringServer before 0.4.0 finds it
+    if degraded:
         lent.components[3].handle(NodeLoans(node=NODE, loans=()), lent.now)
         lent.until(lambda: lent.all(PerfDegraded), 10)
     began = lent.seconds
@@ -192,7 +192,7 @@ def test_nothing_is_borrowed_from_a_resource_manager_that_does_not_answer(car, m
     car.restart_policy_manager()
     car.wait(5)
     assert car.changes("xz", "cpu_shares") == [2]
-    assert max(car.changes("xz")) == CAPACITY - 1000 and "0.4.0 or later" in car.plan("xz").attention
+    assert max(car.changes("xz")) == CAPACITY - 1000 and "has not agreed" in car.plan("xz").attention
 
 
 def test_a_weight_that_cannot_be_set_is_not_tried_again_and_again(car):

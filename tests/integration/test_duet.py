@@ -2,7 +2,6 @@
 
 import pytest
 
-from components.policy_manager.rules import instant as permit_rules
 from schemas.enums import CauseType
 from schemas.instant import InstantChange, Permit
 from schemas.limits import Amount
@@ -66,15 +65,12 @@ def test_the_first_raise_of_a_service_with_a_threshold_runs_the_whole_chain_and_
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("older_agent", [False, True])
-def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller(older_agent, monkeypatch):
-    if older_agent:
-        monkeypatch.setattr(permit_rules, "CpuBounds", lambda **_: None)
+def test_if_the_demands_do_not_fit_the_higher_priority_wins_by_one_controller():
     car, (_, high) = duet((50, 100), (0.95, 0.8))
-    limits = [car.cpu("b") for _ in car.run(4)]  # beside an older agent, the chain keeps moving the slack
-    assert (max if older_agent else min)(limits) > 800 and not high.late_s(car.seconds - 3), car.history()
+    limits = [car.cpu("b") for _ in car.run(4)]
+    assert min(limits) > 800 and not high.late_s(car.seconds - 3), car.history()
     taken = [one for one in car.all(InstantChange, "a") if one.in_use]
-    assert (bool(lowered_by_chain(car)), bool(taken)) == (older_agent, not older_agent)
+    assert taken and not lowered_by_chain(car)
     assert car.plan("a").diagnoses[0].workloads[0] == "b"
 
 

@@ -23,8 +23,6 @@ PROTECTED = {"piriscale.enabled": "false"}
 
 class Board(QueueRuntime):
     isolated = offline = in_use = frozenset()
-    is_old = False
-    """Whether its agent, like those up to 0.9.0, knows nothing of sets."""
 
     def _processors(self, limits):
         online = ALL - self.offline
@@ -35,7 +33,7 @@ class Board(QueueRuntime):
         online, shared = ALL - self.offline, ALL - self.offline - self.isolated
         total = Amount(cpu=1000 * len(shared | (self.in_use & online)), memory=self.total.memory)
         processors = Processors(shared=ranges(shared), isolated=ranges(online - shared) or None)
-        return Host(total, online, None if self.is_old else processors, self.offline)
+        return Host(total, online, processors, self.offline)
 
     def info(self):
         return replace(super().info(), total=self.host().total)
@@ -43,7 +41,7 @@ class Board(QueueRuntime):
     def read(self, container):
         seen = super().read(container)
         self.in_use |= (cpus := self._processors(seen.limits))
-        return seen if self.is_old else replace(seen, cpu_place=CpuPlace(processors=ranges(cpus)))
+        return replace(seen, cpu_place=CpuPlace(processors=ranges(cpus)))
 
     def _cgroup(self, one):
         cgroup = super()._cgroup(one)
@@ -111,16 +109,6 @@ def test_services_on_the_same_processors_are_raised_instantly_within_them(board)
     assert list(describe_sets(capacity(car)))[1].endswith(
         "processors 4-7: 4 of 4 CPU allocated; pinned: media, nav"
     )
-
-
-def test_an_older_agent_gets_no_permit_for_shared_processors_and_the_chain_divides_them(board):
-    car = board(is_old=True)
-    services = [serve(car, name, 500, "4-5") for name in ("nav", "media")]
-    car.wait(3)
-    for one in services:
-        one.load = 2
-    car.wait(10)
-    assert not car.all(InstantChange) and 1800 <= car.cpu("nav") + car.cpu("media") <= 2000
 
 
 @pytest.mark.parametrize(

@@ -69,7 +69,7 @@ class ResourceManagerDriver(Driver):
         self.machine: str | None = None
         self.seq = 0
         self.purpose: dict[str, bool] = {}
-        """What ActionController says about its actions; a release up to 0.5.0 says nothing."""
+        """What ActionController says about its actions."""
         self.restarts = False
         """Whether ResourceManager is killed and started anew before each request."""
         self._open()
@@ -226,6 +226,7 @@ class ResourceManagerDriver(Driver):
         seq: int | None = None,
         fence: Fence | None = None,
         written: bool | None = None,
+        instant: Limits | None = None,
     ) -> ActualReply:
         """Report an update; its observation is the newest of all unless `seq` says otherwise."""
         self._about_to_ask()
@@ -246,6 +247,7 @@ class ResourceManagerDriver(Driver):
             seq=seq,
             fence=fence,
             written=written,
+            instant=instant,
         )
         self.deliver(report)
         reply = self.only(ActualReply)

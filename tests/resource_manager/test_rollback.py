@@ -324,7 +324,8 @@ def test_an_automatic_decrease_that_the_watcher_has_gone_below_is_not_rolled_bac
     recorded = bench.record(cpu_limit=1500)
     bench.snapshot(container("cam", instant, 1024, instant=Limits(cpu_limit=instant), busy=True))
 
-    reply = bench.report(generation=recorded.generation, actual=Limits(cpu_limit=instant, memory_limit=1024))
+    actual = Limits(cpu_limit=instant, memory_limit=1024)
+    reply = bench.report(generation=recorded.generation, actual=actual, instant=Limits(cpu_limit=instant))
 
     assert reply.verdict is verdict
 

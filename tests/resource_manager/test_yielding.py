@@ -36,6 +36,7 @@ def fill_with_absent(bench, **labels):
 def demand(bench, cpu, bottleneck="NODE_FULL", **more):
     diagnoses = (Diagnosis(bottleneck=bottleneck),) if bottleneck else None
     limits = {"baseline": NAV.actual, "demand": Limits(cpu_limit=cpu), "extra": Amount()}
+    limits["unmet"] = limits["demand"] if bottleneck == "NODE_FULL" else None
     bench.deliver(WorkloadDemand(node=NODE, workload_id="nav", priority=50, diagnoses=diagnoses, **limits, **more))
 
 

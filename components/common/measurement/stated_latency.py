@@ -10,8 +10,6 @@ from components.common.settings.monitoring import MonitoringSettings
 from schemas.metrics import AppMetrics
 from schemas.topics import Role
 
-STATED_FOR_S: Final = 150.0
-"""No longer used. It is a public name of a release."""
 WORKLOADS_MAX: Final = 10_000
 _NEWEST_ONLY: Final = MonitoringSettings(window=1, needed=1)
 

@@ -1,7 +1,7 @@
 """What the threads of a container can use. Pure.
 
 Two threads that never sleep use 2 CPUs. But so do six threads that each sleep for two thirds of the time. Only the
-agent's count of the busy threads tells these apart. Without a count, as from an older agent, the usage decides.
+agent's count of the busy threads tells these apart. Without a count, the usage decides.
 """
 
 from typing import Final

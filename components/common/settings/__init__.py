@@ -202,7 +202,7 @@ class Settings(Section):
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """Doubts that change no exit code, because a release has taken the same file without any."""
+        """Doubts that change no exit code."""
         return (*self._unreachable, *self._notes)
 
     @property

@@ -35,7 +35,7 @@ RETRY_S: Final = 2.0
 
 
 class Permits:
-    """The permit of this agent. Without one it publishes nothing, so older access rules refuse nothing."""
+    """The permit of this agent. Without one it publishes nothing."""
 
     def __init__(
         self,

@@ -53,7 +53,7 @@ class Party(NamedTuple):
     floor: int
     priority: int
     role: CpuRole | None
-    """None: its permit is from an older release, whose PolicyManager carries out rules 3 and 4."""
+    """None: the permit gives it no rank, so PolicyManager carries out rules 3 and 4."""
     usage: Usage | None = None
     """None: it has nothing unused, or that is not known."""
     borrows: bool = False

@@ -47,7 +47,7 @@ def why_not_borrowing(job: Workload, facts: Facts) -> str | None:
     """Why a running workload of the class background is an ordinary job; None: it is not."""
     if not facts.policy.background or job.reported is None or job.reported.state.actual is None:
         return None
-    unanswered = "ResourceManager has not agreed; it must be 0.4.0 or later, and be allowed to read scaling/demand"
+    unanswered = "ResourceManager has not agreed; it must run, and be allowed to read scaling/demand"
     refusal = None if facts.may_borrow else job.reported.state.not_borrowing or unanswered
     return why_not_yielding(job, facts) or refusal
 

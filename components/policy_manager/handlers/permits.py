@@ -1,7 +1,6 @@
 """Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from components.common.measurement.signs import STARVED_PERCENT
@@ -60,20 +59,19 @@ def on_status(state: State, status: PermitStatus, work: Work) -> None:
 
 def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: float) -> Iterator[PermitRequest]:
     """The node's request if it has changed. `at` is on the journal's clock, and `now` is monotonic."""
-    unbounded = _unbounded(node)
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
     early = displacement.return_times(node.workloads.values(), plans, at)
     planned, room = {plan.workload for plan in plans}, usable(node.capacity) if node.capacity else None
     found = (
         (one, displacement.returning_after(bounds, early.get(one)))
         for one in watched
-        if (bounds := _bounds(state, one, room, at, by_chain=one in unbounded, is_planned=one in planned))
+        if (bounds := _bounds(state, one, room, at, is_planned=one in planned))
     )
     ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
     owed = (_owed(node, plans, at) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
-    protection = _protection(node, [one for one in workloads if one.least_cpu], unbounded)
+    protection = _protection(node, [one for one in workloads if one.least_cpu])
     pinned = node.passes() or None
     request = PermitRequest(
         node=node.name, workloads=workloads, owed=owed, starts=starts, protection=protection, pinned=pinned
@@ -88,11 +86,11 @@ def _has_many_processors(node: Node) -> bool:
     return node.capacity is not None and node.capacity.total.cpu > FEW_PROCESSORS * MILLICORES_PER_CPU
 
 
-def _protection(node: Node, donors: Sequence[InstantBounds], unbounded: Collection[Workload]) -> Protection | None:
+def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | None:
     if node.capacity is None:
         return None
     services = (one for one in node.workloads.values() if one.is_service and one.runs)
-    ranked = sorted((-one.priority, one.name) for one in services if one not in unbounded)
+    ranked = sorted((-one.priority, one.name) for one in services)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
     pressure_percent = WAITING_PERCENT if _has_many_processors(node) else STARVED_PERCENT
     if not _has_many_processors(node):  # a service's weight is enough against jobs there
@@ -105,13 +103,6 @@ def _protection(node: Node, donors: Sequence[InstantBounds], unbounded: Collecti
     return Protection(
         priorities=priorities, usable_cpu=usable(node.capacity).cpu, pressure_percent=pressure_percent
     )
-
-
-def _unbounded(node: Node) -> set[Workload]:
-    """The pinned workloads that share processors, where the agent or ResourceManager is too old to know sets."""
-    pinned = node.pinned() if node.capacity and not node.capacity.processors else {}
-    users = Counter(cpu for cpus in pinned.values() for cpu in cpus)
-    return {one for one, cpus in pinned.items() if any(users[cpu] > 1 for cpu in cpus)}
 
 
 def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:
@@ -187,7 +178,7 @@ def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
 
 
 def _bounds(
-    state: State, workload: Workload, room: Amount | None, at: float, *, by_chain: bool, is_planned: bool
+    state: State, workload: Workload, room: Amount | None, at: float, *, is_planned: bool
 ) -> InstantBounds | None:
     """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input.
 
@@ -208,7 +199,6 @@ def _bounds(
         workload.watches_memory,
         node.policy_at_risk,
         state.pauses,
-        by_chain,
         second,
     )
     if known is not None and (present, terms) == (known.state, known.terms):
@@ -221,7 +211,6 @@ def _bounds(
         report.runtime_id,
         by_throttling=workload.raised_on_throttling,
         by_growth=workload.watches_memory,
-        by_chain=by_chain,
         second=second,
         is_wide=_has_many_processors(node),
     )

@@ -34,7 +34,7 @@ class Reading:
     used: Amount
     throttled: bool = False
     trend: Trend | None = None
-    """None if the application does not measure the metric, or if an older MonitoringServer sent the event."""
+    """None if the application does not measure the metric."""
     at: float
 
     def gain(self, before: Self) -> float:

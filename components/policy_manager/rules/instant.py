@@ -35,21 +35,19 @@ def bounds(
     *,
     by_throttling: bool,
     by_growth: bool,
-    by_chain: bool,
     second: bool,
     is_wide: bool,
 ) -> InstantBounds | None:
     """How far the agent may change a workload's limits by itself; None: not at all.
 
     `by_throttling`: its CPU is raised without an event. `by_growth`: its memory usage is watched.
-    `by_chain`: its agent cannot keep its CPU limit within a set of processors.
     `second`: it ranks as a job, because a service in its pod needs CPU.
     `is_wide`: its node has so many processors that a background job must give back what it has borrowed.
     """
     policy = facts.policy
     if not policy.instant or policy.observe or facts.paused is not None or facts.episode.gave_up.spins:
         return None
-    moves_cpu = not by_chain and _may_move_cpu(facts)
+    moves_cpu = _may_move_cpu(facts)
     allowed = {
         CPU_LIMIT: moves_cpu and facts.service and not second and gate_is_open(facts, by_throttling=by_throttling),
         MEMORY_LIMIT: by_growth,
@@ -63,7 +61,7 @@ def bounds(
         CPU_LIMIT in most or (policy.reclaim and facts.account(CPU_LIMIT).cause is not None)
     )
     cpu = CpuBounds(job=second or not facts.service) if moves_cpu else None
-    if lends := is_wide and facts.borrows and not by_chain:
+    if lends := is_wide and facts.borrows:
         cpu = CpuBounds(job=True, most_borrowed=ceiling(unmeasured, CPU_LIMIT).limit)
     if not (most or cpu):
         return None

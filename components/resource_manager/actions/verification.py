@@ -81,7 +81,7 @@ def _record_observation(work: UnitOfWork, record: WorkloadRecord, report: Actual
     """Record the limits in force from a report, unless a newer observation is known."""
     seen, stamp, fence = record, (report.boot_id, report.seq), work.credible(report.fence)
     if report.actual is not None and work.is_newer(record, stamp):
-        unrecorded = instant.unrecorded_after_update(record, report)
+        unrecorded = instant.unrecorded_in(report.actual, report.instant)
         seen = follow_updates(work, seen, instant.as_owner_left(record, report.actual, unrecorded, None))
         seen = replace(seen, actual=report.actual, actual_known=True, unrecorded=unrecorded, stamp=stamp)
         if record.key in work.live.absent:  # it runs again, but the snapshot that says so is late
@@ -148,7 +148,7 @@ def _skip_rollback(work: UnitOfWork, record: WorkloadRecord, row: ActionRow, sta
 
 def _failure_of(report: ActualReport, record: WorkloadRecord) -> Retry | None:
     """What is wrong with a reported result; None: it shows the desired state, or a newer instant change."""
-    desired = record.desired_limits.merged(instant.unrecorded_after_update(record, report) or Limits())
+    desired = record.desired_limits.merged(instant.unrecorded_in(report.actual, report.instant) or Limits())
     if report.result is not UpdateResult.SUCCESS:
         fallback = Reason.PARTIAL if report.result is UpdateResult.PARTIAL else Reason.RUNTIME_ERROR
         return Retry(report.reason or fallback, report.message or report.result.lower())

@@ -8,10 +8,9 @@ from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.enums import SyncState
 from schemas.limits import CPU, ROOMS, Limits, mismatches
 from schemas.node import ContainerReport
-from schemas.resources import ActualReport
 
 SETTLES_S: Final = 0.5
-"""An agent of release 0.6.0 does not wait until a change has lasted, so its reconcile waits this long instead.
+"""The reconcile of a new instant change waits this long.
 
 A peak takes several raises in a row. A call in between would write a limit that the container has just passed.
 """
@@ -38,12 +37,6 @@ def replaced_by(row: ActionRow, record: WorkloadRecord) -> Limits | None:
 def unrecorded_in(actual: Limits | None, instant: Limits | None) -> Limits | None:
     """The instant changes that an agent's report names, as far as the report shows them in force."""
     return equal_part(instant and instant.only(ROOMS), actual)
-
-
-def unrecorded_after_update(record: WorkloadRecord, report: ActualReport) -> Limits | None:
-    """An older ActionController drops `instant`, so a known change that is not desired yet stays unrecorded."""
-    known = (record.unrecorded or Limits()).unlike(record.desired_limits)
-    return unrecorded_in(report.actual, known.merged(report.instant or Limits()))
 
 
 def why_overtaken(row: ActionRow, record: WorkloadRecord) -> str | None:

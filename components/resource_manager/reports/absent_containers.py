@@ -11,11 +11,9 @@ from components.resource_manager.ownership import instant
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.reports.presence import admit_again, end_hold
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from schemas.allocation import WorkloadDemand
 from schemas.capacity import margin
-from schemas.diagnosis import Bottleneck
 from schemas.kinds import Kind
-from schemas.limits import ROOMS, Limits
+from schemas.limits import ROOMS
 from schemas.node import NodeSnapshot
 
 GONE_MAX: Final = 1000
@@ -26,16 +24,11 @@ def yield_to_running(work: UnitOfWork) -> None:
     """End as many holds as the running workloads need, even if that is only for headroom or preallocation."""
     nodes = {node for node, _ in work.live.absent if work.agent(node).has_reported}
     for key, plan in work.live.plans.items() if nodes else ():
-        if plan.node in nodes and (unmet := _unmet(plan)) and (gainer := work.ledger.workloads[key]).running:
+        unmet = None if plan.observe else plan.unmet
+        if plan.node in nodes and unmet and (gainer := work.ledger.workloads[key]).running:
             for name, limit in unmet.only(ROOMS).numbers.items():
                 if (lacks := limit - ROOMS[name].room(work.allocated(gainer))) > 0:
                     _free_capacity(work, gainer, ROOMS[name], lacks)
-
-
-def _unmet(plan: WorkloadDemand) -> Limits | None:
-    """A PolicyManager before 0.6.0 shows an unmet demand only in the diagnosis of a late workload."""
-    is_full = any(one.bottleneck is Bottleneck.NODE_FULL for one in plan.diagnoses or ())
-    return None if plan.observe else plan.unmet or (plan.demand if is_full else None)
 
 
 def _free_capacity(work: UnitOfWork, gainer: WorkloadRecord, kind: Kind, lacks: int) -> None:

@@ -27,7 +27,7 @@ _EXCEPT: Final = {"restore_after_s": f" ({HEADROOM_S:g} for the CPU of a service
 
 
 def model_warnings(settings: Settings) -> list[str]:
-    """The warnings about this machine's copies of Pullpiri's models. An older control plane publishes none."""
+    """The warnings about this machine's copies of Pullpiri's models."""
     warnings: list[str] = []
     with suppress(ModelError):  # they may be on the control plane's machine only
         read_models(settings.pullpiri.models, warnings.append)

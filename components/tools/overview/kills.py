@@ -29,6 +29,7 @@ class Obstacle(StrEnum):
     TOO_FAST = "TOO_FAST"
     """The watcher refused nothing. A watcher that stalled for a moment looks the same as very fast growth."""
     UNKNOWN = "UNKNOWN"
+    """Only stored kills have it."""
 
 
 class NoBrake(StrEnum):

@@ -71,7 +71,7 @@ class Measures:
         return self.report_of(key).stable_name or None
 
     def deployment_of(self, key: Key) -> Deployment | None:
-        """What created a container; None: not known. Agents up to 0.5.0 report only a Pullpiri model."""
+        """What created a container; None: not known. Before an inspection, only a Pullpiri model is known."""
         report = self.report_of(key)
         if report.deployment is None and report.model:
             return Deployment(tool="pullpiri", name=report.model[:STATED_MAX])

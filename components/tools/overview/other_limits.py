@@ -28,7 +28,7 @@ def _shm(evidence: str) -> Note:
 
 
 def _describe(reached: Reached) -> Note | None:
-    """None: a later release has added that limit."""
+    """None: the name of the limit is unknown."""
     match reached.limit:
         case OtherLimit.SHM:
             return _shm(f"it has lately filled at least {reached.used} of the {reached.size} MiB of its /dev/shm")

@@ -1,6 +1,6 @@
 """What can be said of an OOM kill for which the watcher has published no refusal. Pure.
 
-That is so with `instant = false`, with an agent before 0.8.0, and when the watcher was down or too late.
+That is so with `instant = false`, and when the watcher was down or too late.
 """
 
 from collections.abc import Sequence
@@ -42,7 +42,4 @@ def _despite_permit(statuses: Sequence[PermitStatus], most: int) -> MissedRaise:
     permit = f"it had a permit for up to {MEMORY.words(most)}"
     if problem := next(filter(None, (status.problem for status in statuses)), None):
         return MissedRaise(obstacle=Obstacle.WATCHER_DOWN, text=f"it could not be raised instantly: {problem}")
-    if statuses[-1].refusals is None:
-        text = f"{permit}; its agent is of an earlier release, which does not say why it refuses a raise"
-        return MissedRaise(obstacle=Obstacle.UNKNOWN, text=text)
     return MissedRaise(obstacle=Obstacle.TOO_FAST, text=f"no raise came in time, although {permit}")

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from components.common.pullpiri.models import read_models
-from components.tools.cli.commands.recommend import Format, lines
+from components.tools.cli.advice.spelling import Format, lines
 from schemas.codec import encode
 from schemas.limits import Amount, Limits
 from schemas.node import Deployment, Heap
@@ -155,9 +155,7 @@ def test_a_data_folder_alone_gives_the_advice_and_stays_as_it_is(tmp_path):
     assert (broken.exit_code, "cannot read" in broken.stderr) == (1, True)
 
 
-@pytest.mark.parametrize(
-    "flags", [[], ["--json"], ["--format=compose", "--bare"], *([f"--format={one}"] for one in Format)]
-)
+@pytest.mark.parametrize("flags", [[], ["--json"], *([f"--format={one}"] for one in Format)])
 def test_every_format_names_a_falling_maximum_and_why_a_container_is_left_out(tmp_path, flags):
     app, settings = Observed(tmp_path / "copy/policy_manager-sizing.sqlite3"), configuration(tmp_path)
     deploy(app, "app", deployment=Deployment(tool="compose", name="car", member="app"))

@@ -23,7 +23,7 @@ BORROWS = {"serves": False, "yields": True, "may_borrow": True}
 
 
 def permitted(**given):
-    usual = {"by_throttling": True, "by_growth": True, "by_chain": False, "second": False, "is_wide": False}
+    usual = {"by_throttling": True, "by_growth": True, "second": False, "is_wide": False}
     terms = {name: given.pop(name, value) for name, value in usual.items()}
     return instant.bounds(facts(possible=NODE, **given), "id", **terms)
 
@@ -40,7 +40,6 @@ def permitted(**given):
         "a service gets CPU when its metric shows it late", BOTH, by_throttling=False, episode=episode(short=CPU)
     ),
     case("no CPU behind a service of its pod", ONLY_MEMORY, second=True),
-    case("no CPU where the agent does not know its processors", ONLY_MEMORY, by_chain=True),
     case("no CPU during a boost", ONLY_MEMORY, policy={"startup": {"cpu": "1"}}, boost_until=NOW + 1),
     case("no CPU with patience", ONLY_MEMORY, policy={"patience": 2}),
     case("no CPU after it did not help", ONLY_MEMORY, episode=episode(given_up=CPU)),

@@ -38,18 +38,6 @@ def print_to_paste(form: Format, chosen: Sequence[Recommendation], nodes: Nodes,
             print(warning, file=sys.stderr)
 
 
-def print_bare(form: Format, chosen: Sequence[Recommendation], nodes: Nodes) -> None:
-    """Print one comment and the limits for every container, whichever tool created it."""
-    for one in chosen:
-        print(
-            comment(f"{one.workload_id} on {one.node}: {one.message}"),
-            file=sys.stdout if chosen[1:] else sys.stderr,
-        )
-        print(lines(form, one.recommended))
-    for warning in nodes.warnings(chosen):
-        print(warning, file=sys.stderr)
-
-
 def _lost_maxima(chosen: Sequence[Recommendation]) -> Iterator[str]:
     for one in chosen:
         if one.memory_max:

@@ -17,10 +17,8 @@ from components.common.settings import Settings
 from components.policy_manager.sizing.store import file_beside, read_recommendations
 from components.tools.cli.advice import compose
 from components.tools.cli.advice.fit import Nodes, key_of
-from components.tools.cli.advice.pasting import print_bare, print_to_paste
-from components.tools.cli.advice.spelling import UNKNOWN
-from components.tools.cli.advice.spelling import Format as Format  # noqa: PLC0414 - it was released here
-from components.tools.cli.advice.spelling import lines as lines  # noqa: PLC0414
+from components.tools.cli.advice.pasting import print_to_paste
+from components.tools.cli.advice.spelling import UNKNOWN, Format
 from components.tools.cli.advice.tables import print_csv, print_table
 from components.tools.cli.assembly import database_of
 from components.tools.cli.connection import Session, subscriptions_to
@@ -48,9 +46,6 @@ def recommend(
     form: Annotated[
         Format | None, typer.Option("--format", case_sensitive=False, help="Print lines to paste, or CSV.")
     ] = None,
-    bare: Annotated[
-        bool, typer.Option("--bare", help="With --format: only the limits, of every container.")
-    ] = False,
     as_json: Json = False,
     reset: Annotated[
         str | None, typer.Option(metavar="WORKLOAD", help="Forget what was learnt of it, and begin anew.")
@@ -64,8 +59,6 @@ def recommend(
     workload = one_workload(name, workload)
     if as_json and form:
         raise UsageError("choose one of --json and --format")
-    if bare and form in (None, Format.CSV):
-        raise UsageError("--bare needs --format compose, pullpiri, podman or quadlet")
     if reset is not None:
         if workload or project or form or as_json or data:
             raise UsageError("--reset asks the running policy_manager, and takes only --node beside it")
@@ -88,21 +81,17 @@ def recommend(
         of_project = f" of the compose project {project}" if project else ""
         unknown = f"no recommendation for {workload or 'a workload'}{of_project} on {node or 'any node'}"
         raise CliError(". ".join(map(_why_left_out, left_out)) or (unknown if known else _NONE_YET))
-    _print(form, chosen, nodes, settings, bare=bare)
+    _print(form, chosen, nodes, settings)
     for one in left_out:
         if (one.deployment or UNKNOWN).tool != "pause":
             print(_why_left_out(one), file=sys.stderr if form else sys.stdout)
 
 
-def _print(
-    form: Format | None, chosen: Sequence[Recommendation], nodes: Nodes, settings: Settings, *, bare: bool
-) -> None:
+def _print(form: Format | None, chosen: Sequence[Recommendation], nodes: Nodes, settings: Settings) -> None:
     if form is None:
         print_table(chosen, nodes)
     elif form is Format.CSV:
         print_csv(chosen, nodes)
-    elif bare:
-        print_bare(form, chosen, nodes)
     else:
         print_to_paste(form, chosen, nodes, settings.pullpiri.models)
 
@@ -171,6 +160,4 @@ def _reset(settings: Settings, node: str | None, workload: str) -> None:
             if not waiting:
                 print(printable(f"{workload} on {nodes[0]} is observed anew"))
                 return
-    raise CliError(
-        "policy_manager did not confirm the reset: it must run, in version 0.3.0 or newer", EXIT_TIMED_OUT
-    )
+    raise CliError("policy_manager did not confirm the reset: see whether it runs", EXIT_TIMED_OUT)

@@ -41,7 +41,7 @@ class MemoryPeaks:
             "peak_mib": self._twins.peak_mib,
             "instant": self._podman is not None,
             "turns": turns,
-            "preallocated": turns[0],  # the key that release 0.5.0 gave to the scaled service
+            "preallocated": turns[0],
             "plain": fixed,
         }
 

@@ -96,7 +96,7 @@ def outdated(overview: Overview, key: Key) -> set[str]:
 
 
 def _follows(demand: WorkloadDemand, name: str, baseline: Baseline) -> bool:
-    """Whether a plan was made for ResourceManager's present baseline. An older PolicyManager names no revision."""
+    """Whether a plan was made for ResourceManager's present baseline. A guessed one has no revision."""
     if (revision := (demand.baseline_revisions or {}).get(name)) is not None:
         return revision == baseline.revision or bool(baseline.assumed)
     return not baseline.manual or KINDS[name].same(baseline.value, demand.baseline.number(name) or 0)
