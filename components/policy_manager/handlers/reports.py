@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from components.common.clock_steps import age_ms
-from components.common.labels.scope import without
 from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.memory_peaks import STEADY_S
 from components.common.measurement.signs import Signs, unseen_in
@@ -23,7 +22,6 @@ from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.instant import PermitStatus
-from schemas.labels import OwnPolicy
 from schemas.limits import Limits, is_lowest_weight
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport, NodeSnapshot, StatusReply
@@ -45,7 +43,7 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
             work.edit(workload, workload.record.without(ended))
     last_seen = before.state.actual or before.last_seen if before else Limits()
     workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
-    known = workload.report and workload.labels and _same_labels(workload.labels, reported.policy)
+    known = workload.report and workload.labels and workload.labels == reported.policy
     if not known and (before is None or before.state.policy != reported.policy):
         state.resolve_policy(workload, reported.policy)
     if reported.actual is not None and (before is None or before.state.actual is None):
@@ -58,15 +56,6 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
         accounts = valid_record(workload, work.at).accounts
         baseline = {name: accounts[name].baseline if name in accounts else limit for name, limit in limits.items()}
         state.sizing.baseline(*key, Limits.model_validate(baseline))
-
-
-def _same_labels(of_agent: OwnPolicy, of_state: OwnPolicy | None) -> bool:
-    """Whether a state only repeats the agent's labels.
-
-    An older ResourceManager drops labels that it does not know.
-    """
-    newest_first = ("raise_on", "preallocate", "workload_class")
-    return any(of_state == without(of_agent, newest_first[: known + 1]) for known in range(len(newest_first)))
 
 
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
