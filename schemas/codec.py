@@ -7,14 +7,14 @@ to be answered), or a `Malformed` (for the dead letters).
 import gc
 import json
 import math
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 import msgpack
 from pydantic import ValidationError
+from pydantic_core import from_json
 
 from schemas.enums import Reason
 from schemas.limits import Limits
@@ -32,13 +32,12 @@ TEXT_LENGTH_MAX: Final = 1024
 """The maximum length of the text in a `BadRequest` or `Malformed`, so that it always fits into the answer."""
 
 _KINDS: Final = {str, int, float, bool, type(None), dict, list}
-"""The types that JSON has too. MessagePack also has binary values, and timestamps, which bypass `ext_hook`."""
+"""The types that JSON has too. MessagePack also has binary values, timestamps and extension types."""
 _OF_APPLICATIONS: Final[Mapping[type[Message], Callable[[bytes, Mapping[str, str]], Message]]] = {
     AppMetrics: read_samples,
     AppValue: read_value,
 }
 _JSON_STARTS: Final = b"{ \t\r\n"
-_SURROGATE_ESCAPE: Final = re.compile(r"\\u[dD][89a-fA-F]")
 
 
 @dataclass(frozen=True)
@@ -140,11 +139,10 @@ def unpack(payload: bytes) -> tuple[dict[str, Any], Wire]:
     wire = Wire.JSON if payload[:1] in _JSON_STARTS and payload else Wire.MSGPACK
     try:
         if wire is Wire.JSON:
-            value = _load_json(payload.decode())
+            # json.loads would accept a lone surrogate, which no answer could encode.
+            value = from_json(payload, cache_strings=False)
         else:
-            value = msgpack.unpackb(payload, raw=False, strict_map_key=True, ext_hook=_refuse_extension)
-    except RecursionError:
-        raise ValueError(f"nested deeper than {NESTING_MAX}") from None
+            value = msgpack.unpackb(payload, raw=False, strict_map_key=True)
     except (ValueError, msgpack.UnpackException) as error:
         raise ValueError(f"neither MessagePack nor JSON: {error or type(error).__name__}") from error
     if not isinstance(value, dict):
@@ -240,14 +238,6 @@ def _malformed(address: str, payload: bytes, reason: RejectReason, text: str) ->
     return Malformed(address[:TEXT_LENGTH_MAX], reason, text[:TEXT_LENGTH_MAX], payload[:HEAD_BYTES].hex())
 
 
-def _load_json(text: str) -> Any:
-    """Parse JSON. Raises ValueError, also for a lone surrogate, which no answer could encode."""
-    value = json.loads(text, parse_constant=_refuse_constant)
-    if _SURROGATE_ESCAPE.search(text):
-        json.dumps(value, ensure_ascii=False).encode()
-    return value
-
-
 def _check_values(root: dict[str, Any]) -> None:
     """Raise ValueError for NaN, infinities, kinds of values that JSON lacks, binary keys, deep nesting.
 
@@ -258,17 +248,9 @@ def _check_values(root: dict[str, Any]) -> None:
         members = gc.get_referents(*members)  # all that these maps and lists hold, binary keys included
         kinds = set(map(type, members))
         if not kinds <= _KINDS:
-            raise ValueError("keys of a map are text, and binary values and time stamps are not allowed")
+            raise ValueError("keys are text, and binary values, time stamps and extensions are not allowed")
         if float in kinds and not all(math.isfinite(member) for member in members if type(member) is float):
             raise ValueError("NaN and infinities are not allowed")
         if dict not in kinds and list not in kinds:
             return
     raise ValueError(f"nested deeper than {NESTING_MAX}")
-
-
-def _refuse_constant(text: str) -> NoReturn:
-    raise ValueError(f"{text} is not allowed")
-
-
-def _refuse_extension(code: int, _data: bytes) -> NoReturn:
-    raise ValueError(f"MessagePack extension type {code} is not allowed")

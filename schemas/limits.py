@@ -60,7 +60,7 @@ Microseconds = Annotated[int, Field(strict=True, ge=0, le=LARGEST_QUANTITY)]
 @lru_cache(CPU_LISTS_REMEMBERED)
 def parse_cpuset(text: str) -> frozenset[int]:
     """CPU numbers of a list such as "0-2,4". Raises ValueError for an invalid or empty list."""
-    numbers: set[int] = set()
+    bits = 0  # a set would take thousands of steps for each repetition of 0-8191
     for part in text.split(","):
         ends = part.strip().split("-")
         if len(ends) > 2 or not all(end.isascii() and end.isdigit() for end in ends):
@@ -68,8 +68,8 @@ def parse_cpuset(text: str) -> frozenset[int]:
         low, high = int(ends[0]), int(ends[-1])
         if low > high or high > 8191:
             raise ValueError(f"{text!r} is not a CPU list; ranges rise and CPU numbers are at most 8191")
-        numbers.update(range(low, high + 1))
-    return frozenset(numbers)
+        bits |= (2 << high) - (1 << low)
+    return frozenset(cpu for cpu, bit in enumerate(reversed(f"{bits:b}")) if bit == "1")
 
 
 @lru_cache(CPU_LISTS_REMEMBERED)

@@ -6,6 +6,7 @@ from typing import Any, Final
 MILLICORES_PER_CPU: Final = 1000
 BYTES_PER_MIB: Final = 1024 * 1024
 MIB_PER_GIB: Final = 1024
+DAY_S: Final = 86_400.0
 LARGEST_QUANTITY: Final = 2**40
 """Far above any real machine, but small enough that a sum of thousands stays in range."""
 CPU_LIMIT_MIN: Final = 10
@@ -16,29 +17,34 @@ MEMORY_LIMIT_MAX: Final = 2**24
 BARE_DOUBTED_BELOW: Final = 100
 """A smaller number without a unit was probably meant as CPUs or GiB, and a larger number of CPUs as millicores."""
 
-_NUMBER: Final = r"(?P<number>\d{1,18}(?:\.\d{0,18})?|\.\d{1,18})\s*"
+_NUMBER: Final = r"(?P<number>\d{1,18}(?:\.\d{0,18})?|\.\d{1,18})\s*+"
 _CPU = re.compile(_NUMBER + r"(?P<unit>m|(?i:cpus?|cores?)|)")
 _MEMORY = re.compile(_NUMBER + r"(?P<unit>(?P<prefix>[kmgt]?)(?:(?<=[kmgt])i)?b?)", re.IGNORECASE | re.ASCII)
-_DURATION = re.compile(_NUMBER + r"([a-zµ]*)\s*")
+_DURATION = re.compile(_NUMBER + r"([^\W\d]*+)\s*+")
 _RATE = re.compile(
     _NUMBER + r"(?:(?P<kilo>k?)hz|[fqrt]ps|"
-    r"(?:(?:frame|req|request|msg|message|op|item|event)s?)?\s*(?:/|\bper\b)\s*(?P<per>s|sec|second|min|minute))",
+    r"(?:(?:frame|req|request|msg|message|op|item|event)s?)?\s*+(?:/|\bper\b)\s*+(?P<per>s|sec|second|min|minute))",
     re.IGNORECASE | re.ASCII,
 )
 _POWERS: Final = {"": 0, "k": 1, "m": 2, "g": 3, "t": 4}
 _DECIMAL: Final = ("k", "M", "G", "T")
 """These count in thousands, as in Kubernetes. Every other spelling counts in 1024s, as all do in Podman."""
 _SECONDS: Final = {
-    "us": 1e-6,
-    "µs": 1e-6,
-    "ms": 0.001,
-    "s": 1,
-    "sec": 1,
-    "m": 60,
-    "min": 60,
-    "h": 3600,
-    "d": 86_400,
+    word: seconds
+    for words, seconds in {
+        "us µs usec": 1e-6,
+        "ms msec": 0.001,
+        "s sec secs second seconds": 1,
+        "m min mins minute minutes": 60,
+        "h hr hrs hour hours": 3600,
+        "d day days": DAY_S,
+        "w week weeks": 7 * DAY_S,
+        "M month months": 30.4375 * DAY_S,
+        "y year years": 365.25 * DAY_S,
+    }.items()
+    for word in words.split()
 }
+"""As in systemd.time(7). Only `M` and `m` differ by their case."""
 
 
 def parse_cpu(text: str) -> int:
@@ -72,13 +78,31 @@ def parse_memory(text: str) -> int:
 
 
 def parse_duration(text: str, unit: str = "s") -> float:
-    """A duration such as "180ms", "30 s" or "1m30s", in `unit`. A bare number has that unit. Raises ValueError."""
-    parts = _DURATION.findall(text) if not _DURATION.sub("", text.strip()) else []
-    if len(parts) == 1:
-        parts = [(parts[0][0], parts[0][1] or unit)]
-    if not parts or any(written not in _SECONDS for _, written in parts):
+    """A duration such as "180ms", "30 s" or "1m30s", in `unit`. A bare number has that unit. Raises ValueError.
+
+    No unit is longer than a day, so that "5M" is not silently taken for five months.
+    """
+    terms = _terms_of(text, bare_unit=unit)
+    if not terms or any(unit_s > DAY_S for _, unit_s in terms):
         raise ValueError(f"{text!r} is not a duration; write 180ms, 30s, 5m or 1h")
-    return round(sum(float(number) * _SECONDS[written] / _SECONDS[unit] for number, written in parts), 9)
+    return round(sum(number * unit_s / _SECONDS[unit] for number, unit_s in terms), 9)
+
+
+def parse_period(text: str) -> float:
+    """Seconds of a time such as "7d". Raises ValueError, also for a bare number: 7 could be days or seconds."""
+    if not (terms := _terms_of(text)):
+        raise ValueError('write a time with its unit, such as "7d", "12h" or "30m"')
+    return sum(number * unit_s for number, unit_s in terms)
+
+
+def _terms_of(text: str, bare_unit: str = "") -> list[tuple[float, float]]:
+    """The numbers of a duration, each with the seconds of its unit. Empty: the text is no duration."""
+    terms = [] if _DURATION.sub("", text.strip()) else _DURATION.findall(text)
+    if len(terms) == 1:
+        terms = [(terms[0][0], terms[0][1] or bare_unit)]
+    if any(unit.lower() not in _SECONDS for _, unit in terms):
+        return []
+    return [(float(number), _SECONDS.get(unit) or _SECONDS[unit.lower()]) for number, unit in terms]
 
 
 def parse_rate(text: str) -> float:

@@ -151,7 +151,7 @@ def _suitable(own: Mapping[str, str], purpose: str) -> list[str]:
 
 
 def _counts_frames(name: str) -> bool:
-    return bool(re.search(r"(^|_)fps($|_)|frames_(\w+_)?total$", name)) and not re.search(
+    return bool(re.search(r"(^|_)fps($|_)|frames_(\w{1,64}_)?total$", name)) and not re.search(
         "drop|skip|lost|err|fail", name
     )
 

@@ -16,7 +16,7 @@ _END: Final = rf"{_DURATION}?([_.-](p\d+|avg|mean|max))?$"
 _ENDS_IN_WORK: Final = re.compile(_WORK + _END, re.IGNORECASE)
 _MENTIONS_LATENCY: Final = re.compile(rf"latenc|{_WORK}{_DURATION}[_.-]", re.IGNORECASE)
 _NO_WORK: Final = re.compile(
-    r"(^|[_.-])(since[_.-].*|up_?time|age|pause|gc|cpu|idle"
+    r"(^|[_.-])since[_.-]|(^|[_.-])(up_?time|age|pause|gc|cpu|idle"
     r"|timestamp|start|boot|created|expiry|offset|last_(run|seen|success|update)"
     rf"|timeout|ttl|deadline|budget|limit|threshold|target|slo)s?{_END}",
     re.IGNORECASE,

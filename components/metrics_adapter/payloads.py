@@ -17,13 +17,17 @@ PAYLOAD_MAX: Final = 256 * 1024
 DEPTH_MAX: Final = 12
 _COLLECTD: Final = re.compile(r"(\d{9,}+\.?\d*+|N):(\S++)", re.IGNORECASE | re.ASCII)
 _WORD: Final = r"(?:[^\\,= \n]|\\.)++"
-_TAG: Final = re.compile(rf",({_WORD})=({_WORD})")
-_FIELD: Final = re.compile(rf'({_WORD})=("(?:[^"\\]|\\.)*+"|[^, \r\n]++)')
+_STRING: Final = r'"(?:[^"\\]++|\\.)*+"'
+_VALUE: Final = rf"{_STRING}|[^, \r\n]++"
+_WHOLE_LINE: Final = re.compile(rf"[ \t]*+#.*+|(?:={_STRING}|.)++")
+"""A comment, or a line with the line ends that its strings hold."""
 _LINE: Final = re.compile(
-    rf"^[ \t]*+(?!#)(?P<name>(?:[^\\, \n]|\\.)++)(?P<tags>(?:{_TAG.pattern})*+) ++"
-    rf"(?P<fields>{_FIELD.pattern}(?:,{_FIELD.pattern})*+)(?: ++(?P<time>\d++))?[ \r]*+$",
-    re.MULTILINE,
+    rf"[ \t]*+(?!#)(?P<name>(?:[^\\, \n]|\\.)++)(?P<tags>(?:,{_WORD}={_WORD})*+) ++"
+    rf"(?P<fields>{_WORD}=(?>{_VALUE})(?:,{_WORD}=(?>{_VALUE}))*+)(?: ++(?P<time>\d++))?[ \r]*+"
 )
+_TAG: Final = re.compile(rf"({_WORD})=?+((?:{_WORD})?)")
+_FIELD: Final = re.compile(rf"({_WORD})=?+({_VALUE}|)")
+"""These two split what `_LINE` has checked. They match after any word, so that no search reads a word twice."""
 _STAMP_KEYS: Final = ("timestamp", "ts", "time")
 
 
@@ -60,7 +64,7 @@ def records_in(payload: bytes, topic: str) -> list[PayloadRecord]:
         names = [level] if len(numbers) == 1 else range(len(numbers))
         named = {f"fields.{name}": number for name, number in zip(names, numbers, strict=True)}
         return [PayloadRecord(named, stamp_ms=_stamp_ms(values[1]))]
-    if records := [_line(line) for line in _LINE.finditer(text)]:
+    if records := [_line(line) for line in map(_LINE.fullmatch, _WHOLE_LINE.findall(text)) if line]:
         return records
     raise SourceError(
         f"{text[:40]!r} on {topic} is neither JSON, a number such as 21.4, collectd's time:value nor line protocol"

@@ -1,6 +1,5 @@
 """Which metric of an endpoint a source reads, in which unit, and which of its series. Pure."""
 
-import difflib
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple, NoReturn
@@ -19,6 +18,7 @@ from components.metrics_adapter.catalog import (
 from components.metrics_adapter.exclusion import Exclusion, Label
 from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
 from components.metrics_adapter.source import LATENCY, NothingToChooseError, SourceError, Spec, some, unit_named
+from schemas.suggestions import similar_names
 
 DISTRIBUTIONS: Final = ("histogram", "summary")
 _ROUTE_LABEL: Final = re.compile(r"(^|[_.])(path|route|uri|url|handler|endpoint|target|rule)$")
@@ -134,5 +134,5 @@ def _of_no_request(every: set[Label], name: str, settings: SourceSettings) -> It
 def _missing(name: str, body: bytes, url: str) -> NoReturn:
     if not (metrics := Scrape(body).metrics()):
         raise SourceError(_NO_METRICS)
-    near = difflib.get_close_matches(name, list(metrics)[:1000]) or own_first(metrics)
+    near = similar_names(name, list(metrics)[:1000]) or own_first(metrics)
     raise SourceError(f"there is no metric {name}, but {some(near)}; `piriscale sources {url}` lists all")

@@ -6,7 +6,6 @@ Otherwise a mistyped name would go unnoticed.
 import logging
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from cachetools import FIFOCache
@@ -21,6 +20,7 @@ from schemas.codec import Malformed
 from schemas.labels import OwnPolicy
 from schemas.metrics import MEASURES, AppMetrics
 from schemas.node import NodeSnapshot
+from schemas.suggestions import similar_names
 
 _log = logging.getLogger(__name__)
 _OF_APPLICATION: Final = re.compile(r"metrics/[^/]*/app/")
@@ -71,9 +71,8 @@ class Unmatched:
         if not message.measured:
             self._report(topic, f" measures nothing: {_fields(message.unread)}", now)
         elif agents is not None and message.node not in agents:
-            self._report(
-                topic, f" names a node that has no agent: {_near(message.node, agents)}", now, loses_samples=False
-            )
+            near = _near(message.node, agents) if self._takes_text(topic, now) else ""  # it compares all nodes
+            self._report(topic, f" names a node that has no agent: {near}", now, loses_samples=False)
         elif dropped := message.dropped:
             self._report(topic, f": {'; '.join(dropped)}", now)
         elif topic in self._senders and now - self._senders[topic].seen_at >= MENDED_S:
@@ -91,16 +90,19 @@ class Unmatched:
         Its text changes at most every 10 s, as each change is published. A cause is logged once.
         """
         self.total.inc()
-        known = self._senders.get(topic)
-        if known is not None and now - known.text_set_at < MENDED_S:
-            self._senders[topic] = known._replace(seen_at=now)
-        elif known is not None or len(self._senders) < SENDERS_MAX:
+        if self._takes_text(topic, now):
             text = f"{topic}{why}"[:TEXT_LENGTH_MAX]
             self._senders[topic] = _Fault(text, now, now, loses_samples)
             cause = (topic, re.sub(r"\d+", "", why[:TEXT_LENGTH_MAX]))
             if cause not in self._logged:
                 _log.warning("%s", text)
                 self._logged[cause] = None
+        elif known := self._senders.get(topic):
+            self._senders[topic] = known._replace(seen_at=now)
+
+    def _takes_text(self, topic: str, now: float) -> bool:
+        known = self._senders.get(topic)
+        return now - known.text_set_at >= MENDED_S if known else len(self._senders) < SENDERS_MAX
 
     def fault_on(self, topic: str) -> str:
         """Why samples on a topic, or on one below it, are lost; empty: none are."""
@@ -120,7 +122,7 @@ class Unmatched:
         texts = [
             f"metrics/{snapshot.node}/app/{name} matches no container: is it {near[0]}?"
             for name in (unknown[:COMPARED_MAX] if not snapshot.truncated else [])
-            if (near := get_close_matches(name, silent[:COMPARED_MAX], 1, 0.8))
+            if (near := similar_names(name, silent[:COMPARED_MAX], 0.8))
         ]
         texts += self._probes_without_threshold(snapshot, labels)
         for text in set(texts).difference(self._misnamed.get(snapshot.node, ())):
@@ -167,7 +169,7 @@ class Unmatched:
 
 def _near(node: str, agents: Collection[str]) -> str:
     """Suggest the node that the sender may mean."""
-    near = get_close_matches(node, agents, 1, 0.5)
+    near = similar_names(node, agents, 0.5)
     return f"is it {near[0]}?" if near else f"there are {', '.join(sorted(agents)[:3]) or 'none yet'}"
 
 
@@ -176,6 +178,6 @@ def _fields(names: Iterable[str]) -> str:
     known = f"known are {', '.join(MEASURES)}"
     fields = []
     for name in names:
-        near = get_close_matches(name.lower(), MEASURES, 1, 0.5)
+        near = similar_names(name.lower(), MEASURES, 0.5)
         fields.append(f"{name} ({near[0]}?)" if near else name)
     return f"it has {', '.join(fields)}; {known}" if fields else f"it has no field; {known}"

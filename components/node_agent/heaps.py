@@ -17,7 +17,7 @@ from schemas.units import BYTES_PER_MIB, LARGEST_QUANTITY
 LOOK_S: Final = (1.0, 300.0)
 """The time between two looks at a run's threads begins at the first value, and doubles up to the second."""
 _UNITS: Final = {"": 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
-_WRAPPER: Final = re.compile(r"(.*/)?(busybox|env|exec|(ba|da|a)?sh|tini|dumb-init|catatonit|.*\.sh)|-.*|\w+=.*")
+_WRAPPER: Final = re.compile(r"(.*/)?(busybox|env|exec|(ba|da|a)?sh|tini|dumb-init|catatonit)|.*\.sh|-.*|\w+=.*")
 """The words of a command that may come before the program itself."""
 
 

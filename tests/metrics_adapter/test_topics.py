@@ -33,6 +33,7 @@ BATCH = json.dumps({"metrics": [telegraf("http", 9, 1798268870), telegraf("http"
         (BATCH, "fields.took"),
         (BATCH, "http.took"),
         (BATCH, "metrics.1.fields.took"),
+        ('# a="b\nhttp,a\\,b=c said="x\nhttp took=9 ",took=450\n', "took"),
         ("http,host=a took=450i 1798268879000000000\n", None),
         (r'my\ http,url=a\,b\ c note="x=1, took=2 \"",took=450,ok=true', "took"),
         ("http took=9 1798268870000000000\r\nhttp took=450u 1798268879000000000\r\ndns took=999\r\n", "http.took"),

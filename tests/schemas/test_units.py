@@ -80,6 +80,8 @@ def test_quantities_are_written_with_their_units() -> None:
         ("180ms", "ms", 180),
         (".2s", "ms", 200),
         ("1h", "s", 3600),
+        ("2 minutes 5 Seconds", "s", 125),
+        ("180 MS", "ms", 180),
     ],
 )
 def test_duration(text, unit, value) -> None:

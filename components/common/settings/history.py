@@ -2,43 +2,16 @@
 
 import re
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
 from components.common.settings.quantities import Section
-from schemas.units import read_memory
-
-DAY_S: Final = 86_400.0
-_UNITS: Final = {
-    word: seconds
-    for words, seconds in {
-        "us µs usec": 1e-6,
-        "ms msec": 0.001,
-        "s sec secs second seconds": 1,
-        "m min mins minute minutes": 60,
-        "h hr hrs hour hours": 3600,
-        "d day days": DAY_S,
-        "w week weeks": 7 * DAY_S,
-        "M month months": 30.4375 * DAY_S,
-        "y year years": 365.25 * DAY_S,
-    }.items()
-    for word in words.split()
-}
-"""As in systemd.time(7). Only `M` and `m` differ by their case."""
-_PART: Final = re.compile(r"(\d{1,18}(?:\.\d{0,18})?|\.\d{1,18})\s*([^\W\d]+)\s*")
-
-
-def read_period(written: Any) -> float:
-    """Seconds of a time such as "7d". Raises ValueError, also for a bare number: 7 could be days or seconds."""
-    parts = _PART.findall(written) if isinstance(written, str) and not _PART.sub("", written.strip()) else []
-    if parts and all(unit.lower() in _UNITS for _, unit in parts):
-        return sum(float(number) * (_UNITS.get(unit) or _UNITS[unit.lower()]) for number, unit in parts)
-    raise ValueError('write a time with its unit, such as "7d", "12h" or "30m"')
+from schemas.units import DAY_S, parse_period, read_memory
 
 
 def _read_keep(written: Any) -> float:
-    return 0.0 if str(written).strip().lower() in ("off", "false") else read_period(written)
+    return 0.0 if str(written).strip().lower() in ("off", "false") else parse_period(str(written))
 
 
 def doubts_about_keep(written: object) -> tuple[str, ...]:

@@ -16,7 +16,7 @@ THRESHOLDS: Final = "[[monitoring.thresholds]]"
 STEPS_MAX: Final = 5_000_000
 """Bounds the time for a huge file. After so many comparisons of characters, the remaining entries are skipped."""
 _NAME_CHARACTERS: Final = tuple(char for char in map(chr, range(128)) if is_name(f"a{char}a"))
-_PART: Final = re.compile(r"\[!?+\]?+[^\]]*\]|.", re.DOTALL)
+_PART: Final = re.compile(r"\[!?+\]?+[^\]]{0,128}+\]|.", re.DOTALL)
 """One part of a glob: a set of characters in brackets, or a single character."""
 
 Entry = PolicySettings | ThresholdSettings

@@ -13,7 +13,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from dateutil.parser import parse, parserinfo
 
-from components.common.settings.history import read_period
+from schemas.units import parse_period
 
 _DAYS: Final = {"yesterday": -1, "today": 0, "tomorrow": 1}
 _NAMES: Final = parserinfo()
@@ -41,7 +41,7 @@ def read_moment(text: str, now: datetime) -> datetime:
         return datetime.fromtimestamp(int(text) / 1e6, UTC)
     if period := _PERIOD.fullmatch(text):
         with suppress(ValueError):
-            length = timedelta(seconds=read_period(period[str(period.lastgroup)]))
+            length = timedelta(seconds=parse_period(period[str(period.lastgroup)]))
             return now - length if period["ago"] else now + length
     return _dated(text, now, zone)
 

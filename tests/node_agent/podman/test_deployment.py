@@ -71,6 +71,9 @@ def test_only_a_name_that_podman_chose_counts_as_generated(own_podman, options, 
         ("car_web_1", "", "create --name=car_web_1", None),
         ("car-web-1", "False", "", None),
         ("car_web_tmp4711", "", "run --name=car_web_tmp4711", True),
+        ("car-web-tmp4711", "", "run --name=car-web-tmp4711", True),
+        ("sensor_tmp117", "", "run -d --name=sensor_tmp117", None),  # its container_name
+        ("car_web_tmp117", "", "create --name=car_web_tmp117", None),
         ("car_web_1", "", "run --rm -d --replace --name=car_web_1", None),  # podman generate systemd --new
         ("car_web_1", "", "create --name=car_web_1 image cleaner --rm", None),
         ("car-web-run-0123456789ab", "True", "", True),

@@ -15,8 +15,6 @@ from schemas.units import BYTES_PER_MIB
 PATH_MAX: Final = 512
 _GENERATED_NAME: Final = re.compile(r"[a-z]+_[a-z]+\d*")
 """Podman joins an adjective and a surname. A user may write such a name too, so the command must lack `--name`."""
-_ONE_OFF_NAME: Final = re.compile(r".+[_-]tmp\d+")
-"""`podman-compose run` gives its container the labels of the service, and only Docker Compose adds `oneoff`."""
 
 
 def model_files(settings: Settings) -> dict[str, str]:
@@ -48,8 +46,15 @@ def deployment_of(container: Container, body: Mapping[str, Any], model_file: str
 
 def _has_no_successor(container: Container, tool: str, flags: set[str]) -> bool:
     if tool == "compose":
-        return container.labels.get(f"{COMPOSE}oneoff") == "True" or bool(_ONE_OFF_NAME.fullmatch(container.name))
+        return container.labels.get(f"{COMPOSE}oneoff") == "True" or _is_of_compose_run(container, flags)
     return tool == "podman" and bool(flags and "--name" not in flags and _GENERATED_NAME.fullmatch(container.name))
+
+
+def _is_of_compose_run(container: Container, flags: set[str]) -> bool:
+    """`podman-compose run` sets no `oneoff`, but names its container PROJECT_SERVICE_tmpNUMBER."""
+    project, service = (container.labels.get(COMPOSE + key, "") for key in ("project", "service"))
+    start, _, number = container.name.rpartition("tmp")
+    return "run" in flags and number.isdigit() and start in (f"{project}_{service}_", f"{project}-{service}-")
 
 
 def _creator(container: Container, command: Sequence[str], model_file: str | None) -> tuple[str, str, str, str]:

@@ -65,4 +65,4 @@ def _clamped(limit: str) -> int:
 def _named_in(command: Sequence[str]) -> set[str]:
     """The ulimits in the command that created a container. They are stored even if they equal a default."""
     options = ",".join(re.findall(r"--ulimit[= ](\S+)", " ".join(command)))
-    return {f"RLIMIT_{name.upper()}" for name in re.findall(r"([a-zA-Z]+)=", options)}
+    return {f"RLIMIT_{name.upper()}" for name in re.findall(r"(?<![a-zA-Z])([a-zA-Z]++)=", options)}

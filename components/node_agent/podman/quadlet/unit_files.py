@@ -20,7 +20,7 @@ IDLE: Final = 0
 _BLANKS: Final = " \t"
 _PARTS_OF: Final = {"%": 100, "‰": 1000, "‱": 10_000}
 _SUFFIXES: Final = {**{suffix: 1024 ** (6 - at) for at, suffix in enumerate("EPTGMKB")}, "": 1}
-_SIZE: Final = re.compile("".join(rf"(?:\+?([0-9]+(?:\.[0-9]*)?) *{suffix} *)?" for suffix in _SUFFIXES))
+_SIZE: Final = re.compile("".join(rf"(?:\+?([0-9]++(?:\.[0-9]*+)?) *+{suffix} *+)?" for suffix in _SUFFIXES))
 """A sum such as "1G 512M", the largest part first."""
 _CONTINUED: Final = re.compile(r"(?<!\\)(\\\\)*\\\n")
 

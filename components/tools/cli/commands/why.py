@@ -5,7 +5,6 @@ import time
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
-from difflib import get_close_matches
 from textwrap import wrap
 from typing import Final
 
@@ -41,6 +40,7 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.words import listed
 from schemas.enums import RaiseOn
 from schemas.limits import ROOMS, Limits
+from schemas.suggestions import similar_names
 
 INDENT: Final = 12
 RECORDED_WITHIN_S: Final = NEWS_WITHIN_S + 0.5
@@ -262,7 +262,7 @@ def _find(name: str, node: str | None, overview: Overview | None, history: Histo
 
 def _not_found(name: str, node: str | None, known: Collection[Key], *, has_broker: bool) -> CliError:
     names = sorted({key[1] for key in known if node in (None, key[0])})
-    near = [one for one in names if name in one] or get_close_matches(name, names) or names
+    near = [one for one in names if name in one] or similar_names(name, names) or names
     problem = (
         "is no known workload" if has_broker else "has no episode: it was in time, or lacked threshold or samples"
     )

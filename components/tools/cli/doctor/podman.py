@@ -38,7 +38,7 @@ ANSWER_WITHIN_S: Final = 6.0
 """For each question."""
 _FIRST_NAMESPACES: Final = {"pid": ("processes", 0xEFFFFFFC), "cgroup": ("cgroups", 0xEFFFFFFB)}
 """Inode numbers that the kernel gives the namespaces it boots with (include/linux/proc_ns.h)."""
-_AFFINITY_SET: Final = re.compile(r"^\s*CPUAffinity *= *\w", re.MULTILINE)
+_AFFINITY_SET: Final = re.compile(r"^[ \t]*+CPUAffinity *= *\w", re.MULTILINE)
 _ALLOWED: Final = re.compile(r"Cpus_allowed_list:\s*(\S+)")
 CAP_SYS_RESOURCE: Final = 1 << 24
 DEFAULT_OPEN_FILES: Final = 1_048_576
