@@ -2,5 +2,5 @@
 
 from typing import Final
 
-START_S: Final = 10.0
+BRAKE_AFTER_S: Final = 10.0
 """A run has no brake for this long after its start."""

@@ -237,16 +237,6 @@ class Limits(Frozen):
         return ", ".join(present) or "no limits"
 
     @property
-    def cpu(self) -> int | None:
-        """`cpu_limit`, as the first release's policies named it."""
-        return self.cpu_limit
-
-    @property
-    def memory(self) -> int | None:
-        """`memory_limit`, as the first release's policies named it."""
-        return self.memory_limit
-
-    @property
     def empty(self) -> bool:
         """Whether no limit is present."""
         return not self.by_name

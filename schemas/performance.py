@@ -115,11 +115,6 @@ class Indicator(Frozen):
         return self.metric not in USE_METRICS
 
     @property
-    def own(self) -> bool:
-        """The released name of `is_app_metric`."""
-        return self.is_app_metric
-
-    @property
     def over(self) -> bool:
         """Whether the value is on the wrong side of its threshold."""
         return self.value < self.threshold if self.lower_is_worse else self.value > self.threshold

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from components.node_agent.errors import NotRunningError, UnknownContainerError
 from components.node_agent.runtime import (
     DEFAULT_PERIOD_US,
     NO_LIMITS,
@@ -18,10 +19,8 @@ from components.node_agent.runtime import (
     Enforced,
     Host,
     Notice,
-    NotRunningError,
     QuickReading,
     RuntimeInfo,
-    UnknownContainerError,
     workload_name,
 )
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, amount_of, ranges, rooms

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from components.common.component import Call, Instant, Output
-from components.node_agent.runtime import ContainerRuntimeError
+from components.node_agent.errors import ContainerRuntimeError
 from schemas.node import UpdateRequest
 
 Found = TypeVar("Found")

@@ -9,7 +9,7 @@ import random
 from collections import defaultdict, deque
 from dataclasses import dataclass, field, replace
 
-from components.node_agent.runtime import NotRunningError
+from components.node_agent.errors import NotRunningError
 from schemas.limits import Amount, Limits, parse_cpuset
 from schemas.metrics import AppMetrics
 from schemas.scaling import ScalingAction

@@ -2,7 +2,7 @@
 
 import pytest
 
-from components.node_agent.runtime import RuntimeRefusedError
+from components.node_agent.errors import RuntimeRefusedError
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import Limits

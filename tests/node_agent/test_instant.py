@@ -5,10 +5,10 @@ import itertools
 import pytest
 
 from components.common.clock_steps import age_ms
+from components.node_agent.errors import QueryFailedError
 from components.node_agent.observing.observe import ContainerSample, Observation, Observer
 from components.node_agent.permit.planning import ENDED_S, Planner
 from components.node_agent.permit.supervisor import WatcherHealth, WatcherMeasured
-from components.node_agent.runtime import QueryFailedError
 from components.node_agent.watcher.plan import MEMORY
 from schemas.instant import Permit
 from schemas.limits import Amount, Limits

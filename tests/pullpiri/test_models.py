@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from components.common.pullpiri.models import Described, ModelError, read_models
+from components.common.pullpiri.models import Described, read_models
+from components.common.pullpiri.places import ModelError
 from tests.pullpiri.garage import NAVIGATION, POD, model
 
 

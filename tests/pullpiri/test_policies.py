@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from components.common.pullpiri.models import ModelError
+from components.common.pullpiri.places import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings, load_settings
 from components.tools.cli.main import app

@@ -24,7 +24,7 @@ from schemas.topics import Role, topic_of
 
 _log = logging.getLogger(__name__)
 
-ORDERS: Final = (
+ORDERS: Final[tuple[type[Message], ...]] = (
     PerfDegraded,
     PerfRecovered,
     ScalingAction,

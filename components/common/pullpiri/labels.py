@@ -55,7 +55,8 @@ def with_model_labels(settings: Settings) -> Settings:
     """The settings with the labels of the models that this machine has. What it lacks is logged."""
     labels: dict[str, OwnPolicy] = {}
     for path in settings.pullpiri.models:
-        from components.common.pullpiri.models import ModelError, read_models  # noqa: PLC0415 - loads YAML
+        from components.common.pullpiri.models import read_models  # noqa: PLC0415 - loads YAML
+        from components.common.pullpiri.places import ModelError  # noqa: PLC0415 - loads YAML
 
         try:
             labels |= labels_by_name(read_models([path], lambda _warning: None).values())

@@ -76,7 +76,7 @@ def read_models(paths: Iterable[Path], tell: Tell = to_log) -> dict[str, Describ
     return {name: _protected(one, protections.get(one.model, {})) for name, one in found.items()}
 
 
-def _read_cpu_thresholds(paths: Iterable[Path]) -> dict[str, int | None]:
+def read_cpu_thresholds(paths: Iterable[Path]) -> dict[str, int | None]:
     """The thresholds of the Policies in these files and folders. `read_models` gives the warnings about them."""
     files = (file for path in paths for file in _files(path))
     return cpu_thresholds(one for file in files for one in documents(file, lambda _warning: None))

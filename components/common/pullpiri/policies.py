@@ -24,7 +24,7 @@ def with_models(settings: Settings) -> Settings:
     """
     if not settings.pullpiri.models:
         return settings
-    from components.common.pullpiri.models import _read_cpu_thresholds, read_models  # noqa: PLC0415 - loads YAML
+    from components.common.pullpiri.models import read_cpu_thresholds, read_models  # noqa: PLC0415 - loads YAML
 
     warnings: dict[str, None] = {}  # each once, although a merged map is read for each container
     try:
@@ -47,7 +47,7 @@ def with_models(settings: Settings) -> Settings:
         for policy, plain in zip(own, without_max, strict=True)
         if policy.max.cpu_limit != plain.max.cpu_limit
     )
-    settings = with_thresholds(settings, _read_cpu_thresholds(settings.pullpiri.models), derived)
+    settings = with_thresholds(settings, read_cpu_thresholds(settings.pullpiri.models), derived)
     labels = labels_by_name(found.values())
     return settings.model_copy(update={"policy": (*own, *settings.policy)}).labelled(labels, tuple(warnings))
 

@@ -4,8 +4,7 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field, model_validator
 
-from components.common.settings.broker import Section
-from components.common.settings.quantities import Measure, Mode, Pattern, Percent, Seconds, Share
+from components.common.settings.quantities import Measure, Mode, Pattern, Percent, Seconds, Section, Share
 from schemas.performance import USE_METRICS
 
 NAMES_MAX: Final = 24
@@ -44,11 +43,6 @@ class ThresholdSettings(Section):
         below = {"throughput": self.throughput_min, "fps": self.fps_min, **self.below}
         given = [(name, value, values is below) for values in (above, below) for name, value in values.items()]
         return [(name, value, lower) for name, value, lower in given if value is not None]
-
-    @property
-    def own(self) -> list[tuple[str, float, bool]]:
-        """The released name of `app_thresholds`."""
-        return self.app_thresholds
 
     @model_validator(mode="after")
     def _names_own_metrics(self) -> "ThresholdSettings":

@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from components.node_agent.cgroup.paths import read_text
 from components.node_agent.cgroup.weights import Weights
 from components.node_agent.meters import MemoryUse
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
 from components.node_agent.watcher.brake_files import brake_values
 from components.node_agent.watcher.cgroup import UNLIMITED_BYTES
+from components.node_agent.watcher.kernel_text import read_text
 from components.node_agent.watcher.memory_usage import KernelMemoryV1, swapped, unreclaimable
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 

@@ -15,7 +15,7 @@ from components.common.component import Refusal
 from components.node_agent.cgroup.enclosure import Enclosure
 from components.node_agent.cgroup.formats import V1, V2, Format, number
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS, OwnValues, Resources, nearest
-from components.node_agent.cgroup.paths import Cgroups, Placement, read_text
+from components.node_agent.cgroup.paths import Cgroups, Placement
 from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.reading import NO_CGROUP, RunReader, Surroundings
@@ -32,16 +32,9 @@ from components.node_agent.cgroup.units import (
 )
 from components.node_agent.cgroup.watches import Watch, Watches
 from components.node_agent.cgroup.weights import Weights
-from components.node_agent.runtime import (
-    NO_LIMITS,
-    Container,
-    Enforced,
-    Host,
-    NotRunningError,
-    QueryFailedError,
-    QuickReading,
-    RuntimeRefusedError,
-)
+from components.node_agent.errors import NotRunningError, QueryFailedError, RuntimeRefusedError
+from components.node_agent.runtime import NO_LIMITS, Container, Enforced, Host, QuickReading
+from components.node_agent.watcher.kernel_text import read_text
 from components.node_agent.watcher.memory_usage import KernelMemoryV1, machine_memory
 from components.node_agent.watcher.plan import CPU, MEMORY, Place
 from schemas.enums import Reason

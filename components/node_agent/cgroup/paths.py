@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.runtime import Container, NotRunningError, QueryFailedError
+from components.node_agent.errors import NotRunningError, QueryFailedError
+from components.node_agent.runtime import Container
 from components.node_agent.watcher.kernel_text import read_text as read_text  # noqa: PLC0414
 
 CRUN_SUBGROUP: Final = "container"

@@ -16,13 +16,14 @@ from typing import Any, Final, NamedTuple
 from components.node_agent.cgroup import vmstat
 from components.node_agent.cgroup.formats import V2, Format, number, pressure_us, throttling
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least, nearest
-from components.node_agent.cgroup.paths import Levels, Placement, read_text
+from components.node_agent.cgroup.paths import Levels, Placement
 from components.node_agent.cgroup.processes import BusyThreads
 from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters, unit_of
 from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
+from components.node_agent.watcher.kernel_text import read_text
 from components.node_agent.watcher.memory_usage import KernelMemoryV1
 from components.node_agent.watcher.real_time import RealTimeCounter
 from components.node_agent.watcher.runqueue import RunQueue

@@ -4,19 +4,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
+from components.node_agent.errors import ContainerRuntimeError, NotRunningError, QueryFailedError
 from components.node_agent.heaps import Heaps
 from components.node_agent.observing.host_memory import HostMeter
 from components.node_agent.observing.members import Members
-from components.node_agent.runtime import (
-    Container,
-    ContainerRuntime,
-    ContainerRuntimeError,
-    ContainerState,
-    Enforced,
-    NotRunningError,
-    OomKills,
-    QueryFailedError,
-)
+from components.node_agent.runtime import Container, ContainerRuntime, ContainerState, Enforced, OomKills
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.node import Heap, UnitReport

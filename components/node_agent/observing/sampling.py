@@ -19,6 +19,7 @@ from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.peaks import Peaks
 from components.common.measurement.signs import exhausts_limit
 from components.common.settings import NodeAgentSettings
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.meters import REMEMBERED_S
 from components.node_agent.observing.fast_sampling import (
     CPU_LONGEST_S,
@@ -30,7 +31,7 @@ from components.node_agent.observing.fast_sampling import (
 )
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter
-from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntimeError, OomKills, QuickReading
+from components.node_agent.runtime import NO_LIMITS, Container, OomKills, QuickReading
 from components.node_agent.work import Poller, Take, next_period
 from schemas.limits import Limits
 from schemas.metrics import ContainerMetrics, ContainerUse, NodeMetrics

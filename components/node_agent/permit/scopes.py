@@ -10,13 +10,9 @@ from functools import partial
 from typing import Final
 
 from components.common.component import Instant, Output
+from components.node_agent.errors import ContainerRuntimeError, NotRunningError, UnknownContainerError
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.runtime import (
-    ContainerRuntime,
-    ContainerRuntimeError,
-    NotRunningError,
-    UnknownContainerError,
-)
+from components.node_agent.runtime import ContainerRuntime
 from components.node_agent.work import Poller
 from schemas.limits import Limits
 

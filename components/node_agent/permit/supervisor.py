@@ -24,7 +24,7 @@ _log = logging.getLogger(__name__)
 
 SILENT_S: Final = 5.0
 """A watcher without a heartbeat for this long hangs. It sends one each second."""
-START_S: Final = 30.0
+FIRST_HEARTBEAT_S: Final = 30.0
 """The first heartbeat may take this long. On a slow and busy board, Python needs seconds to start."""
 RESTART_S: Final = (0.5, 30.0)
 """The first and the longest wait before a new start. The wait doubles while no watcher gets to a heartbeat."""
@@ -108,7 +108,7 @@ class Supervisor:
         with self._lock:
             if self._thread.ident is None and not self._closed.is_set():
                 self._thread.start()
-        self._has_reported.wait(START_S)
+        self._has_reported.wait(FIRST_HEARTBEAT_S)
 
     def wake(self) -> None:
         """A watcher that cannot take the line has died or hangs. Its successor reads the plan at its start."""
@@ -167,7 +167,7 @@ class Supervisor:
 
     def _relay(self, output: int) -> float | None:
         """Pass the watcher's lines on. Returns for how long it has been silent if it hangs; None: it has ended."""
-        poller, unfinished, patience_s = select.poll(), b"", START_S
+        poller, unfinished, patience_s = select.poll(), b"", FIRST_HEARTBEAT_S
         poller.register(output, select.POLLIN)
         while poller.poll(patience_s * 1000):
             if not (read := os.read(output, 65_536)):

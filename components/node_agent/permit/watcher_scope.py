@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Final
 
 from components.node_agent.cgroup.units import CONTAINER_ID
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.podman.quadlet import systemd
-from components.node_agent.runtime import ContainerRuntimeError
 
 _log = logging.getLogger(__name__)
 

@@ -23,6 +23,13 @@ from components.node_agent.cgroup.other_limits import OtherLimits
 from components.node_agent.cgroup.processes import thread_names
 from components.node_agent.cgroup.reading import no_file
 from components.node_agent.cgroup.sockets import listening_ports
+from components.node_agent.errors import (
+    ContainerRuntimeError,
+    NotRunningError,
+    RuntimeRefusedError,
+    RuntimeTimeoutError,
+    UnknownContainerError,
+)
 from components.node_agent.oom.causes import Machine
 from components.node_agent.oom.kills import OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
@@ -46,7 +53,6 @@ from components.node_agent.runtime import (
     NO_LIMITS,
     Container,
     ContainerRuntime,
-    ContainerRuntimeError,
     ContainersChanged,
     CountedKills,
     Enforced,
@@ -54,14 +60,10 @@ from components.node_agent.runtime import (
     MachineMemory,
     MemoryStep,
     Notice,
-    NotRunningError,
     OomKills,
     QuickReading,
     RunBegins,
     RuntimeInfo,
-    RuntimeRefusedError,
-    RuntimeTimeoutError,
-    UnknownContainerError,
 )
 from components.node_agent.watcher.memory_usage import available, machine_memory
 from components.node_agent.watcher.plan import Place

@@ -8,10 +8,12 @@ from dataclasses import replace
 from typing import Final
 
 from components.node_agent.cgroup.kernel import Kernel
-from components.node_agent.cgroup.paths import CRUN_SUBGROUP, read_text
+from components.node_agent.cgroup.paths import CRUN_SUBGROUP
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.heaps import sizes_heap_by_limit
 from components.node_agent.podman.api.catalog import Catalog
-from components.node_agent.runtime import Container, ContainerRuntimeError, ContainerState, RunBegins
+from components.node_agent.runtime import Container, ContainerState, RunBegins
+from components.node_agent.watcher.kernel_text import read_text
 
 AT_ONCE_MAX: Final = 16
 """Further starts at the same moment are found by the next snapshot."""

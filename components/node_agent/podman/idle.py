@@ -15,12 +15,13 @@ from components.node_agent.cgroup.formats import number
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.units import Unit
 from components.node_agent.cgroup.weights import WEIGHT_MIN
+from components.node_agent.errors import ContainerRuntimeError, NotRunningError
 from components.node_agent.podman.pods.weights import PodWeights
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.drop_ins import DropIn
 from components.node_agent.podman.quadlet.overrides import Overrides
 from components.node_agent.podman.quadlet.unit_files import CPU_WEIGHT, IDLE
-from components.node_agent.runtime import Container, ContainerRuntimeError, NotRunningError
+from components.node_agent.runtime import Container
 
 _log = logging.getLogger(__name__)
 

@@ -10,17 +10,9 @@ from typing import Final
 
 from components.common.component import Refusal
 from components.node_agent.cgroup.units import WEIGHT
+from components.node_agent.errors import ContainerRuntimeError, NotRunningError, RuntimeTimeoutError
 from components.node_agent.permit.claims import Claim, SharedPool
-from components.node_agent.runtime import (
-    NO_LIMITS,
-    Container,
-    ContainerRuntime,
-    ContainerRuntimeError,
-    ContainerState,
-    Enforced,
-    NotRunningError,
-    RuntimeTimeoutError,
-)
+from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntime, ContainerState, Enforced
 from components.node_agent.updating.refusals import refuse_container, refuse_target, refuse_unreadable_bound
 from components.node_agent.updating.store import IntentStore, StoreError
 from schemas.enums import Reason

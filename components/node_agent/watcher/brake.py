@@ -7,7 +7,7 @@
 4. While a call to Podman or systemd may write the limit, a raise waits and the brake holds, for up to `CALL_S`.
 5. The kernel does not wake a task when its brake moves. If that sleep could be long, a thaw ends it.
 6. No brake outlives its watcher, and an owner's own `memory.high` is left alone. `brake_files` sees to both.
-7. A run has no brake in its first `START_S`, because Node sizes its heap by the lower of both files.
+7. A run has no brake in its first `BRAKE_AFTER_S`, because Node sizes its heap by the lower of both files.
 """
 
 import math
@@ -16,7 +16,7 @@ from typing import Final, Protocol
 
 from components.node_agent.watcher.memory_rule import ROOM_SHARE, SHORTEST_PERIOD_S
 from components.node_agent.watcher.plan import Need
-from schemas.brake import START_S
+from schemas.brake import BRAKE_AFTER_S
 
 REST_S, CALL_S = 2.0, 10.0
 BAND_MIB, LEAST_BAND_SHARE = 32, 1 / 32
@@ -66,7 +66,7 @@ class Brake:
         self.level: int | None = None
         self.waiting: Need | None = None
         """The raise that waits for the end of a call."""
-        self.away_until = started_at + START_S
+        self.away_until = started_at + BRAKE_AFTER_S
         self._lever, self._starts_until = lever, self.away_until
         self._limit = self._trips = 0
         self._call_at = math.inf

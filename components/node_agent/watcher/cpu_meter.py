@@ -23,7 +23,7 @@ QUOTA_SHARE: Final = 0.8
 """A quota counts as used up from this share on, as under the default `cpu_percent` of ordinary raises."""
 SPENT_SHARE: Final = 0.95
 """A container that has used this share of its limit for `WINDOW_S` uses its whole limit."""
-START_S: Final = 2.0
+IGNORED_AFTER_START_S: Final = 2.0
 """Nearly every start is throttled for a moment. The ordinary chain helps a start that is really slow."""
 WINDOW_S: Final = 0.3
 """Usage is a mean over this time. A container that was not held back for this long has had enough."""
@@ -100,7 +100,7 @@ class CpuMeter:
     def __init__(self, period_s: float, started_at: float, has_real_time: Callable[[], bool]) -> None:
         self._has_real_time = has_real_time
         """Real-time threads use up any quota, so beside them only throttling shows a shortage."""
-        self._period_s, self._deaf_until = period_s, started_at + START_S
+        self._period_s, self._deaf_until = period_s, started_at + IGNORED_AFTER_START_S
         self._readings: deque[_Reading] = deque()
         self._throttled_since = self._throttled_at = self._raised_at = self._short_at = -math.inf
         self._suspicion: _Suspicion | None = None

@@ -56,7 +56,7 @@ def awaits_watcher(node: Node, facts: Facts) -> bool:
     record, has_lender = facts.record, any(one.policy.lend and one.reported for one in node.workloads.values())
     is_first = record.search is not None and facts.limits.get(CPU_LIMIT) == record.search.from_limit
     is_new = facts.now - record.searched_at < tuning.MEAN_S
-    is_followed = facts.saturated and facts.now - facts.running_since >= tuning.START_S
+    is_followed = facts.saturated and facts.now - facts.running_since >= tuning.STARTUP_WORK_S
     is_permitted = facts.service and facts.policy.instant and not facts.waits_for_metric
     return is_first and is_new and is_followed and is_permitted and not has_lender
 

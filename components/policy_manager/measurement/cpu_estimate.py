@@ -249,5 +249,5 @@ class CpuEstimator:
             load = Load(round(max(used * usage_to_limit, repeated)), since)
             self._measurements.append(_Measurement(bursts, max(load.millicores, bursts)))
         self.peak_needs.add(load.millicores, self.sampled_at)
-        counts_as_peak = self.saturated_since == math.inf and load.since > self._started_at + tuning.START_S
+        counts_as_peak = self.saturated_since == math.inf and load.since > self._started_at + tuning.STARTUP_WORK_S
         self.load = load if counts_as_peak else None

@@ -30,7 +30,7 @@ BUSY_MARGIN: Final = 2.0
 
 On a busy node a service waits for a processor, so its usage can be far below its load.
 """
-START_S: Final = 2.0
+STARTUP_WORK_S: Final = 2.0
 """Work that begins this soon after a container's start counts as start-up work, and not as a peak."""
 STALE_S: Final = 60.0
 """A sample that is older than this says nothing about the present."""

@@ -15,7 +15,7 @@ from components.policy_manager.measurement import threads
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile
-from components.policy_manager.sizing.start import START_S, Start
+from components.policy_manager.sizing.start import START_PHASE_S, Start
 from schemas.limits import parse_cpuset
 from schemas.metrics import ContainerUse
 from schemas.units import MILLICORES_PER_CPU
@@ -110,7 +110,7 @@ class Run:
     def _learn_peaks(self, record: Profile, use: ContainerUse, at: float) -> bool:
         window, memory = record.usage.windows[-1], max(use.usage.memory, use.memory_peak or 0)
         before = (record.starts[-1], window.memory, window.working_set)
-        if at - self.began <= START_S:
+        if at - self.began <= START_PHASE_S:
             record.starts[-1] = max(record.starts[-1], memory)
         if not use.oom_kills:  # the report of a kill measures nothing
             self.working_set_mib = use.memory_working_set or 0

@@ -15,7 +15,7 @@ from typing import Final
 from components.policy_manager.measurement.cpu_need import SPAN_S
 from schemas.metrics import ContainerUse
 
-START_S: Final = 30.0
+START_PHASE_S: Final = 30.0
 SLOWDOWN: Final = 2.5
 """A start may take this many times as long as without a limit."""
 CREATION_S: Final = 0.2
@@ -34,7 +34,7 @@ class Start:
 
     def add(self, use: ContainerUse) -> bool:
         """Add a sample. Returns whether it belongs to the start."""
-        if use.age_ms is None or use.cpu_time_ms is None or self._age_s > START_S:
+        if use.age_ms is None or use.cpu_time_ms is None or self._age_s > START_PHASE_S:
             return False
         age_s, first = use.age_ms / 1000, not self._age_s
         self.seen |= first and age_s <= SPAN_S

@@ -9,8 +9,9 @@ import psutil
 from components.common.refusal_wording import by_bound
 from components.common.settings import PolicySettings, Settings
 from components.node_agent.cgroup.kernel import Kernel
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.identity import scales_unit
-from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntimeError, Enforced
+from components.node_agent.runtime import NO_LIMITS, Container, Enforced
 from components.node_agent.simulated import populated
 from components.node_agent.watcher.budget import is_worth
 from schemas.capacity import allocatable, limits_above

@@ -8,7 +8,8 @@ from pydantic import BaseModel
 from rich.console import Console
 
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
-from components.common.pullpiri.models import ModelError, read_models
+from components.common.pullpiri.models import read_models
+from components.common.pullpiri.places import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.ranking import is_service
 from components.common.settings import PolicySettings, Settings

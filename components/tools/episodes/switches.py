@@ -9,7 +9,7 @@ from components.tools.episodes.remedies import label_for
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.episode import Change, Episode
 from components.tools.overview.kills import MEMORY_LIMIT, NoBrake, Obstacle
-from schemas.brake import START_S
+from schemas.brake import BRAKE_AFTER_S
 from schemas.diagnosis import Bottleneck
 from schemas.enums import RaiseOn
 from schemas.limits import ROOMS
@@ -17,7 +17,7 @@ from schemas.wording import for_people
 
 RAISE_ON: Final = "raise-on"
 """The label, and its name in `Episode.needs_no_switch`."""
-TOO_EARLY: Final = f"the brake cannot hold a peak in the first {START_S:g} s of a run"
+TOO_EARLY: Final = f"the brake cannot hold a peak in the first {BRAKE_AFTER_S:g} s of a run"
 
 
 def switches_for(episode: Episode, cause: Cause) -> Iterator[Remedy | None]:

@@ -12,7 +12,7 @@ from components.tools.overview.kills import MEMORY_LIMIT, Kill, MissedRaise, NoB
 from components.tools.overview.newest import NODES_MAX, WORKLOADS_MAX, Key
 from components.tools.overview.unrefused_kills import without_refusal
 from schemas.allocation import WorkloadDemand
-from schemas.brake import START_S as BRAKE_AFTER_S
+from schemas.brake import BRAKE_AFTER_S
 from schemas.codec import Cleared, Decoded
 from schemas.instant import PermitStatus
 from schemas.metrics import OomCause

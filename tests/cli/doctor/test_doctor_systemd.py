@@ -5,8 +5,8 @@ import pytest
 from components.common.labels import own_policy
 from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.cgroup.units import Unit
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.podman.quadlet import systemd
-from components.node_agent.runtime import ContainerRuntimeError
 from components.tools.cli.demo.private_podman import IMAGE
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import check_podman, read_cgroups

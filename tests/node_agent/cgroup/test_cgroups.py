@@ -7,7 +7,8 @@ import pytest
 
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS
-from components.node_agent.runtime import Container, ContainerState, NotRunningError, QueryFailedError
+from components.node_agent.errors import NotRunningError, QueryFailedError
+from components.node_agent.runtime import Container, ContainerState
 from schemas.limits import KINDS, Amount
 
 ID = "0123456789abcdef" * 4

@@ -10,8 +10,9 @@ import pytest
 from inotify_simple import INotify
 
 from components.node_agent.cgroup import formats, paths, reading
+from components.node_agent.errors import NotRunningError
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.runtime import ContainersChanged, NotRunningError
+from components.node_agent.runtime import ContainersChanged
 from components.node_agent.watcher import runqueue
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics

@@ -7,10 +7,11 @@ from itertools import permutations
 
 import pytest
 
+from components.node_agent.errors import RuntimeTimeoutError
 from components.node_agent.observing.endings import SHOWN_S, Endings
 from components.node_agent.observing.observe import ContainerSample, Observation, Observer
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.runtime import Container, ContainerState, Enforced, RuntimeTimeoutError
+from components.node_agent.runtime import Container, ContainerState, Enforced
 from schemas.limits import Amount, Limits
 
 RUNNING = Container("app", "a1", ContainerState.RUNNING, has_restart_policy=True)

@@ -6,8 +6,8 @@ import time
 import pytest
 
 from components.common.component import Call, Instant
+from components.node_agent.errors import RuntimeUnavailableError
 from components.node_agent.observing.telemetry import INFO_RETRY_S, INFO_SLOW_S, Info, MachineUse
-from components.node_agent.runtime import RuntimeUnavailableError
 from components.node_agent.simulated import populated
 
 NOT_THERE = "not there"

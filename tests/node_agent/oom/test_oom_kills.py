@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from components.node_agent.errors import RuntimeTimeoutError
 from components.node_agent.observing.endings import SHOWN_S
 from components.node_agent.oom.causes import Suspect
 from components.node_agent.oom.kills import KILLED, OomDeaths
@@ -20,7 +21,6 @@ from components.node_agent.runtime import (
     Counters,
     Enforced,
     MemoryStep,
-    RuntimeTimeoutError,
 )
 from components.tools.cli.demo.private_podman import PrivatePodman
 from schemas.limits import Amount, Limits

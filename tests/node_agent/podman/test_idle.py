@@ -9,12 +9,12 @@ import pytest
 
 from components.common.settings import Settings
 from components.node_agent.cgroup import units
+from components.node_agent.errors import RuntimeRefusedError
 from components.node_agent.identity import runs_in_background
 from components.node_agent.podman import idle
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.unit_files import SETTINGS, UNSET, as_line, parse
-from components.node_agent.runtime import RuntimeRefusedError
 from schemas.limits import Limits
 from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, PID, V2_ALL, V2_FREE, V2_USE, unified
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from components.node_agent.errors import NotRunningError, RuntimeRefusedError
 from components.node_agent.podman.api.rest import start_command
-from components.node_agent.runtime import NotRunningError, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
 from tests.fixtures.podman import Box, FaultyPodman, MakeBox

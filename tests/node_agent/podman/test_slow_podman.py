@@ -4,9 +4,10 @@ from contextlib import closing
 
 import pytest
 
+from components.node_agent.errors import RuntimeTimeoutError
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.api import events
-from components.node_agent.runtime import RuntimeFound, RuntimeTimeoutError
+from components.node_agent.runtime import RuntimeFound
 from tests.node_agent.newer import NewerPodman
 from tests.node_agent.podman.api.test_events import Watched
 from tests.node_agent.updater import wait_for

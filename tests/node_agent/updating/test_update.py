@@ -4,7 +4,8 @@ import itertools
 
 import pytest
 
-from components.node_agent.runtime import Container, RuntimeRefusedError, RuntimeTimeoutError
+from components.node_agent.errors import RuntimeRefusedError, RuntimeTimeoutError
+from components.node_agent.runtime import Container
 from components.node_agent.updating.store import StoreError
 from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure, judge, steps
 from schemas.enums import Reason

@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import pytest
 
-from components.node_agent.watcher.brake import CALL_S, REST_S, START_S
+from components.node_agent.watcher.brake import BRAKE_AFTER_S, CALL_S, REST_S
 from components.node_agent.watcher.plan import CPU, MEMORY
 from components.node_agent.watcher.watcher import Watcher
 from tests.fixtures.memory_high import MemoryHigh
@@ -108,7 +108,7 @@ def test_it_follows_a_donor_down():
 def test_a_start_does_not_see_it():
     node = Braked(started_at=Node().now)
     assert node.high.level is None
-    node.run(START_S)
+    node.run(BRAKE_AFTER_S)
     assert node.high.level == 56
 
 

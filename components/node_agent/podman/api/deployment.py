@@ -21,7 +21,8 @@ def model_files(settings: Settings) -> dict[str, str]:
     """The file of each container that the models on this machine describe, by container name."""
     files: dict[str, str] = {}
     for path in settings.pullpiri.models:
-        from components.common.pullpiri.models import ModelError, read_models  # noqa: PLC0415 - loads YAML
+        from components.common.pullpiri.models import read_models  # noqa: PLC0415 - loads YAML
+        from components.common.pullpiri.places import ModelError  # noqa: PLC0415 - loads YAML
 
         with suppress(ModelError):  # it is logged when the labels are read
             described = read_models([path], lambda _warning: None)

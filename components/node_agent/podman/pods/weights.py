@@ -11,16 +11,11 @@ from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.pods import PodCgroup
 from components.node_agent.cgroup.units import Unit
+from components.node_agent.errors import ContainerRuntimeError, NotRunningError, RuntimeRefusedError
 from components.node_agent.podman.pods.overrides import Override, Overrides
 from components.node_agent.podman.pods.rule import Member, pod_shares
 from components.node_agent.podman.quadlet import systemd
-from components.node_agent.runtime import (
-    Container,
-    ContainerRuntimeError,
-    Enforced,
-    NotRunningError,
-    RuntimeRefusedError,
-)
+from components.node_agent.runtime import Container, Enforced
 from schemas.enums import Reason
 from schemas.limits import CPU_SHARES, Limits
 

@@ -16,12 +16,13 @@ from components.common.component import Refusal
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.units import Properties, Unit
 from components.node_agent.cgroup.weights import WEIGHT_MIN
+from components.node_agent.errors import ContainerRuntimeError, RuntimeTimeoutError
 from components.node_agent.identity import labelled_policy
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.drop_ins import DropIn, Mark, read
 from components.node_agent.podman.quadlet.systemd import Loaded
 from components.node_agent.podman.quadlet.unit_files import CPU_WEIGHT, SETTINGS, UNSET, as_line, by_limit, parse
-from components.node_agent.runtime import Container, ContainerRuntimeError, RuntimeTimeoutError
+from components.node_agent.runtime import Container
 from schemas.enums import Reason
 from schemas.limits import Limits
 from schemas.node import UnitReport

@@ -14,8 +14,8 @@ from jeepney.io.blocking import DBusConnection, prep_socket
 from jeepney.wrappers import unwrap_msg
 
 from components.node_agent.cgroup.units import Properties, Unit
+from components.node_agent.errors import RuntimeRefusedError, RuntimeTimeoutError, RuntimeUnavailableError
 from components.node_agent.podman.quadlet.unit_files import UNSET
-from components.node_agent.runtime import RuntimeRefusedError, RuntimeTimeoutError, RuntimeUnavailableError
 
 _SERVICE: Final = "org.freedesktop.systemd1"
 _MANAGER: Final = DBusAddress("/org/freedesktop/systemd1", _SERVICE, f"{_SERVICE}.Manager")

@@ -4,7 +4,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from components.common.pullpiri.models import Described, ModelError, read_models
+from components.common.pullpiri.models import Described, read_models
+from components.common.pullpiri.places import ModelError
 from components.tools.cli.advice.spelling import UNKNOWN, Format, comment, lines, quantities
 from schemas.sizing import Recommendation
 

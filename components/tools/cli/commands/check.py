@@ -15,16 +15,17 @@ from components.common.labels.merging import policy_for, stable_name, thresholds
 from components.common.labels.overridden import lifted
 from components.common.labels.scope import scope_to_member
 from components.common.pullpiri.cpu_thresholds import must_not_borrow, policy_at_risk
-from components.common.pullpiri.models import ModelError
+from components.common.pullpiri.places import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.ranking import inferring_group, is_declared_service
 from components.common.settings import Settings
 from components.common.settings.lookup import Entry, first_match, names_workload
+from components.node_agent.errors import ContainerRuntimeError, UnknownContainerError
 from components.node_agent.identity import group_of, labelled_policy, pullpiris
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.deployment import model_files
 from components.node_agent.podman.api.rest import PodmanRest, default_url
-from components.node_agent.runtime import Container, ContainerRuntimeError, UnknownContainerError
+from components.node_agent.runtime import Container
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load

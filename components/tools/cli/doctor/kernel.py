@@ -11,7 +11,7 @@ from typing import Final
 from components.node_agent.cgroup.kinds import CONTROLLERS
 from components.node_agent.cgroup.paths import Cgroups
 from components.node_agent.cgroup.support import Missing, missing_features
-from components.node_agent.runtime import QueryFailedError
+from components.node_agent.errors import QueryFailedError
 from components.tools.cli.doctor.checks import Finding, note, wrong
 from schemas.limits import ROOMS, format_cpuset
 

@@ -16,6 +16,7 @@ from components.node_agent.cgroup import paths
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS
 from components.node_agent.cgroup.processors import Topology
 from components.node_agent.cgroup.support import missing_features
+from components.node_agent.errors import ContainerRuntimeError, QueryFailedError, RuntimeTimeoutError
 from components.node_agent.podman.adapter import FIRST_WITH_UPDATE
 from components.node_agent.podman.api.catalog import from_list
 from components.node_agent.podman.api.events import NO_EVENTS, NO_EVENTS_REMEDY, keeps_events
@@ -27,7 +28,6 @@ from components.node_agent.podman.api.rest import (
     start_command,
     version_in,
 )
-from components.node_agent.runtime import ContainerRuntimeError, QueryFailedError, RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.doctor.devices import check_devices
 from components.tools.cli.doctor.kernel import text_of

@@ -9,8 +9,8 @@ from typing import Final
 
 from components.node_agent.cgroup.kinds import CONTROLLERS
 from components.node_agent.cgroup.paths import Cgroups
+from components.node_agent.errors import QueryFailedError
 from components.node_agent.permit.watcher_scope import UNIT_WEIGHT, gets_scope
-from components.node_agent.runtime import QueryFailedError
 from components.node_agent.watcher.priority import NICENESS, lower_niceness
 from components.tools.cli.doctor.checks import Finding, note
 

@@ -10,10 +10,11 @@ from components.common.settings import Settings
 from components.node_agent.cgroup.kinds import CONTROLLERS
 from components.node_agent.cgroup.paths import Cgroups
 from components.node_agent.cgroup.units import Unit, unit_of
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.identity import scales_unit
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.rest import PodmanRest
-from components.node_agent.runtime import Container, ContainerRuntimeError
+from components.node_agent.runtime import Container
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 
 ANSWER_WITHIN_S: Final = 4.0

@@ -4,10 +4,11 @@ from typing import Any, cast
 
 import pytest
 
+from components.node_agent.errors import RuntimeUnavailableError
 from components.node_agent.observing.observe import Observer
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.api.catalog import Catalog
-from components.node_agent.runtime import Enforced, RuntimeUnavailableError
+from components.node_agent.runtime import Enforced
 from schemas.limits import Limits
 
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from components.node_agent.errors import RuntimeTimeoutError
 from components.node_agent.identity import group_of, labelled_policy
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.events import from_event
 from components.node_agent.podman.api.images import sort_out, written_in
 from components.node_agent.podman.api.rest import PodmanRest
-from components.node_agent.runtime import RuntimeTimeoutError
 from components.tools.cli.demo.private_podman import IMAGE
 from schemas.labels import OwnPolicy
 from schemas.node import MODEL_LABEL

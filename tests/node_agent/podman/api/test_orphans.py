@@ -14,8 +14,8 @@ from typing import Final
 
 import pytest
 
+from components.node_agent.errors import RuntimeTimeoutError
 from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.runtime import RuntimeTimeoutError
 from schemas.limits import Limits
 from tests.fixtures.oci import HeldRuntime
 from tests.fixtures.podman import Box, FaultyPodman

@@ -6,13 +6,13 @@ from dataclasses import replace
 import pytest
 
 from components.node_agent.cgroup import units
+from components.node_agent.errors import RuntimeUnavailableError
 from components.node_agent.observing.observe import Observer
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.podman.api.catalog import from_inspect
 from components.node_agent.podman.quadlet import systemd
 from components.node_agent.podman.quadlet.overrides import Overrides
 from components.node_agent.podman.quadlet.unit_files import SETTINGS, UNSET, as_line, by_limit, parse
-from components.node_agent.runtime import RuntimeUnavailableError
 from schemas.limits import Limits
 from tests.node_agent.cgroup.test_cgroups import CONTAINER, MIB, V2_USE
 from tests.node_agent.podman.quadlet.test_units import QUOTA, UNIT, quadlet

@@ -13,8 +13,8 @@ from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.cgroup.kernel import Kernel
 from components.node_agent.cgroup.other_limits import OtherLimits
 from components.node_agent.cgroup.units import Unit
+from components.node_agent.errors import RuntimeTimeoutError
 from components.node_agent.podman.quadlet import systemd
-from components.node_agent.runtime import RuntimeTimeoutError
 from components.tools.cli.doctor.checks import Level
 from components.tools.cli.doctor.podman import check_podman, read_cgroups
 from components.tools.overview.other_limits import reached_limits
