@@ -206,7 +206,7 @@ class Gateway:
             self._let_in(event)
         elif event.payload == self._lost.payload:  # the will of an earlier connection, which has only now ended
             self._restore(event.topic)
-        elif (state := self._states.get(event.topic)) is None or state.payload != event.payload:
+        elif event.topic not in self._states or self._states[event.topic].payload != event.payload:
             self._refuse(event)
 
     def _on_source(self, event: BusEvent) -> None:

@@ -24,6 +24,7 @@ from tests.fixtures import programs
 from tests.fixtures.broker import free_port
 from tests.fixtures.podman import Box
 from tests.fixtures.waiting import eventually
+from tests.system.bench import owners_client
 from tests.system.foreign import ForeignClient
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
@@ -146,7 +147,7 @@ def test_a_container_beside_the_stack_is_scaled(stack: Stack, podman: PrivatePod
     container_id = podman.run(name, cpus=0.2, memory_mib=64)
     box = Box(podman, name, container_id)
     try:
-        with ForeignClient(stack.broker_port) as client:
+        with owners_client(stack.broker_port) as client:
             client.state(NODE, name, lambda b: b["actual"]["cpu_limit"] == 200)
             final = client.final(client.scale(NODE, name, target={"cpu_limit": 300, "memory_limit": 96}))
             assert final["outcome"] == "COMPLETED", final
@@ -156,6 +157,17 @@ def test_a_container_beside_the_stack_is_scaled(stack: Stack, podman: PrivatePod
         assert box.memory == 96 * MIB
     finally:
         podman.command("rm", "--force", "--time", "0", name)
+
+
+def test_only_root_may_send_actions(stack: Stack) -> None:
+    with ForeignClient(stack.broker_port) as client:
+        assert client.final(client.scale(NODE, "any", target={"cpu_limit": 10}))["reason"] == "FORBIDDEN"
+    socket = f"/run/piriscale-broker/{stack.broker_port}/mqtt.sock"
+    publish = ["mosquitto_pub", "--unix", socket, "-t", "any", "-n"]
+    assert [subprocess.run(publish, user=user, group=user, check=False).returncode for user in (0, 65534)] == [
+        0,
+        1,
+    ]
 
 
 def test_a_container_beside_the_stack_is_probed(stack: Stack, podman: PrivatePodman) -> None:
@@ -172,7 +184,7 @@ def test_what_is_desired_survives_a_restart_of_everything(stack: Stack, podman: 
     name = "ps-survivor"
     podman.run(name, cpus=0.2, memory_mib=64)
     try:
-        with ForeignClient(stack.broker_port) as client:
+        with owners_client(stack.broker_port) as client:
             client.state(NODE, name, lambda b: b["actual"]["cpu_limit"] == 200)
             final = client.final(client.scale(NODE, name, target={"cpu_limit": 300}))
             assert final["outcome"] == "COMPLETED", final

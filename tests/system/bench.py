@@ -12,6 +12,8 @@ from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
+from components.common.settings.broker import BrokerSettings
+from components.tools.cli.private_socket import own_socket
 from tests.fixtures.broker import free_port, has_mosquitto
 from tests.fixtures.up import RunningSystem, toml
 from tests.requirements import require
@@ -30,9 +32,10 @@ SETTLED_FOR_S = 3.5
 
 @dataclass(frozen=True)
 class Bench:
-    """A running system, and a foreign client on its broker."""
+    """A running system, and a foreign client of the owner's on its private broker."""
 
     port: int
+    """The public port, where applications publish."""
     metrics_port: int
     folder: Path
     configuration: Path
@@ -41,7 +44,7 @@ class Bench:
 
     def another_client(self, **options: Any) -> ForeignClient:
         """One more foreign client, to be used as a context manager."""
-        return ForeignClient(self.port, **options)
+        return owners_client(self.port, **options)
 
     def capacity(self) -> dict[str, Any]:
         """The node's newest capacity. It follows a change a moment later, so look at it with `eventually`."""
@@ -92,6 +95,11 @@ class Bench:
         return (self.folder / "piriscale.log").read_text(encoding="utf-8", errors="replace")
 
 
+def owners_client(port: int, **options: Any) -> ForeignClient:
+    """A foreign client of the private broker behind this public port."""
+    return ForeignClient(0, host=str(own_socket(BrokerSettings(port=port))), **options)
+
+
 @contextlib.contextmanager
 def running(agent: Mapping[str, Any], **sections: Any) -> Iterator[Bench]:
     """Start it with these keys of [node_agent] and further sections, and wait until everything is ready."""
@@ -120,7 +128,7 @@ def running(agent: Mapping[str, Any], **sections: Any) -> Iterator[Bench]:
 def _connected(port: int, system: RunningSystem) -> Iterator[ForeignClient]:
     end = time.monotonic() + START_WITHIN_S
     while True:
-        client = ForeignClient(port)
+        client = owners_client(port)
         try:
             client.__enter__()
             break

@@ -16,6 +16,7 @@ from tests.vm.reader import LOOK_S, PATIENCE_S, do, until
 CONFIGURATION = """
 [broker]
 url = "mqtt://127.0.0.1:1883"
+open = true
 wire = "json"
 [node_agent]
 node = "hpc-1"

@@ -33,6 +33,7 @@ ENTRYPOINT ["prometheus", "--config.file=/etc/prometheus/prometheus.yml", "--sto
 """Debian's Prometheus, with the user and the paths of the image that compose.yaml names."""
 STARTED: Final = [name for name in SERVICES if name != "grafana"]
 """Debian has no Grafana."""
+SOCKET: Final = "/run/piriscale-broker/1883/mqtt.sock"
 NO_TIMERS: Final = "DISABLE_HC_SYSTEMD=true"
 """Eight health checks every ten seconds are more than an emulated machine can do."""
 THRESHOLD: Final = """
@@ -121,12 +122,12 @@ def test_an_application_beside_compose_gets_more_cpu_in_the_kernel(machine: Mach
 def test_prometheus_sees_less_memory_a_drift_and_an_unusable_message(machine: Machine) -> None:
     """Less, since the limits of the services take all the memory of this machine."""
     action = {"action_id": "less", "node": "node-1", "workload_id": "navigation", "target": {"memory_limit": 48}}
-    machine.check("mosquitto_pub", "-t", "scaling/action", "-m", json.dumps(action))
+    machine.check("mosquitto_pub", "--unix", SOCKET, "-t", "scaling/action", "-m", json.dumps(action))
     until_data(machine, 'piriscale_actual_memory_bytes{workload="navigation"} == 48 * 2^20')
     # An action that is still open would put the limit back by itself, and no drift would be seen.
     until_data(machine, 'piriscale_sync_state{workload="navigation",state="SYNCHRONIZED"} == 1')
     until_data(machine, "sum(piriscale_scaling_open_actions) == 0")
-    do(machine, "podman update --cpus 0.07 navigation; mosquitto_pub -t perf/degraded -m '{garbage'")
+    do(machine, "podman update --cpus 0.07 navigation; mosquitto_pub -t metrics/node-1/app/x -m '{garbage'")
     until_enforced(machine, 100)
     until_data(machine, "piriscale_drift_total > 0")
     until_data(machine, "piriscale_messages_rejected_total > 0")
@@ -156,5 +157,7 @@ def test_an_application_beside_the_quadlets_gets_more_cpu_in_the_kernel(machine:
     do(machine, BUSY)
     until_enforced(machine, 100, SLOW)
     until(machine, get(9465, ""), "piriscale")
+    assert machine.run("mosquitto_pub", "--unix", SOCKET, "-t", "any", "-n").returncode == 0
+    assert machine.run("mosquitto_pub", "--unix", SOCKET, "-t", "any", "-n", user="driver").returncode == 1
     restarts = do(machine, "systemctl show --value --property=NRestarts --state=running 'piriscale*.service'")
     assert restarts.split() == ["0"] * (len(STARTED) - 1)

@@ -44,3 +44,10 @@ def test_the_published_limits_are_those_of_the_kernel(found):
 def test_throttling_is_claimed_only_when_a_counter_of_the_kernel_has_moved(found):
     assert found["throttling"]["false"] == [], found["log"]
     assert found["throttling"]["confirmed"] and found["throttling"]["calm"], found["log"]
+
+
+def test_another_user_may_only_read_until_they_join_the_group(board):
+    found = board.play("strangers.play")
+    assert (found["scale"], found["pause"], found["socket"]) == ([3, True], [1, True], 1), found["log"]
+    assert (found["reads"], found["cpu"]) == (True, 200), found["log"]
+    assert (found["member"], found["cpu_of_member"]) == (0, 100), found["log"]

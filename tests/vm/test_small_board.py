@@ -104,12 +104,12 @@ class TestRedisThatHasOutgrownItsLimit:
         assert found["has_its_data"] and not found["kills"], found["log"]
 
     def test_it_needs_no_broker_for_that(self, board):
-        board.check("systemctl", "mask", "--no-reload", "mosquitto")
+        board.check("systemctl", "mask", "--no-reload", "mosquitto", "piriscale-private-broker")
         try:
             board.reboot()
             found = board.play("redis.after_boot")
         finally:
-            board.check("systemctl", "unmask", "mosquitto")
+            board.check("systemctl", "unmask", "mosquitto", "piriscale-private-broker")
         assert found["broker"] == "inactive"
         assert found["has_its_data"] and not found["kills"], found["log"]
 

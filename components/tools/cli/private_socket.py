@@ -11,6 +11,8 @@ from broker.configuration import is_loopback
 from components.common.settings import state_directory
 from components.common.settings.broker import BrokerSettings
 
+SOCKET_VARIABLE: Final = "PIRISCALE_PRIVATE_SOCKET"
+"""The supplied units and containers name the socket in it."""
 _RUN: Final = Path("/run")
 _RUN_OF_USERS: Final = _RUN / "user"
 
@@ -69,6 +71,8 @@ def _places(settings: BrokerSettings, *, is_component: bool) -> Iterator[Path]:
         return
     if settings.private_socket is not None:
         yield settings.private_socket
+    elif named := os.environ.get(SOCKET_VARIABLE):
+        yield Path(named)
     elif settings.transport == "tcp" and is_loopback(settings.address[0]):
         yield from dict.fromkeys((_below(_RUN, settings), own_socket(settings)))
         if os.geteuid() == 0 and settings.url is None and not is_component:  # an ordinary user may run `up`

@@ -72,7 +72,7 @@ def drive(bench, url, folder):
     """Start piriscale beside Podman, and take every step."""
     port = free_port()
     body = {
-        "broker": {"port": port, "data_dir": str(folder / "broker")},
+        "broker": {"port": port, "open": True, "data_dir": str(folder / "broker")},
         "node_agent": {
             "node": NODE,
             "podman_url": url,

@@ -136,7 +136,7 @@ def drive(bench: Bench, url: str, folder: Path) -> dict[str, Any]:
         "metrics_interval_s": METRICS_INTERVAL_S,
     }
     body: dict[str, dict[str, Any]] = {
-        "broker": {"port": port, "data_dir": str(folder / "broker")},
+        "broker": {"port": port, "open": True, "data_dir": str(folder / "broker")},
         "node_agent": agent,
         "action_controller": {"deadline_ms": 60_000, "retries": 0},
         "policy_manager": {"instant": False},  # these steps test the ordinary chain

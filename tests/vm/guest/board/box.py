@@ -16,6 +16,7 @@ from tests.vm.guest.board.system import (
     AS_USER,
     HOME,
     OURS,
+    PRIVATE,
     cgroup_of_process,
     field,
     run,
@@ -116,7 +117,7 @@ def afresh(stage, way, brake):
     """Like `switch`, with no state. Earlier containers would hold memory and cost CPU for minutes."""
     if way == "rootless":
         stop_as_user()
-    run("systemctl", "stop", *OURS, "mosquitto")
+    run("systemctl", "stop", *OURS, PRIVATE, "mosquitto")
     stored = f"/var/lib/piriscale*/* /run/piriscale-*/* /var/lib/mosquitto/*.db {HOME}/.local/state/piriscale"
     run("sh", "-c", f"rm -rf {stored}")
     run("systemctl", "start", "mosquitto")

@@ -55,8 +55,8 @@ def reload(stage, broker):
     services = [stage.service(f"grower{number}", 64) for number in range(3)]
     stage.await_watched(*(one.name for one in services))
     if not broker:
-        run("systemctl", "stop", "mosquitto")
-        stage.callback(run, "systemctl", "start", "mosquitto")
+        run("systemctl", "stop", system.PRIVATE)
+        stage.callback(run, "systemctl", "start", system.PRIVATE)
     survived = []
     for service, delay_s in zip(services, (1.2, 0.6, 2.2), strict=True):
         time.sleep(load.AFTER_S)  # an update of the last service would make systemd write too early

@@ -12,7 +12,7 @@ import msgpack
 
 from tests.bench.compare.orders import KILLED_CODE, PROGRAM, PYTHON, Pipes, restarting
 from tests.vm.guest.board import ways
-from tests.vm.guest.board.system import cgroup_of_process, run, until
+from tests.vm.guest.board.system import as_owner, cgroup_of_process, run, until
 from tests.vm.guest.board.ways import IMAGE
 
 SHARED = tuple(f"--volume={path}:{path}:ro" for path in ("/usr", "/lib", "/lib64"))
@@ -79,7 +79,7 @@ class Stage(contextlib.ExitStack):
         heard = os.memfd_create("messages")
         self._read[heard] = 0
         words = (word for topic in topics for word in ("-t", topic))
-        self.spawn("mosquitto_sub", "-F", "%U %t %x", *words, stdout=heard)
+        self.spawn("mosquitto_sub", *as_owner(), "-F", "%U %t %x", *words, stdout=heard)
 
     def remove_containers(self):
         if self._names:
@@ -90,7 +90,7 @@ class Stage(contextlib.ExitStack):
 
         def release():
             for name in self._names:
-                run("mosquitto_pub", "-r", "-n", "-q", "1", "-t", f"resources/state/piriscale/{name}")
+                run("mosquitto_pub", *as_owner(), "-r", "-n", "-q", "1", "-t", f"resources/state/piriscale/{name}")
 
         self.callback(release)
 

@@ -8,7 +8,9 @@ from pathlib import Path
 CGROUPS = Path("/sys/fs/cgroup")
 AGENT = "piriscale-agent"
 OURS = (AGENT, "piriscale-control")
-HELPERS = ("mosquitto", "podman", "init.scope", "dbus", "systemd-journald")
+PRIVATE = "piriscale-private-broker"
+SOCKET = Path("/run/piriscale-broker/1883/mqtt.sock")
+HELPERS = ("mosquitto", PRIVATE, "podman", "init.scope", "dbus", "systemd-journald")
 """The units that work on behalf of piriscale."""
 USER, UID = "driver", 1000
 HOME = Path("/home") / USER
@@ -66,6 +68,11 @@ def ours():
 
 def _units():
     return ours() | {unit: cgroup_of(unit) for unit in (HELPERS if AGENT in ours() else ["mosquitto"])}
+
+
+def as_owner():
+    """How Mosquitto's clients reach the components. A user's `piriscale up` has Debian's broker, which is open."""
+    return ("--unix", str(SOCKET)) if SOCKET.exists() else ()
 
 
 def cpu_s():

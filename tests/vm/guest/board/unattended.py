@@ -7,12 +7,11 @@ from pathlib import Path
 
 from tests.vm.guest.board.stage import HEALTH, IMAGE, PERMIT_STATUS, SERVICE
 from tests.vm.guest.board.starts import FILLS_LATER, REPEATED_S
-from tests.vm.guest.board.system import AGENT, OURS, property_of, run, until
+from tests.vm.guest.board.system import AGENT, OURS, PRIVATE, as_owner, property_of, run, until
 
 PIRISCALE = ("piriscale", "-c", "/etc/piriscale/piriscale.toml")
 STATE = "resources/state/piriscale"
 EXITS_LATER = "import os, time\nwhile not os.path.exists('/srv/end'): time.sleep(0.2)\nos._exit(3)"
-SAVED_WITHIN_S = 10
 KEPT = ("paused", "scaled")
 
 
@@ -48,13 +47,11 @@ def before_power_cut(stage):
         options = ("--network=none", "--memory=64m", "--cpus=0.2", f"--label={SERVICE}")
         run("podman", "run", "-d", f"--name={name}", *options, IMAGE, "busybox", "sleep", "100000")
     stage.await_watched(*KEPT)
-    run("systemctl", "restart", "mosquitto")
-    until(Path("/run/piriscale-broker-save/listening").exists, "the saving unit listens", 120)
-    until(lambda: run("ss", "-Htn", "state", "established", "dport", "1883").count("\n") > 7, "all are back")
+    run("systemctl", "kill", "--signal=USR1", PRIVATE)
+    time.sleep(1)
     run("sync")
     run(*PIRISCALE, "pause", "paused")
-    run("mosquitto_pub", "-r", "-t", "control/mode", "-m", '{"mode": "parking"}')
-    time.sleep(SAVED_WITHIN_S)
+    run("mosquitto_pub", *as_owner(), "-r", "-t", "control/mode", "-m", '{"mode": "parking"}')
     run(*PIRISCALE, "scale", "scaled", "--cpu", "300m")
     return {}
 
