@@ -19,5 +19,6 @@ The price is that a hanging handler blocks its whole process. /healthz names it.
 
 `mosquitto`, `configuration` and `leash` are the managed broker. `access`, `secured`, `certificates` and `ejabberd`
 make access rules. They name each identity in full: with a pattern, an ECU called hpc-2 would also be a node.
+`gateway` and `guests` keep everybody but the owner away from the components' private broker.
 `probe` asks a broker for `doctor`, and `statistics` reads Mosquitto's for Prometheus.
 """
