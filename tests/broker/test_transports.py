@@ -187,6 +187,7 @@ class TestTls:
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:unclosed <socket:ResourceWarning")  # paho leaves it after a failed handshake
 @pytest.mark.parametrize("scheme", ["ws", "wss"])
 def test_websockets_carry_the_bus(scheme, started):
     with websocket_ejabberd(tls=scheme == "wss") as (broker, ca_file):
