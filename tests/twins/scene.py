@@ -23,13 +23,9 @@ class Scene:
     """One side of a pair."""
 
     play: Callable
-    """Takes `start` and a `Draw`, and returns JSON. `start(*workloads)` returns a running `Stage`."""
+    """Takes `start` and a `Draw`, and returns what a user sees. `start(*workloads)` returns a running `Stage`."""
     answer: object
     """What it must return for every seed."""
-    wrong_in: tuple = ()
-    """The releases that are known to give another answer for seed 0, such as "0.9.0"."""
-    since: str = "0.7.0"
-    """The first release that can play it."""
 
     @property
     def name(self):

@@ -1,7 +1,8 @@
 """Whether a service that is throttled needs more CPU, although its metric is good most of the time."""
 
-from tests.releases.generated.sources import IDLE, Workload
-from tests.releases.twins.scene import Pair, Scene
+from schemas.performance import PerfDegraded, PerfEffect
+from tests.twins.containers import IDLE, Workload
+from tests.twins.scene import Pair, Scene
 
 ONE_THREAD = 1000
 PERIOD_S = 0.1
@@ -15,7 +16,7 @@ class Bursty:
 
     def __init__(self, start, threshold_ms, **labels):
         labels["latency-ms"] = str(threshold_ms)
-        self.stage = start(Workload("app", self.LIMIT, {"port": 1}, [IDLE], labels=labels))
+        self.stage = start(Workload("app", self.LIMIT, labels=labels))
         self._left_ms = self._waited_ms = 0.0
         self._exit_codes = set()
 
@@ -27,7 +28,7 @@ class Bursty:
                 self.stage.report("app", latency_ms=latency_ms(period // periods_a_sample, longest_ms))
                 longest_ms = 0.0
             if period % 30 == 0 and period:
-                self._exit_codes.add(self.stage.seen()[""]["status"])
+                self._exit_codes.add(self.stage.status())
             longest_ms = max(longest_ms, self._work(burst_ms(period)))
 
     def _work(self, more_ms):
@@ -42,11 +43,11 @@ class Bursty:
 
     def outcome(self):
         is_raised = self.stage.limits("app").cpu_limit > self.LIMIT
-        return {"late": bool(self.stage.heard("PerfDegraded", "app")), "raised": is_raised}
+        return {"late": bool(self.stage.heard(PerfDegraded, "app")), "raised": is_raised}
 
     def claims(self):
         """What has been said about it. A raise may have come or not."""
-        helped = any(one.helped for one in self.stage.heard("PerfEffect", "app"))
+        helped = any(one.helped for one in self.stage.heard(PerfEffect, "app"))
         return {"helped": helped, "needs attention": any(self._exit_codes)}
 
 
@@ -114,7 +115,7 @@ SMALL, LARGEST = 30, 300
 
 def _small_service(start, need, **more):
     labels = {"latency-ms": "300", "cpu-max": f"{LARGEST}m", **more}
-    return start(Workload("app", SMALL, {"port": 1}, [need], labels=labels))
+    return start(Workload("app", SMALL, need, labels=labels))
 
 
 def _report(stage, seconds, latency_ms, steps_a_sample):
@@ -135,7 +136,7 @@ def a_service_that_is_short_of_cpu(start, draw):
     for need, seconds in ((SMALL // 2, 5), (first, 10), (SMALL // 2, 5), (second, 5)):
         stage.apps[app].need(need)
         _report(stage, seconds, lambda need=need: 900 if stage.limits(app).cpu_limit < need else FAST_MS, 10)
-    episodes = {one.episode_id for one in stage.heard("PerfDegraded", app)}
+    episodes = {one.episode_id for one in stage.heard(PerfDegraded, app)}
     return {"episodes": len(episodes), "enough": stage.limits(app).cpu_limit >= second}
 
 
@@ -145,23 +146,23 @@ def a_poller_that_is_late_once(start, draw):
     noise_ms, slow_ms = draw.uniform(0, 0, 4), draw.uniform(900, 350, 2000)
 
     def fast():
-        return abs(draw.rng.gauss(FAST_MS + stage.seconds / 10, noise_ms))
+        return abs(draw.rng.gauss(FAST_MS + stage.passed_s / 10, noise_ms))
 
     _report(stage, draw.uniform(10, 10, 15), fast, steps)
     _report(stage, draw.choice(1, 2) * steps * PERIOD_S, lambda: slow_ms, steps)
     _report(stage, 20, fast, steps)
-    effects = stage.heard("PerfEffect", "app")
+    effects = stage.heard(PerfEffect, "app")
     return {"helped": any(one.helped for one in effects), "advice": any("cpu-max" in str(one) for one in effects)}
 
 
 def a_poller_whose_probe_answers_after_its_start(start, draw):
     stage = _small_service(start, ONE_THREAD, probe=":1/health")
-    server = stage.apps["app"].server
-    server.pages["/health"] = {"status": 503}
+    pages = stage.apps["app"].pages
+    pages["/health"] = lambda: (503, "")
     for _ in stage.steps(5, PERIOD_S):
         if stage.limits("app").cpu_limit > SMALL:
             break
-    server.pages["/health"] = {}
+    pages["/health"] = lambda: (200, "")
     stage.wait(draw.uniform(25, 20, 40), PERIOD_S)
     return _share(stage)
 
@@ -169,20 +170,19 @@ def a_poller_whose_probe_answers_after_its_start(start, draw):
 PAIRS = [
     Pair(
         "bursts",
-        Scene(bursts_that_throttling_delays, RAISED, wrong_in=("0.7.0", "0.8.0")),
-        Scene(bursts_of_which_few_meet_a_request, RAISED, wrong_in=("0.7.0", "0.8.0", "0.10.0")),
-        Scene(outliers_among_bursts, NO_CLAIMS, wrong_in=("0.9.0",)),
-        Scene(outliers_at_the_maximum, NO_CLAIMS, wrong_in=("0.9.0",)),
+        Scene(bursts_that_throttling_delays, RAISED),
+        Scene(bursts_of_which_few_meet_a_request, RAISED),
+        Scene(outliers_among_bursts, NO_CLAIMS),
+        Scene(outliers_at_the_maximum, NO_CLAIMS),
         Scene(outliers_far_longer_than_their_throttling, NO_CLAIMS),
     ),
     Pair(
         "polling",
-        Scene(a_service_that_is_short_of_cpu, {"episodes": 1, "enough": True}, wrong_in=("0.7.0",)),
+        Scene(a_service_that_is_short_of_cpu, {"episodes": 1, "enough": True}),
         Scene(
             a_poller_that_is_late_once,
             {"helped": False, "advice": True},
-            wrong_in=("0.7.0", "0.8.0", "0.9.0", "0.10.0"),
         ),
-        Scene(a_poller_whose_probe_answers_after_its_start, "at most one step", wrong_in=("0.9.0",)),
+        Scene(a_poller_whose_probe_answers_after_its_start, "at most one step"),
     ),
 ]

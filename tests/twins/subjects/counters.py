@@ -1,7 +1,9 @@
 """Whether the decreases of a Prometheus counter come from several processes."""
 
-from tests.releases.generated.sources import IDLE, Workload
-from tests.releases.twins.scene import Pair, Scene
+from schemas.metrics import AppMetrics
+from schemas.performance import PerfDegraded
+from tests.twins.containers import Workload
+from tests.twins.scene import Pair, Scene
 
 FAST_FPS, THRESHOLD_FPS, SLOW_FPS = 30, 25, 10
 STEP_S = 0.25
@@ -11,22 +13,21 @@ class Pipeline:
     """A container whose endpoint answers with `count()`, which returns a number of frames and a start time."""
 
     def __init__(self, start, draw, count):
-        drawn = Workload("app", 200, {"port": 1}, [IDLE], labels={"fps-min": str(THRESHOLD_FPS)})
-        drawn.page("/metrics", body="metrics")
-        drawn.sources.append({"prometheus": drawn.url("/metrics"), "metric": "frames_total", "as": "fps"})
+        drawn = Workload("app", 200, labels={"fps-min": str(THRESHOLD_FPS)})
+        drawn.sources.append({"prometheus": "http://127.0.0.1:1/metrics", "metric": "frames_total", "as": "fps"})
         self.stage, self._count, self._has_start_time = start(drawn), count, draw.choice(False, True)
-        self.stage.apps["app"].server._exposition = self._answer
+        self.stage.apps["app"].pages["/metrics"] = self._answer
 
     def _answer(self):
         frames, started = self._count()
         start_time = f"process_start_time_seconds {started}\n" * self._has_start_time
-        return f"frames_total {int(frames)}\n{start_time}".encode()
+        return 200, f"frames_total {int(frames)}\n{start_time}"
 
     def outcome(self, since_s):
         (source,) = next(one for topic, one in self.stage.retained.items() if topic.endswith("/sources")).sources
         return {
-            "samples": bool(self.stage.heard("AppMetrics", "app", since_s)),
-            "late": bool(self.stage.heard("PerfDegraded", "app", since_s)),
+            "samples": bool(self.stage.heard(AppMetrics, "app", since_s)),
+            "late": bool(self.stage.heard(PerfDegraded, "app", since_s)),
             "per-process": "per-process" in (source.note or ""),
         }
 
@@ -41,7 +42,7 @@ class OneProcess:
             self.frames = (self.frames + fps * STEP_S) % clip_frames
 
     def slow_down(self, **clips):
-        since_s = self.pipeline.stage.seconds
+        since_s = self.pipeline.stage.passed_s
         self.run(15, SLOW_FPS, **clips)
         return self.pipeline.outcome(since_s)
 
@@ -85,9 +86,9 @@ NOT_JUDGED = {"samples": False, "late": False, "per-process": True}
 PAIRS = [
     Pair(
         "workers",
-        Scene(several_workers_behind_one_port, NOT_JUDGED, wrong_in=("0.7.0", "0.8.0")),
-        Scene(two_workers_that_are_replaced, NOT_JUDGED, wrong_in=("0.7.0", "0.8.0", "0.10.0")),
-        Scene(a_process_that_restarts, LATE, wrong_in=("0.9.0",)),
-        Scene(a_counter_that_is_reset_with_each_clip, LATE, wrong_in=("0.9.0",)),
+        Scene(several_workers_behind_one_port, NOT_JUDGED),
+        Scene(two_workers_that_are_replaced, NOT_JUDGED),
+        Scene(a_process_that_restarts, LATE),
+        Scene(a_counter_that_is_reset_with_each_clip, LATE),
     ),
 ]

@@ -1,20 +1,20 @@
 """Why memory fills: for a heap, for data that is loaded, by a leak, or by files that are read again."""
 
-from tests.releases.generated.sources import IDLE, Workload
-from tests.releases.twins.scene import Pair, Scene
+from tests.twins.containers import Workload
+from tests.twins.scene import Pair, Scene
+from tests.twins.stage import FAST_STEP_S
 
 BASELINE_MIB, RESTING_MIB = 64, 10
 JVM_MIB = 320
-FAST_STEP_S = 0.02
 
 
 def service(start, labels=(), **fields):
     fields = {
         "memory": BASELINE_MIB,
-        "uses": [RESTING_MIB],
+        "uses": RESTING_MIB,
         "labels": {"class": "service", **dict(labels)},
     } | fields
-    stage = start(Workload("app", 200, {"port": 1}, [IDLE], **fields))
+    stage = start(Workload("app", 200, **fields))
     stage.wait(5)
     return stage, stage.apps["app"]
 
@@ -25,7 +25,7 @@ def grow(stage, app, mib, mib_s, step_s=0.25):
     for seconds in stage.steps((mib - first) / mib_s + 2 * step_s, step_s):
         if app.runs:
             app.use(min(mib, round(first + mib_s * seconds)))
-            stage._end_if_full(app)
+            stage.end_if_full(app)
 
 
 # A heap.
@@ -36,9 +36,9 @@ def heaps(start, draw, run):
     stage, app = service(start, memory=JVM_MIB, heap_percent=draw.choice(90, 95))
     found = []
     for _ in range(3):
-        stage.apply("restart", app)
-        found.append(round(stage._most["app"] / JVM_MIB))
-        run(stage, app, stage._most["app"])
+        stage.start_again(app)
+        found.append(round(app.full_mib / JVM_MIB))
+        run(stage, app, app.full_mib)
         stage.wait(1)
     return found
 
@@ -70,9 +70,9 @@ def another_error_exit(start, draw):
     seconds, code = draw.uniform(8, 7, 20), draw.choice(1, 2)
 
     def run(stage, app, full_mib):
-        ends_at = stage.seconds + seconds * draw.uniform(1, 0.9, 1.1)
+        ends_at = stage.passed_s + seconds * draw.uniform(1, 0.9, 1.1)
         grow(stage, app, full_mib - 10, 300, FAST_STEP_S)
-        stage.wait(ends_at - stage.seconds)
+        stage.wait(ends_at - stage.passed_s)
         stage.fail(app, code)
 
     return heaps(start, draw, run)
@@ -82,13 +82,13 @@ def another_error_exit(start, draw):
 
 
 def account(stage):
-    seen, gauges = stage.seen()["app"], (family for one in stage.components for family in one.samples())
+    demand, gauges = stage.plan("app"), (family for one in stage.components for family in one.samples())
     outgrown = (
         one for family in gauges if family.name == "piriscale_outgrown_memory_bytes" for one in family.samples
     )
-    remedy = stage._why("app").get("remedy") or {}
+    remedy = stage.why("app").get("remedy") or {}
     return {
-        "leak": seen["leak"],
+        "leak": demand is not None and "likely a memory leak" in (demand.attention or ""),
         "outgrown": any(one.value for one in outgrown),
         "keep its maximum": "keep its maximum" in remedy.get("text", ""),
     }
@@ -127,7 +127,7 @@ def a_leak_whose_maximum_is_its_created_limit(start, draw):
 
 def a_load_that_does_not_fit_its_maximum(start, draw):
     """Up to its kill it is the same as that leak. The answer is whether `why` advises a higher maximum."""
-    return "memory-max" in str(killed_at_its_created_limit(start, draw)._why("app")["text"])
+    return "memory-max" in str(killed_at_its_created_limit(start, draw).why("app")["text"])
 
 
 # The page cache.
@@ -149,26 +149,24 @@ def streaming(start, draw):
 PAIRS = [
     Pair(
         "heap",
-        Scene(a_full_heap, [1, 2, 4], wrong_in=("0.8.0",), since="0.8.0"),
-        Scene(a_full_heap_after_a_slow_start, [1, 2, 4], wrong_in=("0.8.0", "0.10.0"), since="0.8.0"),
-        Scene(another_error_exit, [1, 2, 4], wrong_in=("0.8.0", "0.10.0"), since="0.8.0"),
+        Scene(a_full_heap, [1, 2, 4]),
+        Scene(a_full_heap_after_a_slow_start, [1, 2, 4]),
+        Scene(another_error_exit, [1, 2, 4]),
     ),
     Pair(
         "warm-up",
-        Scene(a_warm_up, {"leak": False, "outgrown": True, "keep its maximum": False}, ("0.9.0",), "0.8.0"),
-        Scene(data_that_is_loaded_and_held, answer=True, wrong_in=("0.9.0",), since="0.8.0"),
-        Scene(a_leak, {"leak": True, "outgrown": True, "keep its maximum": True}, ("0.9.0",), "0.8.0"),
+        Scene(a_warm_up, {"leak": False, "outgrown": True, "keep its maximum": False}),
+        Scene(data_that_is_loaded_and_held, answer=True),
+        Scene(a_leak, {"leak": True, "outgrown": True, "keep its maximum": True}),
         Scene(
             a_leak_whose_maximum_is_its_created_limit,
             {"leak": True, "outgrown": False, "keep its maximum": True},
-            wrong_in=("0.9.0",),
-            since="0.8.0",
         ),
-        Scene(a_load_that_does_not_fit_its_maximum, answer=True, wrong_in=("0.8.0", "0.10.0"), since="0.8.0"),
+        Scene(a_load_that_does_not_fit_its_maximum, answer=True),
     ),
     Pair(
         "thrashing",
-        Scene(thrashing, answer=True, since="0.8.0"),
-        Scene(streaming, answer=False, wrong_in=("0.8.0",), since="0.8.0"),
+        Scene(thrashing, answer=True),
+        Scene(streaming, answer=False),
     ),
 ]

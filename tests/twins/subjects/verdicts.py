@@ -3,8 +3,9 @@
 import math
 from collections import deque
 
-from tests.releases.generated.sources import IDLE, Workload
-from tests.releases.twins.scene import Pair, Scene
+from schemas.performance import PerfEffect
+from tests.twins.containers import IDLE, Workload
+from tests.twins.scene import Pair, Scene
 
 BASELINE, MAXIMUM = 200, 600
 ONE_THREAD = 1000
@@ -18,7 +19,7 @@ class Service:
     """A service with one threshold. Its metric is a function of the seconds since `run` was called."""
 
     def __init__(self, start, draw, metric, threshold, *, maximum=MAXIMUM):
-        drawn = Workload("app", BASELINE, {"port": 1}, [IDLE], labels={"cpu-max": f"{maximum}m"})
+        drawn = Workload("app", BASELINE, labels={"cpu-max": f"{maximum}m"})
         kind = "below" if metric == "frames" else "above"
         drawn.thresholds.append({metric: threshold} if metric == "latency_ms" else {kind: {metric: threshold}})
         self.stage, self._metric = start(drawn), metric
@@ -53,7 +54,7 @@ class Service:
         raised = [limit > BASELINE for limit in self.limits]
         since = raised[raised.index(True) :] if any(raised) else None
         fate = "none" if since is None else "stays" if all(since) else "returns" if since[-1] else "is taken back"
-        return {"raise": fate, "helped": any(one.helped for one in self.stage.heard("PerfEffect", "app"))}
+        return {"raise": fate, "helped": any(one.helped for one in self.stage.heard(PerfEffect, "app"))}
 
 
 class Queue:
@@ -84,7 +85,6 @@ HELPED = {"raise": "stays", "helped": True}
 IN_VAIN = {"raise": "is taken back", "helped": False}
 LEFT_ALONE = {"raise": "none", "helped": False}
 UNTOLD = {"raise": "stays", "helped": False}
-BEFORE_0_9_0 = ("0.7.0", "0.8.0")
 
 
 def a_queue_that_drains(start, draw):
@@ -187,30 +187,30 @@ def a_hang_that_gets_worse_whenever_it_loses_its_raise(start, draw):
 PAIRS = [
     Pair(
         "draining",
-        Scene(a_queue_that_drains, HELPED, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_that_reaches_its_time_out, IN_VAIN, wrong_in=("0.9.0",)),
+        Scene(a_queue_that_drains, HELPED),
+        Scene(a_hang_that_reaches_its_time_out, IN_VAIN),
     ),
     Pair(
         "levelling",
-        Scene(a_long_mean_that_stops_falling, HELPED, wrong_in=BEFORE_0_9_0),
+        Scene(a_long_mean_that_stops_falling, HELPED),
         Scene(a_hang_whose_mean_approaches_its_time_out, IN_VAIN),
-        Scene(a_busy_service_whose_peer_hangs, IN_VAIN, wrong_in=("0.9.0",)),
+        Scene(a_busy_service_whose_peer_hangs, IN_VAIN),
     ),
     Pair(
         "just-enough",
-        Scene(a_long_mean_whose_raise_is_just_enough, HELPED, wrong_in=(*BEFORE_0_9_0, "0.10.0")),
-        Scene(a_percentile_that_stays_high_for_a_minute, UNTOLD, wrong_in=(*BEFORE_0_9_0, "0.9.0", "0.10.0")),
-        Scene(a_hang_whose_time_out_is_close_to_its_threshold, "is taken back", wrong_in=(*BEFORE_0_9_0, "0.9.0")),
+        Scene(a_long_mean_whose_raise_is_just_enough, HELPED),
+        Scene(a_percentile_that_stays_high_for_a_minute, UNTOLD),
+        Scene(a_hang_whose_time_out_is_close_to_its_threshold, "is taken back"),
     ),
     Pair(
         "worse-level",
-        Scene(a_latency_that_is_higher_without_the_raise, HELPED, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_latency_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
-        Scene(a_hang_that_gets_worse_whenever_it_loses_its_raise, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(a_latency_that_is_higher_without_the_raise, HELPED),
+        Scene(a_hang_whose_latency_rises_later, LEFT_ALONE),
+        Scene(a_hang_that_gets_worse_whenever_it_loses_its_raise, LEFT_ALONE),
     ),
     Pair(
         "worse-course",
-        Scene(a_queue_that_grows_faster_without_the_raise, {"stays in the end": True}, wrong_in=BEFORE_0_9_0),
-        Scene(a_hang_whose_inflow_rises_later, LEFT_ALONE, wrong_in=("0.9.0",)),
+        Scene(a_queue_that_grows_faster_without_the_raise, {"stays in the end": True}),
+        Scene(a_hang_whose_inflow_rises_later, LEFT_ALONE),
     ),
 ]

@@ -1,7 +1,7 @@
 """Whether a container that starts again and again is in trouble."""
 
-from tests.releases.generated.sources import Workload
-from tests.releases.twins.scene import Pair, Scene
+from tests.twins.containers import Workload
+from tests.twins.scene import Pair, Scene
 
 LIMIT = 100
 NOTICED, LEFT_ALONE = {"status": 1, "raised": True}, {"status": 0, "raised": False}
@@ -9,18 +9,16 @@ NOTICED, LEFT_ALONE = {"status": 1, "raised": True}, {"status": 0, "raised": Fal
 
 def _worker(start, run_s, endings, *, fps=None):
     """Each run computes at its limit. `endings` has each run's exit code, and Podman's count after it."""
-    from tests.releases.twins.restarts_stage import RestartingStage
-
-    stage = start(Workload("app", LIMIT, {"port": 1}, [1000], labels={"fps-min": "7"}), kind=RestartingStage)
+    stage = start(Workload("app", LIMIT, 1000, labels={"fps-min": "7"}))
     is_raised = False
     for ending in endings:
         stage.wait(run_s)
         if fps:
             stage.report("app", fps=fps)
         is_raised |= stage.limits("app").cpu_limit > LIMIT
-        stage.restart("app", *ending)
+        stage.restart_by_policy(stage.apps["app"], *ending)
     stage.wait(run_s)
-    return {"status": stage.seen()["app"]["status"], "raised": is_raised}
+    return {"status": stage.status("app"), "raised": is_raised}
 
 
 def a_watchdog_ends_each_run(start, draw):
@@ -48,9 +46,9 @@ def its_owner_restarts_it(start, draw):
 PAIRS = [
     Pair(
         "restarts",
-        Scene(a_watchdog_ends_each_run, NOTICED, wrong_in=("0.7.0", "0.8.0", "0.9.0")),
+        Scene(a_watchdog_ends_each_run, NOTICED),
         Scene(a_job_is_repeated_on_purpose, LEFT_ALONE),
-        Scene(timeout_ends_each_run_on_purpose, 0, wrong_in=("0.10.0",)),
+        Scene(timeout_ends_each_run_on_purpose, 0),
         Scene(one_restart, LEFT_ALONE),
         Scene(its_owner_restarts_it, LEFT_ALONE),
     ),
