@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stages: [lint types layers simulation, everyday, thorough, system, stack]
+        stages: [lint types layers simulation, everyday, thorough, system, page deb, stack]
     container:
       image: debian:12
       # The tests start Podman containers with limits, and read their cgroups.
@@ -34,6 +34,5 @@ jobs:
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the tests take the earlier releases from the history
           persist-credentials: false
       - run: .ci/run ${{ matrix.stages }}
