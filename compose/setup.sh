@@ -5,7 +5,6 @@
 #   run        .venv with piriscale, and nothing else
 #   simulated  the same and mosquitto: all of piriscale but real containers
 #   demo       the same, Podman and Mosquitto's own clients
-#   bench      demo, network namespaces and Prometheus; bench-simulated: without Podman
 #   test       demo, the developer's Python tools, and whatever else an everyday test needs
 #
 # Installs only what is missing. stdout stays empty; progress and errors go to stderr.
@@ -58,12 +57,8 @@ missing_packages() {
     has_venv || echo python3-venv
     [ "$1" != run ] || return 0
     has mosquitto || echo mosquitto
-    [ "$1" = simulated ] || has mosquitto_pub || echo mosquitto-clients
-    if [[ $1 == bench* ]]; then
-        has ip || echo iproute2
-        has prometheus || echo prometheus
-    fi
-    [[ $1 != *simulated ]] || return 0
+    [ "$1" != simulated ] || return 0
+    has mosquitto_pub || echo mosquitto-clients
     has podman || echo podman
     # crun, Podman's first choice, cannot create containers where cgroup v1 and v2 are mixed; runc can everywhere.
     has runc || echo runc

@@ -22,7 +22,7 @@ THOROUGH = {
     ("simulation", "test_simulation.py"),
 }
 """Files whose simulated scenes together take too long for the everyday run."""
-LONG = {"test_kills.py", "test_mixes.py", "test_outages.py", "test_outputs.py", "test_working_set.py"}
+LONG = {"test_kills.py", "test_outages.py", "test_working_set.py"}
 """Files that begin first with --no-loadscope-reorder, so that no worker ends long after the others."""
 REAL_PROCESS = re.compile(r"(.*/)?(mosquitto|podman|tmux)|.*cli\.main import main.*", re.DOTALL)
 """A word of a command that starts Mosquitto, Podman, a terminal or piriscale."""

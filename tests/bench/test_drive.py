@@ -105,12 +105,6 @@ def test_with_preallocation_all_peaks_together_are_judged_against_weights(late_a
     ]
 
 
-def test_in_heavy_a_single_run_beyond_the_median_of_the_release_misses_the_goal():
-    runs = [run_of(seed=1), run_of(seed=2), run_of(seed=3, late_at=(3, 4)), run_of("0.5.0", late_at=(3,))]
-    heavy = [one.model_copy(update={"setup": Setup("heavy", 20, 36)}) for one in runs]
-    assert [(one.value, one.met) for one in report_of(heavy).figures if one.met is not None] == [(0, False)]
-
-
 def test_in_urgent_only_the_highest_priority_is_judged_and_no_job_is_missed():
     def run(contender, late_at):
         slots = {

@@ -5,7 +5,6 @@ from rich.console import Console
 
 from components.tools.cli.demo.private_podman import missing
 from tests.bench.__main__ import BENCHMARKS, measure
-from tests.bench.growth import exponent
 from tests.bench.report import Figure, quantile, show
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.broker import has_mosquitto
@@ -37,8 +36,3 @@ def test_a_goal_is_of_the_ratio_or_of_the_value_itself() -> None:
 def test_a_quantile_is_a_value_that_was_measured() -> None:
     assert quantile([3.0, 1.0, 2.0], 0.5) == 2.0
     assert quantile([3.0, 1.0, 2.0], 1) == 3.0
-
-
-def test_what_doubles_with_the_size_has_the_exponent_one_and_what_stays_has_none() -> None:
-    assert exponent({10: 5.0, 100: 50.0, 1000: 500.0}) == pytest.approx(1.0)
-    assert exponent({10: 5.0, 100: 5.0, 1000: 5.0}) == pytest.approx(0.0)

@@ -4,13 +4,14 @@ import os
 import subprocess
 import sys
 import tomllib
+from pathlib import Path
 
 import pytest
 
 from tests.fixtures.broker import has_mosquitto
-from tests.releases.release import OURS, ROOT
 from tests.requirements import require
 
+ROOT = Path(__file__).parents[2]
 PACKAGES = ("components", "schemas", "broker")
 
 
@@ -21,7 +22,7 @@ def console_script(*words, path=(), **how):
     installed = project["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
     (source,) = (ROOT / source for source, target in installed.items() if target == f"{module}.py")
     program = f"import runpy; runpy.run_path({str(source)!r})[{function!r}]()"
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, (*path, OURS.folder)))}
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, (*path, ROOT)))}
     command = [sys.executable, "-P", "-c", program, *words]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=False, **how)
 
@@ -39,8 +40,7 @@ def test_a_foreign_package_is_named_in_one_line_and_not_run(tmp_path, name, file
     assert "pipx" in line
 
 
-@pytest.mark.slow
-def test_no_child_of_the_demo_imports_from_the_current_folder(tmp_path):
+def test_no_child_of_the_demo_imports_from_the_current_folder(tmp_path, real_processes):
     require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
     for name in PACKAGES:
         (tmp_path / f"{name}.py").write_text("raise SystemExit('the foreign one ran')")

@@ -14,7 +14,7 @@ from tests.requirements import require
 ROOT = Path(__file__).parents[2]
 SETUP = ROOT / "compose" / "setup.sh"
 COMMANDS = [ROOT / "compose" / "demo", ROOT / "compose" / "test", ROOT / ".ci" / "run"]
-SCRIPTS = [*COMMANDS, ROOT / "compose" / "secured-bench", SETUP]
+SCRIPTS = [*COMMANDS, SETUP]
 
 
 def named(path: Path) -> str:

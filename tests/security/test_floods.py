@@ -1,31 +1,28 @@
-"""A flood of one ECU silences no other, and is named. How soon is measured in tests/bench/beside_flood.py."""
+"""A flood of one ECU silences no other, and is named."""
 
-import math
+import signal
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-from tests.bench.beside_flood import flood, told_after, watched
+from tests.security.floods import PROGRAM, flood, watched
 
 pytestmark = pytest.mark.slow
 
-PROGRAM = str(Path(sys.executable).with_name("piriscale"))
-
 
 @pytest.mark.parametrize("topics", [1, 5000])
-def test_a_degradation_is_told_beside_a_flood(topics: int) -> None:
-    with watched() as (client, running, _), flood(running.broker.port, 5000, topics):
-        assert told_after(client, 0) < math.inf
+def test_a_degradation_is_told_beside_a_flood(topics, tmp_path) -> None:
+    with watched(tmp_path) as (client, port, _, _), flood(port, 5000, topics):
+        client.publish("metrics/quiet/app/nav", b'{"latency_ms": 450}', 0)
+        client.await_message("perf/degraded", lambda body: body["workload_id"] == "nav", timeout_s=30)
 
 
-def test_status_and_doctor_name_who_floods() -> None:
-    with watched() as (client, running, configuration):
-        with flood(running.broker.port, 60_000, 1):
+def test_status_and_doctor_name_who_floods(tmp_path) -> None:
+    with watched(tmp_path) as (client, port, server, configuration):
+        with flood(port, 60_000, 1):
             pass
         client.await_message("component/monitoring_server/main", lambda body: body.get("noisy"), timeout_s=60)
-        running.pause("monitoring_server", paused=True)  # its report stays until its next check
+        server.send_signal(signal.SIGSTOP)  # its report stays until its next check
         for command in ("status", "doctor"):
             said = subprocess.run(
                 [PROGRAM, command, "-c", str(configuration)], capture_output=True, text=True, check=False

@@ -1,13 +1,9 @@
 """The brake on the emulated board. The tests assert states, and `-s` shows the times and costs."""
 
-import subprocess
-
 import pytest
 
-from tests.releases.release import EIGHTH
 from tests.requirements import require
 from tests.vm.board import booted
-from tests.vm.checkout import ROOT
 from tests.vm.columns import CHECKOUT
 from tests.vm.fleet import can_build
 from tests.vm.reader import do
@@ -21,7 +17,6 @@ LOADS = ("reread", "write", "tmpfs", "heap", "zram")
 LEAVING = {
     "restore": "restore",
     "remove": "dpkg --remove piriscale",
-    "rollback": f"sed -i /^brake/d /etc/piriscale/piriscale.toml && dpkg -i --force-confold {CHECKOUT}/older.deb",
 }
 
 
@@ -107,10 +102,7 @@ class TestWholeNode:
     @pytest.fixture(scope="class")
     @staticmethod
     def board(tmp_path_factory):
-        older = tmp_path_factory.mktemp("older")
-        build = 'git -C "$0" archive "$1" | tar -x && compose/deb && mv piriscale_*.deb older.deb'
-        subprocess.run(["bash", "-c", build, ROOT, EIGHTH], cwd=older, check=True, timeout=1200)
-        with booted(tmp_path_factory.mktemp("board"), files=[older / "older.deb"]) as running:
+        with booted(tmp_path_factory.mktemp("board")) as running:
             yield running
 
     @pytest.fixture(scope="class", params=[WAYS[:-1], WAYS[-1:]], ids=["root", "user"])

@@ -8,40 +8,15 @@ import typer
 from pydantic import ValidationError
 
 from components.tools.cli.demo.private_podman import missing
-from tests.bench.compare import (
-    after_peaks,
-    bursts,
-    fastest_growth,
-    idle_services,
-    interference,
-    leak,
-    memory_peaks,
-    one_label,
-    overlap,
-    reaction,
-    small_node,
-)
+from tests.bench.compare import idle_services, leak, memory_peaks, overlap, reaction, small_node
 from tests.bench.compare.comparison import Result
-from tests.bench.compare.one_label import Program
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.figures import report_of
 from tests.bench.drive.results import read_runs
 from tests.bench.tables import markdown
 
 COMPARISONS = {
-    module.COMPARISON.name: module.COMPARISON
-    for module in (
-        memory_peaks,
-        overlap,
-        leak,
-        reaction,
-        interference,
-        fastest_growth,
-        idle_services,
-        bursts,
-        after_peaks,
-        one_label,
-    )
+    module.COMPARISON.name: module.COMPARISON for module in (memory_peaks, overlap, leak, reaction, idle_services)
 }
 
 app = typer.Typer(add_completion=False, rich_markup_mode=None, help="The same load under several contenders.")
@@ -57,9 +32,7 @@ def run(
         list[Contender] | None, typer.Option("--contender", "-c", help="none: the benchmark's usual ones")
     ] = None,
     seed: Annotated[list[int] | None, typer.Option("--seed", "-s", help="one run for each; none: 1 to 3")] = None,
-    seconds: Annotated[
-        int | None, typer.Option(min=1, help="of a peak in one-label; of the measurement on a calm node")
-    ] = None,
+    seconds: Annotated[int | None, typer.Option(min=1, help="of the measurement on a calm node")] = None,
     peaks: Annotated[
         int | None, typer.Option(min=1, help="their number for each program; in reaction, in all")
     ] = None,
@@ -67,10 +40,6 @@ def run(
     pause: Annotated[float | None, typer.Option(min=0, help="between two programs in memory-peaks, s")] = None,
     percent: Annotated[
         int | None, typer.Option(min=60, max=100, help="of the free memory that the peaks of overlap use together")
-    ] = None,
-    programs: Annotated[
-        list[Program] | None,
-        typer.Option("--programs", "-p", help="of one-label, if all are too much for the machine"),
     ] = None,
 ) -> None:
     """Append runs to the file, each as soon as it has ended. Repeat -c, -s and -v for several values."""
@@ -81,7 +50,7 @@ def run(
     for chosen, known in ((contender, contenders), (variant, comparison.full.variants)):
         if known and (unknown := set(chosen or ()) - set(known)):
             raise typer.BadParameter(f"{name} has no {min(unknown)}; take {', '.join(known)}")
-    options = {"contenders": contender, "seeds": seed, "seconds": seconds, "peaks": peaks, "programs": programs}
+    options = {"contenders": contender, "seeds": seed, "seconds": seconds, "peaks": peaks}
     options |= {"variants": variant, "pause": pause, "percent": percent}
     given = {option: value for option, value in options.items() if value not in (None, [])}
     if unknown := [option for option in given if getattr(comparison.full, option) is None]:

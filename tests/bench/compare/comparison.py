@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 from pydantic import BaseModel
 
 from components.tools.cli.demo.private_podman import PrivatePodman
-from tests.bench.against_release import Up
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.node import await_permit, await_preallocation, up_under
 from tests.bench.drive.timeline import TOPICS, Messages
+from tests.bench.drive.up import Up
 from tests.bench.report import Cell, Figure, Report
 from tests.bench.scale import Progress, Scale
 from tests.fixtures.plain import PlainClient
@@ -31,7 +31,6 @@ class Plan(NamedTuple):
     seeds: Sequence[int] = (1, 2, 3)
     seconds: int | None = None
     peaks: int | None = None
-    programs: Sequence[str] | None = None
     variants: Sequence[str] | None = None
     """A benchmark's `play` gets one of them at a time."""
     pause: float | None = None
@@ -43,7 +42,7 @@ class Plan(NamedTuple):
         lengths = (f"{value} {unit}" for value, unit in ((self.peaks, "peaks"), (self.seconds, "s")) if value)
         pause = () if self.pause is None else (f"pauses of {self.pause:g} s",)
         pool = () if self.percent is None else (f"{self.percent} % of the pool",)
-        return ", ".join((*(self.variants or ()), *lengths, *pause, *pool, *(self.programs or ())))
+        return ", ".join((*(self.variants or ()), *lengths, *pause, *pool))
 
 
 class Result(BaseModel):
@@ -115,7 +114,7 @@ class Comparison:
     """The default plan."""
     short: Plan
     """Enough to see that it runs."""
-    further: Sequence[Contender] = (Contender.V060, Contender.NO_INSTANT, Contender.PREALLOCATE)
+    further: Sequence[Contender] = (Contender.NO_INSTANT, Contender.PREALLOCATE)
     """The contenders that it takes beside those of the default plan."""
 
     def results(self, plan: Plan) -> Iterator[Result]:

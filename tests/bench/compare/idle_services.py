@@ -11,11 +11,10 @@ from contextlib import ExitStack
 
 import psutil
 
-from tests.bench.baselines import with_children
 from tests.bench.compare.comparison import Comparison, Goal, Measure, Plan, Result, start_piriscale
 from tests.bench.drive.contenders import Contender
 from tests.bench.drive.node import new_podman
-from tests.bench.idle import cpu_seconds
+from tests.bench.processes import cpu_seconds, with_children
 
 CREATED_CPUS, CREATED_MIB = 0.01, 16
 AWAKE = ("sh", "-c", "while :; do /bin/busybox usleep 20000; done")
@@ -25,8 +24,8 @@ SCALINGS = Measure("scalings since the start", "", Goal())
 AGENT = Measure("agent and watcher, share of a core", "%")
 STATS = Measure("`podman stats`, share of a core", "%")
 RATIO = Measure("agent and watcher ÷ `podman stats`", "×", Goal(plus=1))
-RSS = Measure("agent and watcher, RSS", "MiB", Goal(Contender.V050, plus=15))
-PSS = Measure("agent and watcher, PSS", "MiB", Goal(Contender.V050, plus=15))
+RSS = Measure("agent and watcher, RSS", "MiB")
+PSS = Measure("agent and watcher, PSS", "MiB")
 
 
 def _start_services(podman, count):
@@ -81,8 +80,8 @@ COMPARISON = Comparison(
     "idle-services",
     play,
     (SCALINGS, AGENT, STATS, RATIO, RSS, PSS),
-    full=Plan((Contender.PIRISCALE, Contender.V050), variants=("20-services", "110-services"), seconds=10),
+    full=Plan((Contender.PIRISCALE,), variants=("20-services", "110-services"), seconds=10),
     short=Plan((Contender.PIRISCALE,), seeds=(1,), variants=("3-services",), seconds=2),
-    further=(Contender.NO_INSTANT, Contender.V070, Contender.V0100),
+    further=(Contender.NO_INSTANT,),
 )
 run = COMPARISON.run

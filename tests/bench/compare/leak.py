@@ -86,7 +86,7 @@ COMPARISON = Comparison(
     in_turns(play),
     (HEALTHY, DECODER, STORE, LEAKED, LIMITS),
     full=Plan(
-        (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS),
+        (Contender.PIRISCALE, Contender.FIT, Contender.WEIGHTS),
         variants=("peak-first", "leak-first"),
     ),
     short=Plan((Contender.PIRISCALE, Contender.FIT), seeds=(1,), variants=("leak-first",)),

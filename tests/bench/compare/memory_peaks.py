@@ -144,7 +144,7 @@ COMPARISON = Comparison(
     in_turns(play),
     (KILLS, ALL_TOOK, LIMITS, SCALINGS, UNSAVED, EACH_KILLED, EACH_TOOK, HIGHEST),
     full=Plan(
-        (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS),
+        (Contender.PIRISCALE, Contender.FIT, Contender.WEIGHTS),
         variants=("quiet", "busy", "steady", *STARTS),
         peaks=2,
         pause=3,

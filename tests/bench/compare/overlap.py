@@ -79,7 +79,7 @@ COMPARISON = Comparison(
     in_turns(play),
     (KILLS, TOO_SLOW, LIMITS, CALLS, SCALINGS, INSTANT),
     full=Plan(
-        (Contender.PIRISCALE, Contender.V060, Contender.FIT, Contender.WEIGHTS),
+        (Contender.PIRISCALE, Contender.FIT, Contender.WEIGHTS),
         variants=("plain", "writers"),
         percent=load.PERCENT,
     ),

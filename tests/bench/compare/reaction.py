@@ -183,7 +183,7 @@ COMPARISON = Comparison(
     "reaction",
     in_turns(play),
     (MEMORY.median, CPU.median, TAIL, FROM_LOAD, SAMPLES, MISSED, EARLY, GAPS),
-    full=Plan((Contender.PIRISCALE, Contender.V050), seeds=(1,), variants=("quiet", "busy"), peaks=100),
+    full=Plan((Contender.PIRISCALE,), seeds=(1,), variants=("quiet", "busy"), peaks=100),
     short=Plan((Contender.PIRISCALE,), seeds=(1,), variants=("quiet",), peaks=3),
     further=(Contender.NO_INSTANT,),
 )

@@ -7,7 +7,6 @@ from tests.bench.tables import grid, text_of
 
 ROWS = {
     Contender.PIRISCALE: "piriscale, one label",
-    Contender.V050: "piriscale 0.5.0",
     Contender.FIT: "fixed limits that fit",
     Contender.WEIGHTS: "weights, no CPU limits, four times the memory",
 }

@@ -31,7 +31,7 @@ class Contender(StrEnum):
     """In `drive`, all have the same memory limits at the start."""
 
     PIRISCALE = "piriscale"
-    """This tree, with xz as background."""
+    """piriscale, with xz as background."""
     THRESHOLD = "threshold"
     """As the first, and each service has a threshold instead of the one label."""
     THROTTLING = "throttling"
@@ -41,31 +41,15 @@ class Contender(StrEnum):
     NO_INSTANT = "no-instant"
     """As the first, with `instant = false`."""
     JOB = "job"
-    """This tree, with xz as an ordinary job."""
+    """piriscale, with xz as an ordinary job."""
     OVERCOMMIT = "overcommit"
     """As the first, and limits may add up to twice the node."""
     PREALLOCATE = "preallocate"
     """As the first, with preallocation."""
     PREALLOCATE_OVERCOMMIT = "preallocate-overcommit"
     """With preallocation, and CPU limits may add up to twice the node."""
-    V030 = "0.3.0"
-    """That release, with xz as an ordinary job."""
-    V040 = "0.4.0"
-    """That release, with xz as background."""
-    V050 = "0.5.0"
-    """That release, with xz as background."""
-    V060 = "0.6.0"
-    """That release, with xz as background."""
-    V070 = "0.7.0"
-    """That release, with xz as background."""
-    V080 = "0.8.0"
-    """That release, with xz as background."""
-    V090 = "0.9.0"
-    """That release, with xz as background."""
-    V0100 = "0.10.0"
-    """That release, with xz as background."""
     OBSERVE = "observe"
-    """This tree with `observe`, so it changes nothing. The containers have the limits of `sized`."""
+    """piriscale with `observe`, so it changes nothing. The containers have the limits of `sized`."""
     SIZED = "sized"
     """The best fixed limits: each service has its peak, and an equal share of the rest. xz is as under `fit`."""
     FIT = "fit"
@@ -78,19 +62,16 @@ class Contender(StrEnum):
     """The limits with which piriscale starts."""
     AMPLE = "ample"
     """Fixed limits of four times those. xz has the lowest weight, and no limit."""
-    CAPTAIN = "captain"
-    """A controller for each container, after the Autothrottle paper."""
 
     @property
     def runs_up(self) -> bool:
-        return self.has_background or self in (Contender.JOB, Contender.V030, Contender.OBSERVE)
+        return self.has_background or self in (Contender.JOB, Contender.OBSERVE)
 
     @property
     def has_background(self) -> bool:
         """Whether piriscale runs, and xz has the class background."""
         others = (Contender.PIRISCALE, Contender.NO_INSTANT, Contender.OVERCOMMIT)
-        is_later_release = self.name.startswith("V0") and self is not Contender.V030
-        return self.preallocates or self.has_threshold or self in others or is_later_release
+        return self.preallocates or self.has_threshold or self in others
 
     @property
     def has_threshold(self) -> bool:

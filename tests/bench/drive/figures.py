@@ -55,29 +55,21 @@ def goal_of(setup: Setup, contender: Contender, what: str, service: str = "") ->
         return goals.get(what) if contender in (Contender.PIRISCALE, Contender.JOB) else None
     if not setup.probed:
         each_service = dict.fromkeys((LATE, NEIGHBOUR), Goal(Contender.WEIGHTS, plus=0.25))
-        heavy = {SUMMED: Goal(Contender.V050, of_worst=True)}
-        goals = {"turns": each_service, "crowd": each_service, "heavy": heavy}
+        goals = {"turns": each_service, "crowd": each_service}
         return goals.get(setup.scenario, {}).get(what) if contender is Contender.PIRISCALE else None
     as_weights = Goal(Contender.WEIGHTS, plus=1 if setup.request_ms >= LONG_REQUEST_MS else 0.25)
-    everywhere = {
-        FIRST: Goal(Contender.V030),
-        XZ: Goal(Contender.WEIGHTS, 0.8),
-        UP: Goal(Contender.V030, 0.75),
-    }
+    everywhere = {XZ: Goal(Contender.WEIGHTS, 0.8)}
     like_weights = dict.fromkeys((ALL_PEAKS, LATE), Goal(Contender.WEIGHTS, plus=0.25))
     goals = {
         ("again", Contender.PREALLOCATE): like_weights,
         ("turns", Contender.PREALLOCATE_OVERCOMMIT): like_weights,
-        ("heavy", Contender.PREALLOCATE): {SUMMED: Goal(Contender.V040)},
-        ("turns", Contender.PREALLOCATE): {SUMMED: Goal(Contender.V040)},
-        ("crowd", Contender.PREALLOCATE): {SUMMED: Goal(Contender.V040, plus=0.5)},
-        ("again", Contender.PIRISCALE): everywhere | {LATER: as_weights, SCALINGS: Goal(Contender.V030, 0.4)},
+        ("again", Contender.PIRISCALE): everywhere | {LATER: as_weights},
         ("again", Contender.JOB): {LATER: as_weights},
         ("heavy", Contender.PIRISCALE): everywhere | {LATER: as_weights},
-        ("turns", Contender.PIRISCALE): everywhere | {LATER: Goal(Contender.V030, 0.5)},
+        ("turns", Contender.PIRISCALE): everywhere,
         ("turns", Contender.OVERCOMMIT): {LATER: as_weights},
-        ("two-heavy", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.V030)},
-        ("traces", Contender.PIRISCALE): everywhere | {LATE: Goal(Contender.V030)},
+        ("two-heavy", Contender.PIRISCALE): everywhere,
+        ("traces", Contender.PIRISCALE): everywhere,
     }
     return goals.get((setup.scenario, contender), {}).get(what)
 

@@ -1,8 +1,5 @@
 """A node for one run: a private Podman, and the piriscale of a contender."""
 
-import atexit
-import functools
-import shutil
 import tempfile
 import threading
 import time
@@ -12,50 +9,15 @@ from pathlib import Path
 from typing import Any
 
 from components.tools.cli.demo.private_podman import PrivatePodman
-from tests.bench.against_release import Up, up_on
 from tests.bench.drive.contenders import Contender
+from tests.bench.drive.up import Up, up_on
 from tests.fixtures.plain import PlainClient
-from tests.releases.release import (
-    EIGHTH,
-    ELEVENTH,
-    FIFTH,
-    FOURTH,
-    NINTH,
-    OURS,
-    SEVENTH,
-    SIXTH,
-    TENTH,
-    Release,
-    install,
-)
 from tests.system.fleet import NODE
 from tests.system.foreign import ForeignClient, read
 
-RELEASES = {
-    Contender.V030: FOURTH,
-    Contender.V040: FIFTH,
-    Contender.V050: SIXTH,
-    Contender.V060: SEVENTH,
-    Contender.V070: EIGHTH,
-    Contender.V080: NINTH,
-    Contender.V090: TENTH,
-    Contender.V0100: ELEVENTH,
-}
 PREALLOCATED_WITHIN_S = 180
 UNCHANGED_S = 1.0
 """Preallocation counts as complete when no limit has changed for this long."""
-
-
-@functools.cache
-def _installed(commit: str) -> Release:
-    """Each release is unpacked and compiled once for all runs of this process."""
-    folder = tempfile.mkdtemp(prefix="ps-release-")
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
-    return install(commit, Path(folder))
-
-
-def release_of(contender: Contender) -> Release:
-    return _installed(RELEASES[contender]) if contender in RELEASES else OURS
 
 
 @contextmanager
@@ -86,7 +48,7 @@ def up_under(
     }
     with (
         tempfile.TemporaryDirectory(prefix="ps-bench-", dir="/tmp") as folder,
-        up_on(podman, release_of(contender), Path(folder), sections, agent_apart=agent_apart) as up,
+        up_on(podman, Path(folder), sections, agent_apart=agent_apart) as up,
     ):
         yield up
 
@@ -100,7 +62,7 @@ def node_under(contender: Contender, **sections: Any) -> Iterator[tuple[PrivateP
 
 def await_permit(contender: Contender, up: Up) -> None:
     """Wait until the agent watches containers, if the contender makes instant raises."""
-    if contender not in (Contender.V030, Contender.V040, Contender.V050, Contender.NO_INSTANT, Contender.OBSERVE):
+    if contender not in (Contender.NO_INSTANT, Contender.OBSERVE):
         with ForeignClient(up.port, subscribe=(topic := f"node/{NODE}/permit/status",)) as client:
             client.await_message(
                 topic,

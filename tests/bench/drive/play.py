@@ -12,8 +12,6 @@ from statistics import fmean
 import psutil
 
 from components.tools.cli.demo.private_podman import PrivatePodman
-from tests.bench.against_release import Up
-from tests.bench.baselines import cpu_seconds, with_children
 from tests.bench.drive import services
 from tests.bench.drive.contenders import (
     CAPACITY_CPUS,
@@ -33,7 +31,8 @@ from tests.bench.drive.pipelines import SAMPLES, Frames, Oracle, start_pipeline
 from tests.bench.drive.results import Run, Setup, Slot
 from tests.bench.drive.scenarios import SCENARIOS, Load, Role, Scenario
 from tests.bench.drive.timeline import PERMITS, TOPICS, Messages
-from tests.bench.relief.controllers import LOOKS_A_SECOND, Amount, Look, ThrottleRatio
+from tests.bench.drive.up import Up
+from tests.bench.processes import cpu_seconds, with_children
 from tests.fixtures import programs
 from tests.fixtures.broker import free_port, running_broker
 from tests.fixtures.plain import PlainClient
@@ -42,6 +41,7 @@ from tests.fixtures.podman import Box
 PEAK_HEADROOM = 1.4
 KERNEL_EVERY_S = 0.02
 RAISED_WITHIN_S = 20
+LOOKS_A_SECOND = 10
 SETTLE_S = 3
 """The load is calm for two more seconds at least. By then xz has taken the free CPU, which is the hard case."""
 LEAK = """
@@ -147,21 +147,10 @@ def _kernel_changes(boxes: list[Box], messages: Messages) -> Iterator[None]:
         watching.result()
 
 
-def _sample(
-    boxes: list[Box], captains: dict[str, ThrottleRatio], until: float, began: float
-) -> Iterator[dict[str, Counters]]:
-    """Read all counters ten times a second. A Captain sets its container's limit each time."""
-    before: dict[str, Counters] = {}
+def _sample(boxes: list[Box], until: float, began: float) -> Iterator[dict[str, Counters]]:
+    """Read all counters again and again."""
     while True:
-        now = {box.name: read_counters(box, time.monotonic() - began) for box in boxes}
-        for box in boxes if captains and before else ():
-            new, old = now[box.name], before[box.name]
-            throttled = new.throttled_periods > old.throttled_periods
-            look = Look(new.at_s, Amount(new.limit_cpus, 0), Amount(new.cpus_since(old), 0), throttled)
-            cpus = min(max(captains[box.name](look).cpus, CREATED_CPUS), CPUS)
-            if cpus != new.limit_cpus:  # each write refills the quota
-                box.write_cpu(round(cpus * 100_000))
-        yield (before := now)
+        yield {box.name: read_counters(box, time.monotonic() - began) for box in boxes}
         if time.monotonic() >= until:
             return
         time.sleep((began - time.monotonic()) % (1 / LOOKS_A_SECOND))
@@ -184,8 +173,7 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
             await_permit(contender, up)
         if contender.preallocates:
             await_preallocation(up)
-        captains = {box.name: ThrottleRatio() for box in boxes if contender is Contender.CAPTAIN}
-        list(_sample(boxes, captains, time.monotonic() + (SETTLE_S if up or captains else 0), time.monotonic()))
+        list(_sample(boxes, time.monotonic() + (SETTLE_S if up else 0), time.monotonic()))
         _raise_and_end_neighbour(podman, scenario, contender, len(boxes))
         leak = programs.python(podman, "leak", LEAK, **contender.container(0, 64)) if scenario.leak else None
         samples, leaked_mib = [], memory_mib(leak) if leak else 0
@@ -204,7 +192,7 @@ def play(setup: Setup, contender: Contender, seed: int, page_kb: int, traces: Se
                     role.program, podman, ports[name], lambda at, name=name: loads[name](at) / costs[name].seconds
                 )
             stack.enter_context(users[name])
-        for sample in _sample(boxes, captains, began + setup.seconds, began):
+        for sample in _sample(boxes, began + setup.seconds, began):
             samples.append(sample)
             own_s.append((time.monotonic(), sum(map(cpu_seconds, own))))
             for name, cost in costs.items():

@@ -19,7 +19,7 @@ from tests.fixtures.programs import page_kb_for
 @dataclass(frozen=True)
 class Contest:
     scenarios: Sequence[str] = ("again",)
-    contenders: Sequence[Contender] = (Contender.PIRISCALE, Contender.V050, Contender.FIT, Contender.WEIGHTS)
+    contenders: Sequence[Contender] = (Contender.PIRISCALE, Contender.FIT, Contender.WEIGHTS)
     seeds: Sequence[int] = (1, 2, 3)
     requests_ms: Sequence[int] = ()
     """Empty: each scenario has its own."""
@@ -42,7 +42,5 @@ class Contest:
 
 def run(scale: Scale, progress: Progress) -> Report:
     """The scenario `again`. `python -m tests.bench.drive` has the others."""
-    short = Contest(
-        ("leak", "chain", "mixed"), (Contender.CAPTAIN, Contender.PIRISCALE), (1,), seconds=4, probed=True
-    )
+    short = Contest(("leak", "chain", "mixed"), (Contender.PIRISCALE,), (1,), seconds=4, probed=True)
     return report_of((short if scale.short else Contest()).runs(progress))

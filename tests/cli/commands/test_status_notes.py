@@ -11,9 +11,8 @@ from schemas.operations import NOTES_MAX
 from schemas.performance import WorkloadHealth
 from tests.cli.commands.test_status import printed
 from tests.cli.fleet import picture, well, workload
+from tests.interface.running import piriscale, running_vehicle
 from tests.pullpiri.garage import model
-from tests.releases.release import OURS
-from tests.releases.vehicle import running_vehicle
 from tests.resource_manager.bench import ResourceManagerDriver, container
 
 
@@ -60,10 +59,10 @@ def test_the_notes_of_the_control_plane_reach_a_status_without_its_files(tmp_pat
     with running_vehicle(tmp_path) as vehicle:
         (plain := tmp_path / "plain.toml").write_text(vehicle.file.read_text())
         vehicle.file.write_text(f'{plain.read_text()}\n[pullpiri]\nmodels = ["{tmp_path}/m.yaml"]\n')
-        vehicle.start(OURS, "resource_manager")
+        vehicle.start("resource_manager")
         vehicle.until("notes", lambda: any("notes" in one for one in vehicle.published("component/")))
         for file in (plain, vehicle.file):
-            assert OURS.run("status", "-c", file).stdout.count("Pullpiri drops the whole model") == 1
+            assert piriscale("status", "-c", file).stdout.count("Pullpiri drops the whole model") == 1
 
 
 @pytest.mark.parametrize("wide", [False, True])

@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -18,7 +19,8 @@ from components.node_agent.watcher.files import SharedFiles
 from components.node_agent.watcher.plan import CPU, MEMORY, Place, empty_state
 from components.node_agent.watcher.pool import Pool
 from tests.node_agent.watcher.node import plan_of
-from tests.releases.release import ROOT
+
+ROOT = Path(__file__).parents[3]
 
 
 def cgroup(root, version, levels, period_us=100_000):

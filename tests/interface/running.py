@@ -1,19 +1,20 @@
-"""A simulated node with a real broker, on which the components of any release can be started and stopped."""
+"""A simulated node with a real broker, and the components as processes."""
 
 import json
 import signal
-import sqlite3
 import subprocess
+import sys
 import time
 import urllib.request
 import uuid
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
 from schemas.codec import unpack
 from tests.fixtures.broker import free_port, running_broker
 from tests.fixtures.plain import PlainClient
 from tests.fixtures.up import toml
 
+PIRISCALE = (sys.executable, "-P", "-c", "from components.tools.cli.main import main; main()")
 NODE = "hpc-1"
 WITHIN_S = 60
 SLOW_MS, FAST_MS = 900, 20
@@ -21,8 +22,12 @@ BUSY_CPU = 250
 """What a simulated container uses, millicores. It is created with twice as much."""
 
 
+def piriscale(*words):
+    return subprocess.run([*PIRISCALE, *words], capture_output=True, text=True, timeout=300, check=False)
+
+
 class Vehicle:
-    """All state is kept in `folder`. The configuration has only keys that the first release knew."""
+    """All state is kept in `folder`."""
 
     def __init__(self, folder, broker):
         self.folder, self.processes, self.messages = folder, {}, []
@@ -55,14 +60,6 @@ class Vehicle:
     def database(self, component):
         return self.folder / f"{component}.sqlite3"
 
-    def schemas(self):
-        """Each database's version and table definitions, by file name."""
-        tables = "SELECT sql FROM sqlite_master ORDER BY name"
-        return {
-            file.name: (rows(file, "PRAGMA user_version")[0][0], rows(file, tables))
-            for file in self.folder.glob("*.sqlite3")
-        }
-
     def _received(self, topic, payload, _retained):
         if payload and not topic.startswith("debug/"):
             self.messages.append((topic, unpack(payload)[0]))
@@ -92,15 +89,14 @@ class Vehicle:
     def publish(self, topic, **body):
         self.client.publish(topic, json.dumps(body).encode(), qos=1)
 
-    def start(self, release, *components):
+    def start(self, *components):
         """Start these components, each in a process; or, if none is named, all with `up`."""
         since = len(self.messages)
         for name in components or ["up"]:
             words = ("run", name) if components else ("up",)
             with (self.folder / f"{name}.log").open("a") as log:
                 self.processes[name] = subprocess.Popen(
-                    release.command(*words, "-c", self.file),
-                    env=release.environment,
+                    [*PIRISCALE, *words, "-c", self.file],
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
@@ -130,16 +126,6 @@ class Vehicle:
         )
         return finals[0]
 
-    def in_force(self, workload):
-        """Its CPU limit, if that is desired and in force; else 0."""
-        state = self.state(workload)
-        return state["actual"]["cpu_limit"] if state.get("sync_state") == "SYNCHRONIZED" else 0
-
-    def restored(self, workload, cpu, since):
-        """Wait for a reconcile to this CPU limit. Simulated containers begin anew with their agent."""
-        self.until("reconcile", lambda: self.published("node/", since, workload_id=workload, success=True))
-        self.until(f"{cpu}m for {workload}", lambda: self.in_force(workload) == cpu)
-
     def degrade(self, workload, **outcome):
         """Be slow until an event has this outcome."""
         self._latency_until(workload, SLOW_MS, "perf/outcome", **outcome)
@@ -155,7 +141,7 @@ class Vehicle:
             lambda: self.publish(f"metrics/{NODE}/app/{workload}", latency_ms=latency_ms),
         )
 
-    def lower_to_its_use(self, workload, cpu=BUSY_CPU):
+    def lower_below_its_use(self, workload, cpu):
         """Returns when a sample shows it at its limit. Before that, an event would find nothing short."""
         since = len(self.messages)
         assert self.scale(workload, cpu_limit=cpu)["outcome"] == "COMPLETED"
@@ -171,41 +157,26 @@ class Vehicle:
         self.until(f"sample of {workload} at its limit", at_its_limit)
 
     def relieve(self, workload):
-        """The whole chain: a workload is lowered by hand, is slow, is raised, and recovers.
-
-        Slow samples may still arrive after the raise. It is then rightly undone, so it need not last.
-        """
-        since = len(self.messages)
-        self.lower_to_its_use(workload)
-        self.degrade(workload, outcome="COMPLETED")
-        self.recover(workload)
-        done = self.published("scaling/status", since, workload_id=workload, outcome="COMPLETED")
-        assert any(one["cause"]["type"] == "PERF" and one["actual"]["cpu_limit"] > BUSY_CPU for one in done), done
-
-    def relieve_clearly(self, workload):
-        """As `relieve`, but the raise is clearly needed, and the episode lasts until its plan is published.
-
-        After `relieve` it is a matter of chance whether the episode has a demand, and the workload a peak need.
-        """
-        self.lower_to_its_use(workload, round(0.7 * BUSY_CPU))
+        """The whole chain: a workload is lowered by hand, is slow, is raised, and recovers."""
+        self.lower_below_its_use(workload, round(0.7 * BUSY_CPU))
         since = len(self.messages)
         self.degrade(workload, outcome="COMPLETED")
         self.until("plan", lambda: self.published(f"scaling/demand/{NODE}/{workload}", since))
         self.recover(workload)
 
-    def ask(self, release, *words):
+    def ask(self, *words):
         """The JSON that a command prints. Several lines become a list."""
-        done = release.run(*words, "--json", "-c", self.file)
+        done = piriscale(*words, "--json", "-c", self.file)
         assert done.stdout.strip(), done.stderr
         try:
             return json.loads(done.stdout)
         except ValueError:
             return [json.loads(line) for line in done.stdout.splitlines()]
 
-    def first_line(self, release, *words):
+    def first_line(self, *words):
         """The first line of JSON from a command that never ends."""
-        command = release.command(*words, "--json", "-c", self.file)
-        with subprocess.Popen(command, env=release.environment, stdout=subprocess.PIPE) as process:
+        command = [*PIRISCALE, *words, "--json", "-c", self.file]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
             try:
                 return json.loads(process.stdout.readline())
             finally:
@@ -219,12 +190,6 @@ class Vehicle:
 
 DATABASES = ("resource_manager", "action_controller", "policy_manager")
 COMPONENTS = (*DATABASES, "monitoring_server", "node_agent", "dashboard", "debug_tap")
-"""Those that every release has."""
-
-
-def rows(path, statement):
-    with closing(sqlite3.connect(path)) as connection:
-        return connection.execute(statement).fetchall()
 
 
 @contextmanager

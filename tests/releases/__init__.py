@@ -1,1 +1,0 @@
-"""The two promises, held against the releases in git's history: programs keep working, and data opens whole."""
