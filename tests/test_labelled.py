@@ -92,7 +92,7 @@ def test_a_class_has_a_workload_watched_and_background_comes_last_unless_a_prior
         ({"piriscale.raise-on": "throttling"}, "throttling", True),
         ({"piriscale.raise_on": " Throttling"}, "throttling", True),
         ({"piriscale.raise-on": "lateness"}, "lateness", False),
-        ({"piriscale.raise-on": "throttle"}, "lateness", False),
+        ({"piriscale.raise-on": "throttle"}, None, False),
     ],
 )
 def test_the_label_raise_on_is_read_or_refused_with_its_values(labels, raise_on, is_service):
@@ -100,3 +100,21 @@ def test_the_label_raise_on_is_read_or_refused_with_its_values(labels, raise_on,
     policy = policy_for(Settings(), "app", own)
     assert (policy.raise_on, policy.workload_class == "service") == (raise_on, is_service)
     assert ('"throttling"' in str(own.unreadable)) == ("throttle" in labels.values())
+
+
+@pytest.mark.parametrize(
+    ("policy", "labels", "on_throttling"),
+    [
+        ({}, {"class": "service"}, True),
+        ({"class": "service"}, {}, True),
+        ({}, {}, False),
+        ({}, {"preallocate": "true"}, False),
+        ({}, {"class": "service", "raise-on": "lateness"}, False),
+        ({"class": "service"}, {"raise-on": "lateness"}, False),
+        ({"raise_on": "lateness"}, {"class": "service"}, False),
+    ],
+)
+def test_the_class_service_is_raised_on_throttling_unless_raise_on_says_otherwise(policy, labels, on_throttling):
+    own = own_policy({f"piriscale.{key}": value for key, value in {"latency-ms": "300", **labels}.items()})
+    found = policy_for(Settings.model_validate({"policy": [policy]}), "app", own)
+    assert (found.raise_on == "throttling") == on_throttling

@@ -191,12 +191,23 @@ def test_the_usage_of_a_protected_container_or_a_service_without_limits_still_co
     assert Reason.INSUFFICIENT_CPU in {one.reason for one in vehicle.all(PerfOutcome, "app")}
 
 
-@pytest.mark.parametrize("labels", [{}, {"raise_on": "lateness"}])
+@pytest.mark.parametrize("labels", [{}, {"raise_on": "lateness"}, {"class": "service", "raise_on": "lateness"}])
 def test_a_throttled_service_that_is_in_time_is_left_alone(queues, labels):
     vehicle = queues()
     app = vehicle.serve("app", load=0.1, together=10, threshold_ms=1000, labels=labels)
     vehicle.wait(15)
     assert (app.throttled > 10, vehicle.cpu("app"), vehicle.all(PerfDegraded)) == (True, 200, [])
+
+
+@pytest.mark.parametrize(("labels", "is_late"), [({"class": "service"}, False), ({}, True)])
+def test_a_threshold_delays_the_first_raise_only_without_the_class(queues, labels, is_late):
+    vehicle = queues()
+    app = vehicle.serve("app", load=0.04, sample_s=1.0, labels=labels)
+    vehicle.wait(6)
+    app.load, since = 0.7, vehicle.seconds
+    vehicle.wait(5)
+    assert vehicle.cpu("app") >= 700
+    assert (app.late_s(since) > 0, bool(raises(vehicle, "app"))) == (is_late, is_late), vehicle.history()
 
 
 @pytest.mark.thorough

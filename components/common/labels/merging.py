@@ -39,6 +39,8 @@ def policy_for(settings: Settings, workload: str, own: OwnPolicy | None) -> Poli
     if policy.background:
         unset = _OF_BACKGROUND.keys() - policy.model_fields_set
         return policy.model_copy(update={key: _OF_BACKGROUND[key] for key in unset})
+    if policy.workload_class is WorkloadClass.SERVICE and policy.raise_on is None:
+        return policy.model_copy(update={"raise_on": RaiseOn.THROTTLING})
     if policy.workload_class is None and _implies_service(settings, workload, own, policy):
         return policy.model_copy(update={"workload_class": WorkloadClass.SERVICE})
     return policy

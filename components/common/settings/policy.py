@@ -85,8 +85,8 @@ class PolicySettings(Section):
     """The limits that are raised from the node's free capacity before they are needed."""
     instant: bool = True
     """Whether the agent may raise its limits by itself at the moment of need, within a permit."""
-    raise_on: RaiseOn = RaiseOn.LATENESS
-    """Whether a service with a threshold gets more CPU only when it is late, or as soon as it is held back."""
+    raise_on: RaiseOn | None = None
+    """When a service with a threshold gets more CPU; None: when it is held back if it has the class, else late."""
 
     @property
     def background(self) -> bool:
