@@ -4216,6 +4216,14 @@ components:
           description: 'its initial limits; absent: not known'
           allOf:
           - $ref: '#/components/schemas/Limits'
+        created_with_assumed:
+          type: boolean
+          description: 'true: `created_with` may be from an update, because Podman has no record of the creation'
+        cpu_shares_default:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'its cpu_shares if nobody sets them; absent: 1024'
         options:
           maxProperties: 8
           patternProperties:

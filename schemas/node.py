@@ -198,6 +198,11 @@ class ContainerReport(Frozen):
     fence: Fence | None = None
     busy: bool = False
     created_with: RepeatedLimits | None = Field(None, description="its initial limits; absent: not known")
+    created_with_assumed: bool | None = Field(
+        None,
+        description="true: `created_with` may be from an update, because Podman has no record of the creation",
+    )
+    cpu_shares_default: Count | None = Field(None, description="its cpu_shares if nobody sets them; absent: 1024")
     options: dict[Name, Stated] | None = Field(
         None, max_length=8, description="by limit, its --pids-limit and --cgroup-conf; absent: not known"
     )

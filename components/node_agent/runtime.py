@@ -85,7 +85,9 @@ class Container:
     """Whether the container only holds the namespaces of a pod."""
     pod: str = ""
     created_with: Limits | None = None
-    """The initial limits; None: not inspected yet. Podman 5.1 and later forget them, so: the first ones seen."""
+    """The initial limits; None: not inspected yet."""
+    created_with_assumed: bool = False
+    """Whether they are only the first ones seen. Podman 5.1 and later forget them, unless a command has them."""
     options: dict[str, str] | None = None
     """By limit, the options of its creation that `created_with` lacks; None: not known."""
     starts_with: Limits | None = None

@@ -37,6 +37,7 @@ def without(record: WorkloadRecord, names: Collection[str]) -> WorkloadRecord:
         record,
         baselines={name: baseline for name, baseline in (record.baselines or {}).items() if name not in names},
         left_in_force={name: value for name, value in record.left_in_force.items() if name not in names},
+        doubted_baselines=record.doubted_baselines.difference(names),
     )
 
 

@@ -183,7 +183,13 @@ class WorkloadRecord:
     baseline_revision: int = 0
     """The highest revision that was given to a baseline of this workload."""
     left_in_force: dict[str, int] = field(default_factory=dict)
-    """The temporary limits that stayed in force after a release. They are not the owner's."""
+    """Limits in force that are neither desired nor the owner's. A release or a lost ledger has left them."""
+    highest_desired: Limits | None = None
+    """The highest value that each scaled limit was desired to have. Podman may still have stored it."""
+    predates_ledger: bool = False
+    """Whether the container ran before this ledger knew its node, and has not been seen running since."""
+    doubted_baselines: frozenset[str] = frozenset()
+    """The baselines that may be earlier raises, because the container's created limits are not known."""
     started_at: int = 0
     running: bool = False
     busy: bool = False

@@ -123,6 +123,24 @@ def test_an_owners_update_is_not_taken_while_the_control_plane_is_away():
     assert car.memory("a") == 200
 
 
+@pytest.mark.parametrize("is_away", [True, False], ids=["control plane away", "control plane there"])
+def test_an_owners_increase_of_raised_cpu_is_not_given_to_a_neighbour(queues, is_away):
+    car = queues()
+    own, other = (car.serve(name, 200, {"class": "service"}, threshold_ms=None, load=0.02) for name in "ab")
+    car.wait(4)
+    own.load = 0.3
+    car.until(lambda: car.cpu("a") > 200, 3)
+    own.load = 0.02
+    car.wait(1)
+    if is_away:
+        del car.components[:3]
+    car.runtime.set_limits("a", Limits(cpu_limit=1300))
+    car.changed()
+    other.load = 0.9
+    car.wait(4)
+    assert (car.cpu("a"), car.cpu("b")) == (1300, 500)
+
+
 @pytest.mark.thorough
 def test_an_unused_raise_steps_back_once_a_minute_without_an_action():
     car, limits = after_a_peak(), []

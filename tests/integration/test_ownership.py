@@ -10,6 +10,7 @@ from components.resource_manager.manager import ResourceManager
 from components.resource_manager.store.ledger import Ledger
 from schemas.codec import Cleared
 from schemas.enums import ConnectionState
+from schemas.instant import Permit
 from schemas.limits import Amount, Limits
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
@@ -128,8 +129,8 @@ def test_preallocation_starts_from_the_baseline_of_the_policy_and_returns_to_it(
     assert car.cpu("web") == 300
 
 
-@pytest.mark.parametrize(("found", "returns_to"), [(256, 64), (200, 200), (300, 300)])
-def test_when_all_is_forgotten_only_the_exact_target_is_taken_for_preallocation(make, found, returns_to):
+@pytest.mark.parametrize(("found", "returns_to"), [(256, 64), (300, 300)])
+def test_when_all_is_forgotten_the_exact_target_is_preallocation_and_more_is_the_owners(make, found, returns_to):
     car = make()
     car.add("web", 200, 64, **ON)
     car.runtime.set_limits("web", Limits(memory_limit=found))
@@ -137,6 +138,33 @@ def test_when_all_is_forgotten_only_the_exact_target_is_taken_for_preallocation(
 
     assert car.plan("web").baseline.memory_limit == returns_to
     assert without_preallocation(car) == returns_to
+
+
+def test_when_all_is_forgotten_a_raise_keeps_its_maximum_and_steps_back_as_usual(make):
+    car = make(policy=[{"restore_after_s": 8}])
+    car.add("web", 200, 64, **{"class": "service"})
+    car.runtime.set_limits("web", Limits(cpu_limit=800, memory_limit=128))
+    car.start().wait(5)
+    assert (car.cpu("web"), car.memory("web")) == (800, 128)
+    assert car.all(Permit)[-1].workloads[0].most.memory_limit == 256
+
+    car.until(lambda: (car.cpu("web"), car.memory("web")) == (200, 64), 60)
+
+
+@pytest.mark.parametrize("increase", [{"memory_limit": 512}, {"cpu_limit": 1500}])
+def test_an_increase_of_a_raised_limit_stays_as_if_there_had_been_no_raise(make, increase):
+    car = make(policy=[OFF, {"restore_after_s": 2}]).start()
+    car.add("web", 200, 64, preallocate="true")
+    car.until(lambda: (car.cpu("web"), car.memory("web")) == (800, 256), 10)
+    update(car, **increase)
+    car.wait(1)
+    without_preallocation(car)
+    car.wait(10)
+
+    assert {"cpu_limit": car.cpu("web"), "memory_limit": car.memory("web")} == {
+        "cpu_limit": 200,
+        "memory_limit": 64,
+    } | increase
 
 
 def test_an_update_to_the_exact_target_is_the_owners_if_resource_manager_saw_it(make):

@@ -63,7 +63,7 @@ def test_limits_that_are_found_at_the_first_start_are_only_assumed():
 def test_an_automatic_raise_drift_and_restarts_change_no_baseline(bench):
     before = cpu(bench)
     scale(bench, AUTOMATIC, 3000)
-    bench.snapshot(cam(3500))
+    bench.snapshot(cam(2500))
     bench.reconciled(bench.only(Reconcile), actual=Limits(cpu_limit=3000, memory_limit=1024))
     bench.snapshot(cam(2000, started_at=2))
     bench.reopen()
@@ -121,6 +121,71 @@ def test_an_update_that_is_first_seen_in_the_result_of_an_action_is_the_new_base
     bench.report(generation=generation, actual=Limits(cpu_limit=2500, memory_limit=2048))
 
     assert cpu(bench).value == 2500
+
+
+@pytest.mark.parametrize("drift", ["enforce", "report"])
+@pytest.mark.parametrize("started_at", [1, 2], ids=["while it runs", "while it is stopped"])
+def test_an_increase_of_an_automatic_raise_is_the_baseline_and_so_is_the_next_update(drift, started_at):
+    with closing(start(drift=drift)) as bench:
+        scale(bench, AUTOMATIC, 3000)
+        bench.snapshot(cam(3500, started_at=started_at))
+        assert (cpu(bench).value, cpu(bench).manual, bench.state().desired) == (3500, None, None)
+
+        bench.snapshot(cam(1000, started_at=started_at))
+        assert (cpu(bench).value, bench.all(Reconcile)) == (1000, [])
+
+
+def test_a_decrease_that_comes_with_an_increase_is_corrected_alone(bench):
+    bench.purpose = AUTOMATIC
+    bench.scaled(cpu_limit=3000, memory_limit=2048)
+    bench.snapshot(cam(2500, memory=4096))
+
+    assert bench.only(Reconcile).desired == Limits(cpu_limit=3000)
+    assert (cpu(bench).value, bench.state().baselines["memory_limit"].value) == (2000, 4096)
+
+
+@pytest.mark.parametrize(
+    ("actions", "report"),
+    [
+        ([(MANUAL, 3000)], cam(3500)),
+        ([(MANUAL, 2500), (AUTOMATIC, 3000)], cam(3500)),
+        ([(AUTOMATIC, 1000)], cam(2000)),
+        ([(AUTOMATIC, 3000)], cam(None)),
+        ([(AUTOMATIC, 4000), (AUTOMATIC, 3000)], cam(4000, started_at=2)),
+    ],
+    ids=["manual", "raised from a manual limit", "end of a loan", "limit is lost", "start with an earlier raise"],
+)
+def test_other_increases_remain_drift(bench, actions, report):
+    for number, (purpose, millicores) in enumerate(actions):
+        scale(bench, purpose, millicores, f"a-{number}")
+    before = cpu(bench)
+    bench.reopen()
+    bench.snapshot(report)
+
+    assert (bench.only(Reconcile).desired.cpu_limit, cpu(bench)) == (actions[-1][1], before)
+
+
+@pytest.mark.parametrize(("present", "baseline"), [(4000, 2000), (3500, 3500)])
+def test_podmans_value_from_before_an_instant_decrease_is_not_the_owners(bench, present, baseline):
+    scale(bench, AUTOMATIC, 4000)
+    bench.snapshot(cam(3000, instant=Limits(cpu_limit=3000), instant_waits=True))
+    bench.snapshot(cam(present))
+
+    assert cpu(bench).value == baseline
+
+
+def test_a_ledger_of_version_9_takes_an_increase_as_the_baseline(bench):
+    scale(bench, AUTOMATIC, 3000)
+    bench.close()
+    with closing(sqlite3.connect(bench.path)) as file:
+        keys = "'$.highest_desired', '$.predates_ledger', '$.doubted_baselines'"
+        file.executescript(f"UPDATE workloads SET body = json_remove(body, {keys}); PRAGMA user_version = 9")  # noqa: S608
+    bench.reopen()
+    bench.snapshot(cam(3000))
+    assert (bench.state().desired.cpu_limit, cpu(bench).value) == (3000, 2000)
+
+    bench.snapshot(cam(3500))
+    assert (bench.state().desired, cpu(bench).value) == (None, 3500)
 
 
 def test_adopted_drift_is_the_new_baseline():

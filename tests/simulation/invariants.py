@@ -190,7 +190,7 @@ class Monitor:
             self._returned.add(key)
         if old is not None and old.desired is not None:
             same = new.image_id == old.image_id and self._birth(key, new) == self._birth(key, old)
-            self._nothing_is_dropped(key, old.desired, new, item, same_intention=same)
+            self._nothing_is_dropped(key, old, new, item, same_intention=same)
         self._reconcile_has_own_id(key, old, new)
         if (old.confirmed_generation if old else -1) != new.generation == new.confirmed_generation:
             by = (item.boot_id, item.seq) if isinstance(item, ActualReport) else new.stamp
@@ -203,13 +203,20 @@ class Monitor:
             self._drift_is_real(key, old or new, new)
 
     def _nothing_is_dropped(
-        self, key: Key, old: Limits, new: WorkloadRecord, item: object, *, same_intention: bool
+        self, key: Key, old: WorkloadRecord, new: WorkloadRecord, item: object, *, same_intention: bool
     ) -> None:
-        dropped = self.wished[key] & (set(old.by_name) - set((new.desired or Limits()).by_name))
+        dropped = self.wished[key] & (set(old.desired_limits.by_name) - set(new.desired_limits.by_name))
         self.wished[key] -= dropped
+        dropped = {name for name in dropped if not self._is_owners_increase(old, new, name)}
         late = item == "tick" and isinstance(self._late.get(f"resources/state/{key[0]}/{key[1]}"), Cleared)
         if dropped and not (late or isinstance(item, Cleared)) and same_intention:
             self.fail("12 (desired limits return)", f"{key}: {sorted(dropped)} were dropped by {item!r}")
+
+    def _is_owners_increase(self, old: WorkloadRecord, new: WorkloadRecord, name: str) -> bool:
+        """Whether somebody has increased a limit that was not manual, and that value has become the baseline."""
+        before, value = (old.baselines or {}).get(name), new.baseline(name)
+        by_hand = (new.runtime_id, name, value) in self.owners.changes
+        return by_hand and before is not None and not before.manual and value > before.value
 
     def _reconcile_has_own_id(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord) -> None:
         begun = new.reconcile.action_id if new.reconcile is not None else ""

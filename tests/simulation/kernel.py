@@ -181,6 +181,7 @@ class Kernel(ContainerRuntime):
             truth.by_hand |= changes.by_name.keys()
             self._monitor.owners.may_wish(truth, changes)
             self.given |= {(name, limit, value) for limit, value in changes.by_name.items()}
+            self._monitor.owners.changed(truth, changes)
             self._monitor.kernel_changed(self.node, truth)
 
     def reload_systemd(self) -> None:
@@ -464,6 +465,8 @@ class Kernel(ContainerRuntime):
                 truth.by_hand.discard(name)
             else:
                 truth.by_hand.add(name)
+        if generation is None and order is not None:
+            self._monitor.owners.changed(truth, applied)
         if generation is None:
             self._monitor.owners.may_wish(truth, applied)
         elif order.action_id.startswith("act-"):

@@ -28,6 +28,8 @@ class Owners:
         self._repeats = 0 if system.staged or self._rng.random() < 0.5 else REPEATS_MAX
         self.until = 0.0
         """When owners stop changing their containers."""
+        self.changes = set()
+        """Container id, limit and value of each change that was neither piriscale's nor a repeat of its value."""
         self._truths = {}
         self._wishes = defaultdict(set)
         """By container id and limit."""
@@ -63,6 +65,10 @@ class Owners:
         return self._system.world.now < self.until and kernel.containers_by_name.get(truth.name) is truth
 
     # What they have given.
+
+    def changed(self, truth, limits):
+        """Somebody has set these limits on purpose."""
+        self.changes |= {(truth.id, name, value) for name, value in limits.by_name.items()}
 
     def may_wish(self, truth, limits):
         """The owner has given limits that piriscale may or may not come to take as the baseline."""

@@ -268,6 +268,8 @@ class Transitions:
     def _note_synchronized(self, key: Key, old: WorkloadRecord | None, new: WorkloadRecord, item: object) -> None:
         if old is None:  # an earlier record of this name was deleted, and what it had synchronized with it
             self._synchronized.pop(key, None)
+        for name in self._synchronized.get(key, {}).keys() - new.desired_limits.by_name.keys():
+            del self._synchronized[key][name]  # its owner has increased it
         if new.desired is None:
             self._synchronized[key] = {}
         elif old is not None and (_confirmed(old, new) or _deferred(old, new, item)):

@@ -100,6 +100,25 @@ def test_a_temporary_run_gives_back_loans_and_preallocation_but_leaves_a_limit_s
     assert "job on hpc-1: CPU " in up.err
 
 
+def baseline_mib(settings):
+    """None: piriscale has not started yet, or does not know the container."""
+    shown = json.loads(settings.cli("status", "--json").stdout or "{}").get("workloads", ())
+    return next((one["baselines"]["memory_limit"]["value"] for one in shown if one.get("baselines")), None)
+
+
+def test_a_raise_is_no_baseline_in_the_next_temporary_run_but_the_owners_increase_is(own_podman, tmp_path):
+    settings = configured(tmp_path, own_podman)
+    web = start(own_podman, "web", cpus=0.5, memory_mib=64, labels={"piriscale.class": "service"})
+    own_podman.command("update", "--memory=128m", "--memory-swap=256m", "web")  # what an earlier run has left
+    with settings.child("up", "--temporary", "--log-level", "warning") as up:
+        until(lambda: baseline_mib(settings), "the container is known")
+        assert (baseline_mib(settings), web.memory) == (64, 128 * MIB)
+
+        own_podman.command("update", "--memory=512m", "--memory-swap=1g", "web")
+        until(lambda: baseline_mib(settings) == 512, "the increase is the baseline")
+        assert (up.end(), web.memory) == (0, 512 * MIB)
+
+
 def test_a_container_that_is_recreated_with_its_preallocated_memory_keeps_it(own_podman, tmp_path):
     settings = configured(tmp_path, own_podman)
     web = start(own_podman, "web", cpus=0.1, memory_mib=64, labels={"piriscale.preallocate": "memory"})

@@ -159,7 +159,8 @@ class Reporter:
         )
         is_needed = not reading.limits.cpu_limit and self.greed(container.id).needs(usage.cpu)
         cpu = {"needs_its_cpu": is_needed or None, "real_time_cpu": self.real_time_cpu(container.id) or None}
-        return {**read, **instant, **cpu, "cpu_place": reading.cpu_place}
+        weight = {"cpu_place": reading.cpu_place, "cpu_shares_default": _unusual_default_shares(reading)}
+        return {**read, **instant, **cpu, **weight}
 
     def uses(
         self,
@@ -221,9 +222,13 @@ class Reporter:
             age_ms=age_ms(container.started_at, epoch_ms),
             reached=reading.reached or None,
             cpu_time_ms=reading.cpu_time_us // 1000,
-            cpu_shares_default=None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares,
+            cpu_shares_default=_unusual_default_shares(reading),
             **vars(strain) | {"real_time_cpu": self._usage.real_time_cpu(container.id)},
         )
+
+
+def _unusual_default_shares(reading: Enforced) -> int | None:
+    return None if reading.default_shares == KERNEL_CPU_SHARES else reading.default_shares
 
 
 def _new_report(container: Container, observed: Mapping[str, Any]) -> _Report:
@@ -241,6 +246,7 @@ def _new_report(container: Container, observed: Mapping[str, Any]) -> _Report:
         restarting=container.restarting or None,
         paused=container.state is ContainerState.PAUSED or None,
         created_with=container.created_with,
+        created_with_assumed=container.created_with_assumed or None,
         options=container.options,
         exit_code=container.exit_code,
         oom_killed=container.oom_killed,

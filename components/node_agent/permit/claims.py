@@ -70,6 +70,8 @@ class SharedPool:
         self._lock = threading.RLock()
         self._reported: dict[str, list[int]] = {}
         """By container id, the last instant memory limits that observations have shown. An update can be late."""
+        self._updated_cpu: dict[str, int] = {}
+        """By container id, the CPU limit of its last update."""
         self._rewritten: str | None = None
         """The container whose limits systemd is writing."""
         self._early_claims: dict[str, shared.Claim] = {}
@@ -126,12 +128,18 @@ class SharedPool:
         borrowed = member.get("most_borrowed") if (member := self._pool.plan["members"].get(key)) else None
         return Limits.model_validate({**self.most.get(key, {}), **({CPU: borrowed} if borrowed else {})})
 
-    def bases(self) -> dict[str, int]:
-        """For each container whose memory limit was set automatically, the limit that it had before."""
+    def bases(self, name: str = MEMORY) -> dict[str, int]:
+        """For each container whose limit `name` has a valid note, the limit that it had before."""
         with suppress(QueryFailedError):
-            _, notes = self._read_noted(lambda state, key: self._pool.note(state, key, MEMORY))
+            _, notes = self._read_noted(lambda state, key: self._pool.note(state, key, name))
             return {key: note["base"] for key, note in notes.items() if note}
         return {}
+
+    def updated_cpu(self, running: Collection[str]) -> dict[str, int]:
+        """The CPU limit of the last update of each running container. The others are forgotten."""
+        with self._lock:
+            self._updated_cpu = {key: limit for key, limit in self._updated_cpu.items() if key in running}
+            return dict(self._updated_cpu)
 
     def install(self, plan: Plan, *, stand_by: bool = False) -> None:
         """Replace the plan. The watcher is started only when it has something to watch, or must `stand_by`."""
@@ -247,6 +255,8 @@ class SharedPool:
                 text = f"needs {kind.show(lacks)} {kind.lack}: an instant raise has taken it since it was granted"
                 return Claim(target, refusal=Refusal(kind.shortage or Reason.OVERLOADED, text))
         state["claims"][key] = self._new_claim(key, limits, found)
+        if CPU in limits:
+            self._updated_cpu[key] = limits[CPU]
         if automatic and MEMORY in self.most.get(key, ()) and (base := self._pool.base(state, key)):
             state["claims"][key]["base"] = base
         self._pool.store.save(state)

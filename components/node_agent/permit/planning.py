@@ -77,6 +77,8 @@ class _Run(NamedTuple):
     """Its priority, if the lower ranks give while it waits for processors."""
     owed: Limits
     base: int | None
+    kept_cpu: int | None
+    """A CPU limit that somebody else has set, and that the permit does not know yet."""
     started_at: float
 
 
@@ -91,6 +93,8 @@ class Planner:
         self._started_at: dict[tuple[str, int], float] = {}
         self._bases: dict[str, tuple[int | None, int]] = {}
         """Each member's last memory limit that may be a baseline, and the first snapshot that showed it."""
+        self._cpu_bases: dict[str, tuple[int | None, int]] = {}
+        """The same for CPU limits. The snapshot is 0 unless somebody else has changed the limit."""
         self._writable_at: dict[tuple[str, int, str, int | None], float] = {}
         """When a limit of a run, under its `memory.high`, was last found to have no obstacle."""
         self._made = Memo[tuple[Member, InstantBounds | None]]()
@@ -105,6 +109,7 @@ class Planner:
         reused_s = max(OBSTACLES_S, OBSTACLES_EACH_S * len(runs))
         self._writable_at = {key: at for key, at in self._writable_at.items() if seen.at - at < reused_s}
         self._follow_bases(seen)
+        self._follow_cpu_bases(seen)
         for sample in seen.samples:
             if sample.reading is None or (run := self._run(sample, sample.reading, permit)) is None:
                 continue
@@ -164,6 +169,16 @@ class Planner:
             for key, base in (read | self._pool.bases()).items()
         }
 
+    def _follow_cpu_bases(self, seen: Observation) -> None:
+        """The limit of an update waits for no permit, because a job must be able to give up its loan at once."""
+        read = {one.container.id: one.reading.limits.cpu_limit for one in seen.samples if one.reading}
+        known, updated, self._cpu_bases = self._cpu_bases, self._pool.updated_cpu(read), {}
+        for key, base in (read | self._pool.bases(CPU)).items():
+            before, seq = known.get(key, (base, 0))
+            if base != before:
+                seq = 0 if ROOMS[CPU].same(updated.get(key, 0), base or 0) else seen.seq
+            self._cpu_bases[key] = (base, seq)
+
     def _run(self, sample: ContainerSample, reading: Enforced, permit: Permit) -> _Run | None:
         """None: the container has just ended."""
         container = sample.container
@@ -172,6 +187,7 @@ class Planner:
         except ContainerRuntimeError:
             return None
         base, base_seq = self._bases[container.id]
+        cpu, cpu_seq = self._cpu_bases[container.id]
         return _Run(
             name=container.name,
             place=place,
@@ -185,6 +201,7 @@ class Planner:
             protected_at=permit.protection.priorities.get(container.name) if permit.protection else None,
             owed=_owed(permit, container.name),
             base=base if base_seq <= permit.seq else None,
+            kept_cpu=cpu if cpu_seq > permit.seq else None,
             started_at=self._started_at[container.id, container.pid],
         )
 
@@ -275,6 +292,8 @@ def _member(
     if applied is None or (applied.most.empty and not applied.cpu):
         return member, None
     _permit(member, applied)
+    if run.kept_cpu and CPU in member["least"]:
+        member["least"][CPU] = max(member["least"][CPU], run.kept_cpu)
     return member, applied
 
 

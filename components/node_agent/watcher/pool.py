@@ -248,15 +248,19 @@ class Pool:
     def _floor(self, state: State, key: str, name: str, now: float) -> int | None:
         """How far a limit may be lowered; None: not at all, as while Podman may write it.
 
-        A memory limit that somebody else has set may be a new baseline. So it stays until the permit knows of it.
+        A limit that somebody else has set may be a new baseline. So it stays until the permit knows of it. For CPU
+        the plan's `least` sees to that, as soon as the agent has seen the limit.
         """
         member = self.plan["members"].get(key)
         if member is None or name not in member["least"] or is_claimed(state, key, now):
             return None
-        base = self.base(state, key) if name == MEMORY else None
-        return max(
-            member["least"][name], member["owed"].get(name, 0), base if base and base != member["base"] else 0
-        )
+        if name == MEMORY:
+            base = self.base(state, key)
+            unknown = base if base != member["base"] else None
+        else:
+            limit = None if self.note(state, key, CPU) else self.limit(key, CPU)
+            unknown = limit if limit and limit > member["limits"].get(CPU, limit) else None
+        return max(member["least"][name], member["owed"].get(name, 0), unknown or 0)
 
     def _within_host(self, budget: Budget, more: int, margin_share: float = 1.0) -> Budget:
         """The budget that also lets every container fill its limit without exhausting the machine."""

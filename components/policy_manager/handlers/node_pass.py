@@ -136,7 +136,7 @@ def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
     if workload.reported and not record.generation and (unmanaged or work.now.monotonic < state.adopts_until):
         plan = node.demands.get(workload.name) if not unmanaged else None
         if own := plan.baseline if plan else report and report.created_with:
-            record = guessing.with_leftovers(facts, workload.reported, own)
+            record = guessing.with_leftovers(facts, workload.reported, own, workload.record)
     if facts.policy.background or record.starvation:
         lasts = record.starvation is not None and record.starvation.lasts
         if workload.crowded_at is None or (lasts and starvation.is_crowded(facts)):

@@ -66,11 +66,11 @@ class Reported:
 
     @cached_property
     def off_baseline(self) -> set[str]:
-        """The limits that piriscale has moved away from their baseline."""
+        """The limits that piriscale has moved away from their baseline, also before its ledger was lost."""
         return {
             name
             for name, baseline in self.baselines.items()
-            if (name in self.desired or baseline.temporary)
+            if (name in self.desired or baseline.temporary or baseline.assumed)
             and not KINDS[name].same(baseline.value, self.limits[name])
         }
 

@@ -94,12 +94,13 @@ def from_plan(retained: WorkloadDemand, at: float) -> Record:
     return Record(accounts=accounts, headroom=headroom, recovered_at=at, needed_baseline_at=at)
 
 
-def with_leftovers(facts: Facts, reported: Reported, own: Limits) -> Record:
+def with_leftovers(facts: Facts, reported: Reported, own: Limits, stored: Record) -> Record:
     """The record with an account for borrowed CPU or preallocation that every component has forgotten.
 
     That happens when `up --temporary` is killed. `own` has the limits that the container was created with. Only
     limits that an owner would hardly choose are recognized: the lowest weight on a background job, and exactly the
     target of preallocation. An observed workload gets no account, because a wrong guess would change its limits.
+    An account that is not `stored` yet is replaced, since it takes such a limit for a raise that was needed.
     """
     if facts.policy.observe:
         return facts.record
@@ -108,7 +109,7 @@ def with_leftovers(facts: Facts, reported: Reported, own: Limits) -> Record:
     yielded = facts.policy.background and is_lowest_weight(facts.limits.get(WEIGHT))
     yielded = yielded and not is_lowest_weight(baselines[WEIGHT])
     found = {}
-    for name in (facts.limits.keys() & baselines.keys()) - known - facts.record.accounts.keys():
+    for name in (facts.limits.keys() & baselines.keys()) - known - stored.accounts.keys():
         baseline, limit = baselines[name], facts.limits[name]
         account = Account(baseline=baseline, given=limit, need=baseline)
         if yielded and (name == WEIGHT or (name == CPU_LIMIT and limit > baseline)):

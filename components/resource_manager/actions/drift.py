@@ -10,7 +10,7 @@ from broker.backoff import pause_after
 from components.common.component import Refusal
 from components.common.messaging.repeater import FIRST_REPEAT_S, request_id
 from components.resource_manager.completion import confirm_desired
-from components.resource_manager.ownership import instant
+from components.resource_manager.ownership import edits, instant
 from components.resource_manager.ownership.adoption import adopt_limits
 from components.resource_manager.records import (
     ATTEMPT_CREDIBLE_MAX,
@@ -45,6 +45,10 @@ def check_drift(work: UnitOfWork, record: WorkloadRecord, cause: ReconcileCause)
     """Compare a workload with its desired state after a report. Confirm it, report drift, or start a reconcile."""
     if not _may_judge(work, record):
         return record
+    if not _adopts(work, record):
+        record = edits.follow_increases(work, record)
+        if not _may_judge(work, record):
+            return record
     record = instant.record_changes(work, instant.follow_new_run(work, record))
     if record.confirmed_generation < record.generation:
         rows = work.ledger.active_rows(record.key)
@@ -95,6 +99,10 @@ def _may_judge(work: UnitOfWork, record: WorkloadRecord) -> bool:
     )
 
 
+def _adopts(work: UnitOfWork, record: WorkloadRecord) -> bool:
+    return work.rules.drift == "adopt" and record.confirmed_start == record.start
+
+
 def _report_heals(record: WorkloadRecord) -> bool:
     return record.sync_state is SyncState.FAILED and record.reason in _HEALED_BY_A_REPORT
 
@@ -104,7 +112,7 @@ def _handle_drift(
 ) -> WorkloadRecord:
     text = difference(record.desired_limits, record.in_force, wrong)
     same_start = record.confirmed_start == record.start
-    changed = set(wrong) & set(record.in_force.by_name) if work.rules.drift == "adopt" and same_start else set()
+    changed = set(wrong) & set(record.in_force.by_name) if _adopts(work, record) else set()
     if changed:
         record = adopt_limits(work, record, record.in_force.only(changed))
         if changed == set(wrong):

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from components.resource_manager import baselines
 from components.resource_manager.completion import cancel_open_work, release_limits
-from components.resource_manager.records import WorkloadRecord, replace
+from components.resource_manager.records import NO_START, WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.limits import KINDS, ROOMS, Limits
 from schemas.node import ContainerReport, Parent, UnitReport
@@ -32,6 +32,37 @@ def follow_updates(work: UnitOfWork, record: WorkloadRecord, in_force: Limits) -
         return record
     record, assumed = baselines.without(record, edited), work.ledger.replaces_lost
     return baselines.set_by_owner(record, in_force.only(edited), work.now.epoch_ms, assumed=assumed)
+
+
+def follow_increases(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
+    """Take an increase of a limit that only automatic scaling has set as its owner's edit, and release that limit.
+
+    Nothing may be writing the container's limits. A ledger that replaces a lost one does not know all its raises.
+    """
+    is_known = record.confirmed_generation and record.confirmed_start[0] in (record.runtime_id, NO_START[0])
+    if not (is_known and record.actual_known) or work.ledger.replaces_lost or record.key in work.ledger.active:
+        return record
+    names = frozenset(name for name in record.mismatched if _is_owners_increase(record, name))
+    if not names:
+        return record
+    increased = record.in_force.only(names)
+    text = f"its owner has set {increased}, which is its baseline now"
+    work.notice(*record.key, f"{text} (piriscale had set {record.desired_limits.only(names)})")
+    return release_limits(work, baselines.set_by_owner(record, increased, work.now.epoch_ms), names)
+
+
+def _is_owners_increase(record: WorkloadRecord, name: str) -> bool:
+    """Whether a limit is above its baseline and its desired value, and is no earlier value of piriscale's."""
+    baseline, present = (record.baselines or {}).get(name), record.in_force.number(name)
+    if baseline is None or baseline.manual or present is None or name in (record.unrecorded or Limits()).by_name:
+        return False
+    kind, not_owners = KINDS[name], [baseline.value, record.desired_limits.number(name)]
+    told = (record.synchronized or Limits()).number(name)
+    if record.confirmed_start != record.start or record.confirmed_generation < record.generation:
+        not_owners += [told, (record.highest_desired or Limits()).number(name)]  # a start applies what is stored
+    elif told and kind.same(told, present):
+        return False  # Podman or systemd has not heard of an instant decrease yet, and has written its value again
+    return all(kind.exceeds(present, value) for value in not_owners if value)
 
 
 def release_edited(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:

@@ -7,7 +7,7 @@ from components.common.pullpiri.labels import labels_of
 from components.resource_manager.actions.admission import why_bound_unreadable
 from components.resource_manager.actions.drift import check_drift
 from components.resource_manager.completion import cancel_open_work, judge_expired_lease, release_limits
-from components.resource_manager.ownership import creation, edits, instant
+from components.resource_manager.ownership import creation, earlier_raises, edits, instant
 from components.resource_manager.ownership.release import release_if_barred
 from components.resource_manager.records import (
     ABSENT,
@@ -158,6 +158,7 @@ def _apply_report(
     returning = {one.name for one in work.ledger.workloads_of(report.node) if one.withheld or not one.running}
     for container in sorted(containers, key=lambda one: one.workload_id in returning):
         _apply_container_report(work, report.node, container, stamp, cause, known[container.workload_id])
+    earlier_raises.recover_baselines(work, report.node, containers)
     return cause
 
 
@@ -241,6 +242,9 @@ def _follow_owner(work: UnitOfWork, record: WorkloadRecord, container: Container
         known = record if record.runtime_id == container.runtime_id else WorkloadRecord(*record.key)
         actual = instant.as_owner_left(known, container.actual, container.instant, container.created_with)
         container = container.model_copy(update={"actual": actual})
+    if record.runtime_id != container.runtime_id and container.runtime_id:
+        is_older = record.node in work.new_nodes and not record.runtime_id and container.started_at > 0
+        record = replace(record, predates_ledger=is_older)
     assumed = creation.has_unknown_past(work, record, container)
     record = edits.release_edited(work, creation.release_if_recreated(work, record, container), container)
     if container.running and container.actual is not None:

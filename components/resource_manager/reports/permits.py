@@ -182,7 +182,9 @@ def _allowed(
         if (floor := max(record.baseline("memory_limit"), (row and row.target.memory_limit) or 0)) > memory.floor:
             changes["memory"] = memory.model_copy(update={"floor": floor})
     cpu = (record.baselines or {}).get("cpu_limit")
-    if asked.least_cpu and cpu and cpu.manual and cpu.value > asked.least_cpu:
+    # A policy's baseline may be lower, but it counts only from the first raise on, and never for a manual limit.
+    is_owners = cpu is not None and (cpu.manual or record.desired_limits.cpu_limit is None)
+    if asked.least_cpu and cpu and is_owners and cpu.value > asked.least_cpu:
         changes["least_cpu"] = cpu.value
     if asked.cpu and not (may_move_cpu and (asked.cpu.most_borrowed is None) == (record.borrows_above is None)):
         changes |= {"cpu": None, "least_cpu": None}

@@ -9,6 +9,7 @@ from typing import Final
 
 from components.resource_manager import baselines
 from components.resource_manager.actions.drift import check_drift
+from components.resource_manager.ownership.earlier_raises import with_retained_baselines
 from components.resource_manager.ownership.release import release_on_request
 from components.resource_manager.records import (
     REVISION_CREDIBLE_MAX,
@@ -45,6 +46,18 @@ def on_state(work: UnitOfWork, received: ResourceState) -> None:
         work.clear(key)
     elif record is before and _is_overwritten(work, record, received):
         work.live.echoes[key] = replace(work.live.echoes[key], overwritten=True)
+    if work.ledger.takes_over:
+        _note_baselines(work, received)
+
+
+def _note_baselines(work: UnitOfWork, received: ResourceState) -> None:
+    """A lost ledger also knew the owner's limits that it did not manage. Its state may come before the report."""
+    key, known = (received.node, received.workload_id), work.live.retained_baselines
+    certain = {name: one for name, one in (received.baselines or {}).items() if name in SCALED and not one.assumed}
+    if certain and len(known) < CLAIMS_MAX:
+        known.setdefault(key, certain)
+        if (record := work.ledger.workloads.get(key)) and record.runtime_id:
+            work.save(with_retained_baselines(work, record))
 
 
 def _is_overwritten(work: UnitOfWork, record: WorkloadRecord, received: ResourceState) -> bool:

@@ -63,6 +63,8 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # Nodes have their former names.
     "SELECT 1",
+    # Workloads have their highest desired limits, and say which of their baselines may be earlier raises.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row is kept to answer repeated requests."""

@@ -31,7 +31,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.capacity import allocatable, kept_for_host
 from schemas.codec import Cleared
 from schemas.enums import Reason
-from schemas.limits import Amount, Limits, rooms
+from schemas.limits import SCALED, Amount, Limits, rooms
 from schemas.message import Message
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
 
@@ -114,7 +114,11 @@ class UnitOfWork:
         """The record in which these limits are desired too, under a new generation. It is not saved yet."""
         desired, generation = record.desired_limits.merged(limits), self.ledger.next_generation(record)
         unlimited = record.unlimited.difference(limits.by_name)
-        return replace(record, desired=desired, generation=generation, unlimited=unlimited, attempt=0)
+        before = record.highest_desired or record.desired_limits.only(SCALED)
+        highest = before.merged(limits.only(SCALED).at_least(before))
+        return replace(
+            record, desired=desired, highest_desired=highest, generation=generation, unlimited=unlimited, attempt=0
+        )
 
     def fail(self, record: WorkloadRecord, reason: Reason, message: str) -> WorkloadRecord:
         """Mark a workload FAILED for a reason."""

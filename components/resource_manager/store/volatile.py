@@ -26,7 +26,7 @@ from schemas.limits import Amount, Limits
 from schemas.message import Reply
 from schemas.node import ContainerReport
 from schemas.operations import ComponentStatus
-from schemas.resources import NodeCapacity, ResourceState
+from schemas.resources import Baseline, NodeCapacity, ResourceState
 
 ADOPTED: Final = "ADOPTED"
 """A drift label besides the reconcile causes: somebody else's change was adopted."""
@@ -222,6 +222,8 @@ class Live:
     settled: Table[Key, Settled] = field(default_factory=Table)
     claims: Table[Key, ResourceState] = field(default_factory=Table)
     """Newer states that arrived soon after the start. They are adopted if a fence confirms them."""
+    retained_baselines: Table[Key, dict[str, Baseline]] = field(default_factory=Table)
+    """What the retained states of a lost ledger say, until their containers are seen running."""
     unread_models: Table[str, frozenset[str]] = field(default_factory=Table)
     """Pullpiri's models that run and are not configured, by node."""
 

@@ -54,6 +54,19 @@ def test_the_body_is_bare_and_without_what_is_stored_where_podman_merges(make: M
     assert podman.bodies == [ASKED]
 
 
+@pytest.mark.parametrize(
+    ("version", "command", "memory", "is_assumed"),
+    [("5.4.2", "podman run -m 32m image", 32, False), ("5.4.2", "", 64, True), ("4.9.3", "", 64, False)],
+)
+def test_what_podman_has_stored_is_not_reported_as_surely_created(make, version, command, memory, is_assumed):
+    podman, runtime = make(version)
+    podman.stored["Memory"] = 64 * MIB
+    podman.inspected = {"Config": {"CreateCommand": command.split()}}
+    app = runtime.resolve("app")
+    assert (app.created_with.memory_limit, app.created_with_assumed) == (memory, is_assumed)
+    assert app.starts_with.memory_limit == 64
+
+
 def test_memory_in_force_is_said_beside_the_cpu_or_it_would_fall_back_to_what_is_stored(make: Make) -> None:
     podman, runtime = make("5.4.2")
     podman.force({"memory": {"limit": 100 * MIB}})  # somebody changed it in the kernel

@@ -35,6 +35,15 @@ def wait_ms(cgroup):
     return cgroup.queue_us / cgroup.limits[CPU]
 
 
+@pytest.mark.parametrize(("planned", "is_lowered"), [(1400, True), (400, False)])
+def test_a_limit_that_somebody_else_has_just_increased_is_not_lowered(planned, is_lowered):
+    node = Node(cpu=1600)
+    serve(node, "idle", planned).limits[CPU] = 1400
+    serve(node, "web", load=700)
+    node.run(3)
+    assert (node.limits(CPU)["idle"] < 1400) == is_lowered
+
+
 def test_a_service_that_only_waits_for_a_processor_gets_nothing():
     node = Node()
     web = serve(node, "web", 400, load=700)

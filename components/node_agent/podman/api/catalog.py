@@ -18,6 +18,7 @@ from components.common.labels.scope import combine
 from components.common.pullpiri.labels import of_model
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.heaps import program_of
+from components.node_agent.podman.api.creation import FIRST_THAT_STORES, created_by_command
 from components.node_agent.podman.api.deployment import deployment_of
 from components.node_agent.podman.api.devices import DeviceSetup
 from components.node_agent.podman.api.images import (
@@ -406,7 +407,7 @@ class Catalog:
         """Ask Podman for one container. It replaces any other container with the same name."""
         changes = self._changes
         body = self._rest.inspect(workload)
-        container = self._of_owner(body)
+        container = self._as_created(self._of_owner(body), body)
         kind, _, owner = _network_mode(body).partition(":")
         if kind == "container" and container.address is None:  # a pod's members use its infra container's network
             with suppress(UnknownContainerError):
@@ -423,6 +424,13 @@ class Catalog:
             self._setups[container.id] = _setup_from(body)
             self._complete &= changes == self._changes  # a slow answer may have replaced a newer one
         return container
+
+    def _as_created(self, container: Container, body: Mapping[str, Any]) -> Container:
+        """Take the updates out of `created_with`, where Podman has stored them there."""
+        if container.created_with is None or self._rest.numbers < FIRST_THAT_STORES:
+            return container
+        created = created_by_command(container.created_with, body.get("Config") or {})
+        return replace(container, created_with=created or container.created_with, created_with_assumed=not created)
 
     def setup(self, container: Container) -> RunSetup:
         """Podman is asked only if the run was not inspected yet, because a raise must not wait for its answer."""

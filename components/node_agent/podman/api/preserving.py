@@ -15,6 +15,7 @@ from typing import Any, Final
 from components.common.component import Refusal
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
 from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.creation import FIRST_THAT_STORES
 from components.node_agent.podman.api.devices import DeviceSetup, RunSpec, without_repeats
 from components.node_agent.podman.api.rest import PodmanRest, full_set, is_rootless
 from components.node_agent.podman.api.ulimits import Ulimit
@@ -22,7 +23,6 @@ from components.node_agent.runtime import Container, RuntimeRefusedError
 from schemas.enums import Reason
 from schemas.limits import Limits
 
-FIRST_THAT_STORES: Final = (5, 1)
 FIRST_THAT_MERGES: Final = (5, 4)
 FIRST_THAT_REPLACES_ULIMITS: Final = (5, 8)
 RULES_MAX: Final = 4096

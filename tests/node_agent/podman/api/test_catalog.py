@@ -17,6 +17,7 @@ class Service:
 
     down = False
     calls = 0
+    numbers = (4, 3, 1)
 
     def containers(self, _patience):
         self.calls += 1
