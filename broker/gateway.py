@@ -46,6 +46,8 @@ SMALL_BYTES: Final = 512
 
 Otherwise they could fill the private broker, which keeps whatever a stalled subscriber has not read.
 """
+TOPIC_LENGTH_MAX: Final = 512
+"""A longer topic is dropped. The components keep the topics that they have seen, and MQTT allows 65,535 bytes."""
 REFUSALS_PER_S: Final = 10
 """Further refused messages are only counted."""
 
@@ -219,7 +221,7 @@ class Gateway:
         """Never retained and never queued, so that nothing of a guest stays in the private broker."""
         self._begin_second()
         size = len(delivery.topic) + len(delivery.payload)
-        if size > SMALL_BYTES and self._bytes >= BYTES_PER_S:
+        if len(delivery.topic) > TOPIC_LENGTH_MAX or (size > SMALL_BYTES and self._bytes >= BYTES_PER_S):
             self.thinned.note(delivery.topic)
             return
         self._bytes += size
@@ -232,7 +234,7 @@ class Gateway:
         topic = self._prefix.strip(delivery.topic) or delivery.topic
         if delivery.topic in self._states or delivery.payload:
             self._restore(delivery.topic)
-        if self._answers >= REFUSALS_PER_S:
+        if self._answers >= REFUSALS_PER_S or len(topic) > TOPIC_LENGTH_MAX:
             return
         self._answers += 1
         letter = self._frame_of(guests.dead_letter(topic, delivery.payload, self._remedy))

@@ -19,6 +19,8 @@ SHARE_S: Final = 0.1
 TOPICS_MAX: Final = 2048
 """Drops are counted for at most this many topics. Above that, only the topics with the most drops are kept."""
 TOPICS_KEPT: Final = 256
+TOPIC_SHOWN: Final = 512
+"""Only the start of a longer topic is kept."""
 
 
 class Thinned:
@@ -31,7 +33,7 @@ class Thinned:
     def note(self, topic: str) -> None:
         """Count a dropped message."""
         self.total += 1
-        self.by_topic[topic] += 1
+        self.by_topic[topic[:TOPIC_SHOWN]] += 1
         if len(self.by_topic) > TOPICS_MAX:
             self.by_topic = Counter(dict(self.by_topic.most_common(TOPICS_KEPT)))
 

@@ -204,6 +204,15 @@ def test_large_messages_beyond_the_budget_are_counted_and_small_ones_still_pass(
     assert sides.gateway.thinned.by_topic == {"metrics/hpc-1/app/large": 1}
 
 
+def test_a_topic_above_the_limit_is_counted_but_the_longest_names_pass(make):
+    sides, name = make(), "n" * 128
+    longest = f"metrics/{name}/app/{name}/{name}"
+    for topic in (f"metrics/{'n' * 60_000}/app/ecu", longest):
+        sides.guest.say(topic, b"1")
+    assert sides.entered() == {longest}
+    assert [len(topic) for topic in sides.gateway.thinned.by_topic] == [512]
+
+
 @pytest.mark.parametrize(
     "topic",
     ["metrics/n/containers", "metrics/n/app", "metrics/n/app/a/b/c", "x/metrics/n/app/a", "metrics/n/m/app/a"],
