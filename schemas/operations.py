@@ -34,6 +34,11 @@ class ComponentStatus(Message):
         max_length=NOTES_MAX,
         description="doubts about labels and models that need no attention; absent: none",
     )
+    losses: tuple[Text, ...] | None = Field(
+        None,
+        max_length=NOTES_MAX,
+        description="its stored files that were damaged, and what they held; absent: none",
+    )
     machine: Name | None = None
     configuration: Name | None = Field(
         None, description="hash of the configured rules; the same in the whole control plane"

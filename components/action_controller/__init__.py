@@ -16,6 +16,8 @@ from components.common.settings import Settings, state_directory
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """Wire an ActionController to its journal. Raises StorageError when the file cannot be used."""
     path = settings.action_controller.database or state_directory() / "action_controller.sqlite3"
-    return ActionController(
+    controller = ActionController(
         Journal(path), settings.action_controller, names_proved=settings.broker.names_identities
     )
+    controller.stored_files = {path: "the open actions, and the results of the last day's actions"}
+    return controller

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from broker.bus import Delivery, Subscription
@@ -90,6 +91,8 @@ class Component:
     """How long its messages may lie unread, so that one wake-up serves many. Their arrival times are lost."""
     database: "Database | None" = None
     """The component's durable state."""
+    stored_files: Mapping[Path, str] = {}
+    """Each file that it keeps, and what that holds, in words. The shell reports those that were set aside."""
     calls_at_once: int = 4
     """How many of its calls may run at a time."""
     boot_id: int | None = None

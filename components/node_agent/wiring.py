@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from components.common.component import Component
 from components.common.pullpiri.labels import with_model_labels
@@ -20,6 +21,14 @@ from schemas.metrics import NodeMetrics
 
 is_service = runs_in_foreground
 """The name under which release 0.5.0 exported it."""
+
+_STORED: Final = {
+    "boot": "the number of the agent's last start",
+    "intents": "the list of updates that were under way when the agent ended",
+    "kills.json": "the OOM kills from before this start",
+    "permit.json": "the memory that earlier runs needed, and the permit for raises before the broker is there",
+    "pods.json": "the CPU weights that pods and their members had before piriscale changed them",
+}
 
 
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
@@ -41,7 +50,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         runtime.close()
         store.close()
 
-    return NodeAgent(
+    agent = NodeAgent(
         settings,
         runtime,
         store,
@@ -57,6 +66,8 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         pool=pool,
         permit_store=PermitStore(state_dir),
     )
+    agent.stored_files = {state_dir / name: held for name, held in _STORED.items()}
+    return agent
 
 
 def _runtime(

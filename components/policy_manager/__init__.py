@@ -16,6 +16,7 @@ from components.common.component import Component
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings, state_directory
 from components.policy_manager.manager import PolicyManager
+from components.policy_manager.sizing.store import file_beside
 from components.policy_manager.storage.journal import Journal
 
 
@@ -26,4 +27,9 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """
     settings = with_models(settings)
     path = settings.policy_manager.database or state_directory() / "policy_manager.sqlite3"
-    return PolicyManager(settings, Journal(path), new_id=lambda: uuid.uuid4().hex)
+    manager = PolicyManager(settings, Journal(path), new_id=lambda: uuid.uuid4().hex)
+    manager.stored_files = {
+        path: "the remembered peaks, the open actions, and the pauses and the mode, unless the broker had them",
+        file_beside(path): "the usage that `piriscale recommend` had learnt",
+    }
+    return manager

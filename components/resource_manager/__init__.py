@@ -25,4 +25,6 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     settings = with_models(settings)
     path = settings.resource_manager.database or state_directory() / "resource_manager.sqlite3"
     now = Instant(time.monotonic(), time.time_ns() // 1_000_000)
-    return ResourceManager(Ledger(path, now.epoch_ms // 1000), settings, now)
+    manager = ResourceManager(Ledger(path, now.epoch_ms // 1000), settings, now)
+    manager.stored_files = {path: "the desired limits and the baselines, unless the broker had them"}
+    return manager

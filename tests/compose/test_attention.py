@@ -63,6 +63,7 @@ SCENES = [
     (OF_ALL, "component", [gone(Role.MONITORING_SERVER), component(Role.MONITORING_SERVER, "1-of-2")]),
     (OF_ALL, "agent", [gone(Role.NODE_AGENT, NODE)]),
     (OF_ALL, "unwell", [saying(Role.POLICY_MANAGER, problem="its disk is full")]),
+    (OF_ALL, "data_loss", [saying(Role.POLICY_MANAGER, losses=("its journal was damaged",))]),
     (OF_ALL, "flood", [saying(Role.POLICY_MANAGER, noisy="too much")]),
     (OF_ALL, "misread", [saying(Role.MONITORING_SERVER, misread="a field is misspelt")]),
     (OF_ALL, "configurations", [saying(role, configuration=role[:3]) for role in MAIN]),

@@ -8,12 +8,12 @@ import os
 import sqlite3
 import weakref
 from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
 from broker.disk import REFUSALS
 from components.common.database.readonly import open_readonly
+from components.common.set_aside import new_name
 
 _log = logging.getLogger(__name__)
 
@@ -92,16 +92,18 @@ class Database:
         self.unsynced = True
         """Whether something may not be on disk yet. At first that is true of an earlier process's last writes."""
         try:
-            if path is not None:
-                path.parent.mkdir(parents=True, exist_ok=True)
-                self._own(path)
+            lock = None if path is None else self._own(path)
             try:
+                if path is not None and lock is not None:
+                    _refuse_emptied(path, lock)
                 self._connection = self._open()
             except _UnusableError as reason:
                 self._set_aside(str(reason))
                 self._connection = self._open()
             self._files.callback(self._connection.close)
             self._wal = None if path is None else self._descriptor(f"{path}-wal")
+            if lock is not None and not os.fstat(lock).st_size:
+                os.ftruncate(lock, 1)
         except (sqlite3.Error, OSError) as error:
             self.close()
             raise _storage_error(path, f"cannot open the database: {error}", error) from error
@@ -112,13 +114,16 @@ class Database:
         self._files.callback(os.close, descriptor)
         return descriptor
 
-    def _own(self, path: Path) -> None:
-        """Lock the file until `close`. Raises StorageError."""
+    def _own(self, path: Path) -> int:
+        """Lock the file until `close`. Returns the lock file's descriptor. Raises StorageError or OSError."""
+        path.parent.mkdir(parents=True, exist_ok=True)
+        lock = self._descriptor(f"{path}.lock")
         try:
-            fcntl.flock(self._descriptor(f"{path}.lock"), fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             self.close()
             raise StorageError(f"{path}: another process uses it; stop that one first") from None
+        return lock
 
     def _open(self) -> sqlite3.Connection:
         """Raises _UnusableError, sqlite3.Error or OSError."""
@@ -151,8 +156,7 @@ class Database:
     def _set_aside(self, why: str) -> None:
         if self.path is None:
             raise StorageError(f"the database in memory is unusable: {why}")
-        stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%S%f")
-        self.set_aside = self.path.with_name(f"{self.path.name}.set-aside-{stamp}")
+        self.set_aside = new_name(self.path)
         try:
             for suffix in ("", "-wal", "-shm"):
                 source = self.path.with_name(self.path.name + suffix)
@@ -244,6 +248,14 @@ def read_rows(path: Path, statement: str, *values: object) -> list[tuple[object,
 
 class _UnusableError(Exception):
     """The file must be set aside."""
+
+
+def _refuse_emptied(path: Path, lock: int) -> None:
+    """SQLite takes an empty file for a new one. So the lock file has one byte once the database has existed."""
+    if os.fstat(lock).st_size and not (path.exists() and path.stat().st_size):
+        os.ftruncate(lock, 0)  # a full disk may leave the next file empty too
+        if path.exists():
+            raise _UnusableError("it is empty")
 
 
 def _check(connection: sqlite3.Connection) -> None:

@@ -5,6 +5,7 @@ is reported in a dead letter, and blocks no other message.
 """
 
 import logging
+import math
 import time
 from collections.abc import Callable, Iterable
 from typing import Final
@@ -12,6 +13,7 @@ from typing import Final
 from broker.bus import Bus, Connected, Delivery
 from components.common.component import Call, Clock, Component, Instant, Output
 from components.common.messaging.releases import OtherReleases
+from components.common.set_aside import losses
 from components.common.shell.logs import about
 from components.common.shell.outbox import Log, Outbox
 from components.common.shell.status import OwnStatus, subscribes_to
@@ -28,6 +30,9 @@ RETRY_AFTER_S: Final = (0.0, 0.01, 0.05)
 
 EARLY_MAX: Final = 64
 """The most deliveries held until the name is ours. Few, so that the broker still sends the status topic."""
+
+LOSSES_S: Final = 5.0
+"""How often to look for stored files that were set aside, or whose copies were deleted."""
 
 WRONGLY_RETAINED: Final = (
     "published with the retain flag, so it would come again at each connection and is ignored. "
@@ -69,6 +74,7 @@ class Dispatcher:
         self._first_outputs: list[Output] | None = []
         self._arrived_at: Instant | None = None
         self._announce_due = False
+        self._losses_at = -math.inf
         self._early: list[Delivery] = []
 
     def turn(self, work: Callable[..., object], *given: object) -> None:
@@ -175,7 +181,10 @@ class Dispatcher:
             self.publish(outputs)
         self._status.report("problem", self.problem or beside)
         self._status.report("misread", self._component.misread(now))
-        self._status.note(self._component.notes(now))
+        self._status.report_all("notes", self._component.notes(now))
+        if now.monotonic >= self._losses_at:
+            self._losses_at = now.monotonic + LOSSES_S
+            self._status.report_all("losses", losses(self._component.stored_files))
         self.publish(self._status.due(now))
         self._announce()
 

@@ -111,10 +111,10 @@ class OwnStatus:
             self._problems[field] = text
             self._outdated = True
 
-    def note(self, notes: tuple[str, ...]) -> None:
-        """Set the notes of the status."""
-        if notes != (self._problems.get("notes") or ()):
-            self._problems["notes"] = notes or None
+    def report_all(self, field: Literal["notes", "losses"], texts: tuple[str, ...]) -> None:
+        """Set a field of the status that has several texts."""
+        if texts != (self._problems.get(field) or ()):
+            self._problems[field] = texts or None
             self._outdated = True
 
     def received(self, status: Decoded, now: Instant, *, retained: bool = False) -> None:

@@ -8,6 +8,7 @@ from typing import Final, Literal
 
 from pydantic import BaseModel, ValidationError
 
+from components.common.set_aside import set_aside
 from components.node_agent.runtime import CountedKills
 from components.node_agent.state_files import replace_file
 from schemas.metrics import ContainerUse
@@ -43,9 +44,7 @@ class KillStore:
         except FileNotFoundError:
             return
         except (OSError, ValidationError) as error:
-            _log.warning(
-                "%s is unreadable, so OOM kills before this start are not reported: %s", self._path, error
-            )
+            set_aside(self._path, error)
             return
         self.counted, self.reports = stored.counted, stored.reports
         if stored.kernel_boot != self._kernel_boot:

@@ -16,6 +16,7 @@ from prometheus_client import Metric
 from components.common.component import Instant, Output
 from components.common.database.storage import Database, DiskRefusedError, StorageError
 from components.common.metrics import gauges, totals
+from components.common.set_aside import set_aside_part
 from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.advice import advise
 from components.policy_manager.sizing.profile import Profile
@@ -91,13 +92,16 @@ class Sizing:
             self._database = Database(None, MIGRATIONS)
 
     def _load(self) -> None:
-        for key, record in parse_rows(self._database.query(ALL_ROWS)):
+        rows = self._database.query(ALL_ROWS)
+        for row, (key, record) in zip(rows, parse_rows(rows), strict=True):
             if record is None:
+                set_aside_part(self._database.path, repr(row).encode())
                 self._unsaved.add(key)
             else:
                 self._records[key] = record
                 self._by_stable_name.setdefault((key[0], record.name), set()).add(key)
                 self._clocks[key[0]] = max(self._clocks.get(key[0], (0, -math.inf)), (record.seen_s, -math.inf))
+        self._save()
 
     def sample(self, metrics: ContainerMetrics, mode: str | None, now: Instant, late: Container[str] = ()) -> None:
         """Learn from the samples of a node, taken in this mode of the vehicle. `late` names workloads."""

@@ -14,6 +14,7 @@ from components.common.component import Instant
 from components.common.database.bodies import body_of
 from components.common.database.storage import Database
 from components.common.messaging.pauses import Pause
+from components.common.set_aside import set_aside_part
 from components.policy_manager.inputs.record import Record
 from components.policy_manager.storage.control import Control, Receipt
 from components.policy_manager.storage.migrations import LegacyRecord
@@ -195,13 +196,14 @@ class Journal:
                 found.append(ScalingAction.model_validate_json(body))
             except ValidationError:
                 _log.exception("an open action of the journal cannot be read", extra={"action_id": action_id})
+                set_aside_part(self.database.path, str(body).encode())
                 with self.database.transaction() as connection:
                     connection.execute("DELETE FROM open_action WHERE action_id = ?", (action_id,))
                     connection.execute("DELETE FROM event WHERE event_id = ? AND outcome IS NULL", (event_id,))
         return found
 
     def records(self) -> Iterator[tuple[Key, Record]]:
-        """The records of all workloads."""
+        """The records of all workloads. An unreadable one is set aside."""
         for node, workload, body in self._texts("SELECT node, workload, body FROM record"):
             try:
                 yield (node, workload), _RECORD.validate_json(body)
@@ -209,6 +211,9 @@ class Journal:
                 _log.exception(
                     "the record of %s on %s cannot be read; its limits count as its own", workload, node
                 )
+                set_aside_part(self.database.path, str(body).encode())
+                with self.database.transaction() as connection:
+                    connection.execute("DELETE FROM record WHERE node = ? AND workload = ?", (node, workload))
 
     def earlier(self) -> dict[Key, LegacyRecord]:
         """What a journal up to version 7 stored about the workloads that have no record yet."""

@@ -60,6 +60,7 @@ class Recorder(Component):
         self.revision = 0
         """Grows whenever stored episodes or peaks change."""
         self.durable = store.path is not None
+        self.stored_files = {store.path: "the history of episodes, scalings and kills"} if store.path else {}
         self._store = store
         self._keep_s = keep_s
         self._signs = signs

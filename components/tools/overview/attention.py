@@ -251,16 +251,18 @@ def _crowded(overview: Overview) -> Iterable[Need]:
 
 
 def _unhealthy(overview: Overview) -> Iterable[Need]:
-    """Components that run, and report a problem or a flood."""
+    """Components that run, and report a problem, a flood or a loss of data."""
     for (component, instance), status in sorted(overview.components.items()):
+        node = instance if component in _ON_EACH_NODE else None
+        who = f"the {_ON_EACH_NODE[component]} of {node}" if node else component
         permit = overview.permit_of(instance) if component == Role.NODE_AGENT else None
         of_watcher = permit.problem if permit else None  # it has a line already
         if (trouble := presence_of(status).trouble) and trouble != of_watcher:
-            node = instance if component in _ON_EACH_NODE else None
-            who = f"the {_ON_EACH_NODE[component]} of {node}" if node else component
             yield Need(f"{who} is not well: {trouble}", Level.BAD, f"unwell {component} {instance}", node)
         if status.noisy is not None:
             yield Need(f"{component}: {status.noisy}", Level.WARN, f"flood {component} {instance}")
+        for loss in status.losses or ():
+            yield Need(f"{who}: {loss}", Level.WARN, f"data_loss {component} {instance} {loss}", node)
         if status.misread is not None:
             yield Need(status.misread, Level.WARN, f"misread {component} {instance}")
     if mix := describe_mix(overview.components.values()):

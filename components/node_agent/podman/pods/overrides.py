@@ -4,16 +4,14 @@ A container's weight ends with the container. A pod's weight does not: without t
 a background job in its pod would inherit the lowest weight.
 """
 
-import logging
 from pathlib import Path
 from typing import Final, Literal
 
 from pydantic import BaseModel, ValidationError
 
+from components.common.set_aside import set_aside
 from components.node_agent.state_files import replace_file
 from schemas.limits import Shares
-
-_log = logging.getLogger(__name__)
 
 FILE_NAME: Final = "pods.json"
 
@@ -43,11 +41,11 @@ class Overrides:
         """Without a `directory`, nothing outlives this process."""
         self._path = None if directory is None else directory / FILE_NAME
         self.pods: dict[str, Override] = {}
-        try:
-            if self._path is not None and self._path.exists():
+        if self._path is not None and self._path.exists():
+            try:
                 self.pods = _File.model_validate_json(self._path.read_bytes()).pods
-        except (OSError, ValidationError) as error:
-            _log.warning("%s is unreadable, so pods keep their present weights: %s", self._path, error)
+            except (OSError, ValidationError) as error:
+                set_aside(self._path, error)
 
     def put(self, pod: str, override: Override) -> None:
         """Store an override, or forget it if nothing is changed any more. Raises OSError, and keeps the old."""

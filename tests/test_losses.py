@@ -1,0 +1,95 @@
+"""`status` says which stored file was damaged and what it held, until somebody deletes its copy."""
+
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from components import policy_manager
+from components.common.database.storage import Database
+from components.common.set_aside import losses
+from components.common.settings import Settings
+from tests.cli.system import configuration, get, status, until
+from tests.fixtures.driver import Driver
+
+JUNK = b"neither a database nor JSON, but long enough to look like either\n" * 50
+TABLE = ("CREATE TABLE t (x)",)
+FILES = {
+    "policy_manager.sqlite3": "policy_manager",
+    "policy_manager-sizing.sqlite3": "policy_manager",
+    "action_controller.sqlite3": "action_controller",
+    "resource_manager.sqlite3": "resource_manager",
+    "history.sqlite3": "dashboard",
+    "agent/kills.json": "node_agent",
+}
+
+
+def reported(settings) -> dict[str, str] | None:
+    """The component that reports each file; None: the system is not ready yet."""
+    folder = settings.path.parent
+    if get(settings.metrics_port, "/healthz") != (200, "ok\n"):
+        return None
+    return {
+        str(Path(loss.partition(" was damaged")[0]).relative_to(folder)): component["component"]
+        for component in status(settings)["components"]
+        if component["state"] == "ready"
+        for loss in component.get("losses", ())
+    }
+
+
+@pytest.mark.usefixtures("real_processes")
+def test_each_damaged_file_is_reported_also_after_a_restart(tmp_path: Path) -> None:
+    settings = configuration(tmp_path)
+    (tmp_path / "agent").mkdir()
+    for name in FILES:
+        (tmp_path / name).write_bytes(JUNK)
+    with settings.child("up") as child:
+        until(lambda: reported(settings) == FILES, "all losses are reported")
+        assert child.end() == 0
+    with settings.child("up") as child:
+        until(lambda: reported(settings) == FILES, "they are reported again")
+        shown = settings.cli("status", "--wide")
+        assert shown.exit_code == 1
+        assert "the remembered peaks" in " ".join(shown.stdout.split())
+        copies = list(tmp_path.rglob("*.set-aside-*"))
+        assert len({one.name.removesuffix("-wal").removesuffix("-shm") for one in copies}) == len(FILES)
+        for copy in copies:
+            copy.unlink()
+        until(lambda: reported(settings) == {}, "the warnings have ended")
+        assert child.end() == 0
+
+
+@pytest.mark.parametrize("had_content", [True, False])
+def test_an_empty_database_is_a_loss_unless_it_never_had_content(tmp_path: Path, had_content: bool) -> None:
+    path = tmp_path / "state[1]"
+    if had_content:
+        Database(path, TABLE).close()
+    path.write_bytes(b"")
+    Database(path, TABLE).close()
+    Database(path, TABLE).close()
+    assert len(losses({path: "everything"})) == len(list(tmp_path.glob("*set-aside*"))) == had_content
+
+
+@pytest.mark.parametrize(
+    ("file", "row"),
+    [
+        ("policy_manager.sqlite3", "record VALUES ('hpc-1', 'nav', '{')"),
+        ("policy_manager.sqlite3", "open_action VALUES ('a-1', 'e-1', '{')"),
+        ("policy_manager-sizing.sqlite3", "records VALUES ('hpc-1', 'nav', '{')"),
+    ],
+)
+def test_a_damaged_row_is_set_aside_once(tmp_path: Path, file: str, row: str) -> None:
+    def start() -> tuple[str, ...]:
+        driver = Driver()
+        driver.start(manager := policy_manager.build(Settings().kept_in(tmp_path), print))
+        driver.close()
+        return losses(manager.stored_files)
+
+    assert start() == ()
+    with closing(sqlite3.connect(tmp_path / file)) as connection, connection:
+        connection.execute(f"INSERT INTO {row}")
+    start()
+    (loss,) = start()
+    assert loss.startswith(f"{tmp_path / file} was damaged")
+    assert len(list(tmp_path.glob("*set-aside*"))) == 1
