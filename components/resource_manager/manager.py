@@ -21,6 +21,7 @@ from components.resource_manager.reports import (
     absent_containers,
     borrowing,
     containers,
+    forgotten,
     permits,
     presence,
     retained,
@@ -207,6 +208,7 @@ class ResourceManager(Durable):
                 self._reports_lost = False
                 presence.request_all_statuses(work)
             presence.check_silence(work)
+            forgotten.check_returns(work)
         if not self._postponed:  # a postponed message may say that a node is away
             presence.check_holds(work)
             absent_containers.yield_to_running(work)

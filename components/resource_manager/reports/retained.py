@@ -17,7 +17,7 @@ from components.resource_manager.records import (
     WorkloadRecord,
     replace,
 )
-from components.resource_manager.reports import presence
+from components.resource_manager.reports import forgotten, presence
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Echo
 from schemas.codec import Cleared
@@ -136,5 +136,4 @@ def on_cleared(work: UnitOfWork, item: Cleared) -> None:
     if item.message is ResourceState:
         release_on_request(work, (item.values["node"], item.values["workload_id"]))
     elif item.message is NodeInfo and not work.agent(item.values["node"]).connected:
-        node = item.values["node"]
-        presence.forget_node(work, node, f"node {node} was forgotten, since its retained info was deleted")
+        forgotten.forget(work, item.values["node"])

@@ -65,6 +65,8 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # Workloads have their highest desired limits, and say which of their baselines may be earlier raises.
     "SELECT 1",
+    # Forgotten nodes are remembered.
+    "CREATE TABLE IF NOT EXISTS forgotten (node TEXT PRIMARY KEY, boot_id INTEGER NOT NULL) WITHOUT ROWID",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row is kept to answer repeated requests."""
@@ -159,6 +161,8 @@ class Ledger:
         self._opened_s = epoch_s
         self._flags: Table[_Flag, bool] = Table()
         self.nodes: Table[str, NodeRecord] = Table()
+        self.forgotten: Table[str, int] = Table()
+        """The last boot id of each node that was forgotten, and has not returned."""
         self.workloads: Table[Key, WorkloadRecord] = Table()
         self.generations: Table[Key, int] = Table()
         """The highest generation ever used for a name. It outlives the container; see `last_generation`."""
@@ -181,6 +185,8 @@ class Ledger:
         query = self.database.query
         for node, name, generation in query("SELECT node, name, generation FROM generations"):
             self.generations[str(node), str(name)] = int(str(generation))
+        for node, boot_id in query("SELECT node, boot_id FROM forgotten"):
+            self.forgotten[str(node)] = int(str(boot_id))
         self.nodes.update((one.node, one) for one in self._read(_NODE, "nodes"))
         self.workloads.update((one.key, one) for one in self._read(_WORKLOAD, "workloads"))
         self._active_rows.update(
@@ -358,7 +364,7 @@ class Ledger:
     def commit(self, notices: Collection[Notice] = ()) -> None:
         """Store the changes and the notices about them, all or nothing. Raises StorageError."""
         changed = [key for key in self.changed if self._must_store(key)]
-        stored = (self._flags, self.nodes, self.generations, self._active_rows)
+        stored = (self._flags, self.nodes, self.forgotten, self.generations, self._active_rows)
         if changed or notices or any(table.before for table in stored):
             with self.database.transaction() as connection:
                 self._write(connection, changed)
@@ -402,6 +408,11 @@ class Ledger:
         put(
             f"{new} actions VALUES (?, ?, ?)",
             [(row.action_id, row.closed_ms, _body_of_action(row)) for row in rows],
+        )
+        put("DELETE FROM forgotten WHERE node = ?", [*zip(self.forgotten.before)])
+        put(
+            "INSERT INTO forgotten VALUES (?, ?)",
+            [(node, self.forgotten[node]) for node in self.forgotten.before if node in self.forgotten],
         )
         if self._flags.before:
             flags = [(flag.value, "yes" if value else "no") for flag, value in self._flags.items()]

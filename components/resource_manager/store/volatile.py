@@ -188,6 +188,8 @@ class Live:
     """
     requests: Repeater = field(default_factory=Repeater)
     agents: Table[str, Agent] = field(default_factory=Table)
+    returned: Table[str, float] = field(default_factory=Table)
+    """Since when each forgotten node whose messages have come back is being asked."""
     capacities: Table[str, NodeCapacity] = field(default_factory=Table)
     """The last published capacity of each node."""
     greedy: Table[str, frozenset[str]] = field(default_factory=Table)
