@@ -4067,6 +4067,13 @@ components:
           maxItems: 20
           type: array
           description: 'doubts about labels and models that need no attention; absent: none'
+        losses:
+          items:
+            maxLength: 4096
+            type: string
+          maxItems: 20
+          type: array
+          description: 'its stored files that were damaged, and what they held; absent: none'
         machine:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
@@ -5595,6 +5602,13 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: id of the agent's machine, in parts joined by '-'; two machines have no part in common
+        former_names:
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          maxItems: 16
+          type: array
+          description: 'the earlier names of a node that is named after its host; absent: none'
         seq:
           maximum: 9007199254740992
           minimum: 0

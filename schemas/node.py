@@ -15,6 +15,7 @@ from schemas.resources import Attempt, Fence, Processors
 CGROUP_PATH_MAX: Final = 1024
 MODEL_LABEL: Final = "io.pullpiri.annotations.model"
 """Pullpiri's label with the name of the model that a container belongs to."""
+FORMER_NAMES_MAX: Final = 16
 FULL_SHM_MAX: Final = 8
 """The maximum number of workloads with a full /dev/shm that a snapshot lists."""
 STATED_MAX: Final = 128
@@ -278,6 +279,9 @@ class NodeSnapshot(LongMessage):
     node: Name
     boot_id: Count
     machine: Name | None = None
+    former_names: Annotated[tuple[Name, ...], Field(max_length=FORMER_NAMES_MAX)] | None = Field(
+        None, description="the earlier names of a node that is named after its host; absent: none"
+    )
     seq: Count
     trigger: SnapshotTrigger
     truncated: bool = False

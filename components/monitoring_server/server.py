@@ -10,6 +10,7 @@ from prometheus_client import Metric
 
 from components.common.component import Component, Instant, Output
 from components.common.messaging.control import NewestControl
+from components.common.messaging.node_names import NodeNames
 from components.common.messaging.presence import away, supersedes
 from components.common.messaging.repeater import Repeater
 from components.common.settings import Settings
@@ -84,6 +85,7 @@ class MonitoringServer(Component):
         self._events: dict[str, Workload] = {}
         """The workload of each event that has no outcome yet, by event id."""
         self._control = NewestControl()
+        self._names = NodeNames()
         self._open = OpenEpisodes()
         self._health = Health(self.fleet, self._unmatched)
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []
@@ -206,6 +208,8 @@ class MonitoringServer(Component):
         return out + self._judge(workload, now) if workload.add_use(use, now.monotonic) else out
 
     def _on_app(self, message: AppMetrics, now: Instant, topic_suffix: str = "") -> list[Output]:
+        if (present := self._names.present(message.node)) != message.node:
+            message = message.model_copy(update={"node": present})
         settled = now.monotonic >= self._settled_at
         self._unmatched.check(message, now.monotonic, self._agents if settled else None, topic_suffix)
         node = self.fleet.node(message.node)
@@ -383,6 +387,7 @@ class MonitoringServer(Component):
         return []
 
     def _on_snapshot(self, message: NodeSnapshot, now: Instant) -> list[Output]:
+        self._names.take(message)
         if (node := self.fleet.node(message.node)) is None:
             return []
         watched = self.fleet.workloads
@@ -429,6 +434,8 @@ class MonitoringServer(Component):
             self._health.forget((item.values["node"], item.values["workload_id"]))
         elif item.message is NodeLoans:
             return self._apply(self.fleet.lend(item.values["node"], None), now)
+        elif item.message is NodeSnapshot:
+            self._names.forget(item.values["node"])
         elif item.message is NodeInfo:
             self._health.forget_node(item.values["node"])
             return self._forget_node(item.values["node"])

@@ -9,7 +9,7 @@ from typing import Final
 from components.common.component import Component
 from components.common.pullpiri.labels import with_model_labels
 from components.common.settings import Settings, state_directory
-from components.node_agent import permit
+from components.node_agent import host_names, permit
 from components.node_agent.agent import NodeAgent
 from components.node_agent.identity import runs_in_background, runs_in_foreground, scales_unit
 from components.node_agent.observing.telemetry import MachineUse
@@ -38,7 +38,10 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
     ValueError for an unusable Podman URL. Podman itself need not be there yet.
     """
     mine = settings.node_agent
-    state_dir = mine.state_dir or state_directory() / f"agent-{mine.node}"
+    machine, names, names_dir = machine_id(), [mine.node], mine.state_dir or state_directory()
+    if "node" not in mine.model_fields_set:
+        names = [*host_names.remember(names_dir, mine.node, machine)]
+    state_dir = mine.state_dir or state_directory() / f"agent-{names[0]}"
     store = FileStore(state_dir)
     kills = KillStore(state_dir, is_first_agent=not store.has_booted)
     runtime, node_use = _runtime(with_model_labels(settings), state_dir, kills.counted)
@@ -62,11 +65,14 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         store_boot=store.store_boot,
         kill_store=kills,
         check_store=store.check,
-        machine=machine_id(),
+        machine=machine,
         pool=pool,
         permit_store=PermitStore(state_dir),
     )
-    agent.stored_files = {state_dir / name: held for name, held in _STORED.items()}
+    agent.stored_files = {
+        **{state_dir / name: held for name, held in _STORED.items()},
+        names_dir / host_names.FILE_NAME: "the former names of this host",
+    }
     return agent
 
 

@@ -95,8 +95,7 @@ class PolicyManager(Durable):
             VehicleMode: partial(self._obey, self._orders.on_order),
             Cleared: self._on_cleared,
         }
-        # PolicyManager subscribes to its own recommendations only to see their deletion, which resets them.
-        self.handlers[Recommendation] = lambda _own, _now: []
+        self.handlers[Recommendation] = lambda own, _now: self.state.sizing.note_retained(own)
 
     def start(self, now: Instant) -> list[Output]:
         """Read the journal. Open actions are published once connected."""
@@ -142,6 +141,8 @@ class PolicyManager(Durable):
             handler(self.state, item, work)
         if isinstance(item, ContainerMetrics) and item.node in self.state.changed:
             self._sampled.add(item.node)
+        elif isinstance(item, NodeSnapshot) and item.former_names:
+            return [*work.out, *self._obey(self._orders.on_rename, item, now)]
         return work.out
 
     def _reconcile(self, name: str, now: Instant, event: PerfEvent | None = None) -> list[Output]:

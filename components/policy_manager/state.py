@@ -11,6 +11,7 @@ from typing import Final
 from components.common.component import Instant, Output
 from components.common.first_run import policy_checksum, watches_memory
 from components.common.labels.merging import named_uses, policy_for, stable_name, thresholds_for
+from components.common.messaging.node_names import NodeNames
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.messaging.repeater import Repeater
 from components.common.pullpiri.cpu_thresholds import must_not_borrow
@@ -107,6 +108,7 @@ class State:
         """The nodes that must be reconciled."""
         self.standing: dict[str, dict[Workload, Plan]] = {}
         """By node, the plans that its next pass need not make again."""
+        self.names = NodeNames()
         self.control = Control()
         self.unwritten_control: Control | None = None
         """The mode and the pauses in force, while the journal does not have them yet."""

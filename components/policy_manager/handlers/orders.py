@@ -18,6 +18,7 @@ from components.policy_manager.state import State, Work
 from components.policy_manager.storage.control import Control, Receipt
 from schemas.codec import Cleared
 from schemas.message import LARGEST_INTEGER, Message, Wire
+from schemas.node import NodeSnapshot
 from schemas.scaling import DECIDER, ControlState, PauseInForce, ScalingControl, VehicleMode
 
 RECEIPTS_MAX: Final = 100
@@ -92,6 +93,7 @@ class Orders:
         if self._is_echo(received):
             if self._in_backlog:
                 self._in_backlog, self._backlog = False, []
+                self._follow_names(work)
                 self._restore_copies(work)
         elif not self._in_backlog:
             self._put_in_force(self._state.control, work, above=received.revision)
@@ -100,16 +102,33 @@ class Orders:
             if received.revision > self._known_revision:
                 self._adopt(received, work)
 
+    def on_rename(self, _snapshot: NodeSnapshot, work: Work) -> None:
+        """Handle the snapshot of a node that has former names."""
+        self._follow_names(work)
+
+    def _follow_names(self, work: Work) -> None:
+        """Let the pauses of a renamed node go on under its new name.
+
+        That waits for the end of the backlog, which may yet show that another machine has the old name now.
+        """
+        control = self._state.control
+        pauses = tuple(replace(one, node=self._present(one.node)) for one in control.pauses)
+        if pauses != control.pauses and not self._in_backlog:
+            self._put_in_force(replace(control, pauses=pauses), work, above=control.revision)
+
+    def _present(self, node: str | None) -> str | None:
+        return node and self._state.names.present(node)
+
     def _adopt(self, stored: ControlState, work: Work) -> None:
         """Continue from the broker's state, which is newer than a journal that was lost or put back."""
         control = replace(self._state.control, mode=stored.mode, pauses=pauses_of(stored))
         for order in self._backlog:
-            control = _after(control, order)
+            control = self._after(control, order)
         self._put_in_force(control, work, above=stored.revision)
 
     def _take(self, order: Order, work: Work) -> None:
         before = self._state.control
-        control = _after(before, order)
+        control = self._after(before, order)
         if control == before and not self._in_backlog:
             return  # a program may repeat the mode each second, and that must not wear the disk
         is_unique = isinstance(order, Message) and bool(order.id or order.ts)
@@ -119,6 +138,14 @@ class Orders:
         if self._in_backlog:
             self._backlog.append(order)
         self._put_in_force(control, work, above=before.revision)
+
+    def _after(self, control: Control, order: Order) -> Control:
+        if isinstance(order, VehicleMode):
+            return replace(control, mode=order.mode)
+        if isinstance(order, ScalingControl):
+            named = order.model_copy(update={"node": self._present(order.node)})
+            return replace(control, pauses=after(control.pauses, named))
+        return replace(control, mode=None) if order.message is VehicleMode else replace(control, pauses=())
 
     def _was_taken(self, order: Order) -> bool:
         """Whether an earlier connection has brought this order, and the broker's store is older than that."""
@@ -156,14 +183,6 @@ class Orders:
             return False
         self._unechoed.remove(message.id)
         return True
-
-
-def _after(control: Control, order: Order) -> Control:
-    if isinstance(order, VehicleMode):
-        return replace(control, mode=order.mode)
-    if isinstance(order, ScalingControl):
-        return replace(control, pauses=after(control.pauses, order))
-    return replace(control, mode=None) if order.message is VehicleMode else replace(control, pauses=())
 
 
 def _next_revision(revision: int, work: Work) -> int:

@@ -181,6 +181,10 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
 
     A container's age is computed from the snapshot's timestamp, because the node's clock may differ from ours.
     """
+    state.names.take(snapshot)
+    for former in reversed(snapshot.former_names or ()):
+        if state.names.present(former) == snapshot.node:
+            work.out += state.sizing.rename_node(former, snapshot.node)
     work.out += state.sizing.identify(snapshot)
     if snapshot.containers and (node := state.node(snapshot.node)) and node.boot_id != snapshot.boot_id:
         node.boot_id = snapshot.boot_id
@@ -307,6 +311,8 @@ def on_cleared(state: State, item: Cleared, work: Work) -> None:
         if not any(other.reported for other in node.workloads.values()):  # another machine may reuse the name
             state.forget(node, work, after_s=0.0)
             work.out += state.sizing.forget_node(node.name)
+    elif item.message is NodeSnapshot:
+        state.names.forget(item.values["node"])
     elif item.message is PermitStatus and node is not None:
         node.permit, node.instant = None, {}
     elif item.message is Recommendation:

@@ -73,6 +73,8 @@ class Sizing:
         self._withdrawn: set[Key] = set()
         self._just_withdrawn: set[Key] = set()
         """The echo of our own deletion must not reset a profile."""
+        self._strays: set[Key] = set()
+        """Retained recommendations without a profile, as from the old store of a broker."""
         self._withdraw_at = -math.inf
         self._outdated: set[Key] = set()
         self._unsaved: set[Key] = set()
@@ -340,12 +342,35 @@ class Sizing:
         self._published = {key: advise(*key, record) for key, record in self._records.items() if record.starts}
         return list(self._published.values())
 
+    def rename_node(self, former: str, name: str) -> list[Output]:
+        """Keep what was learnt on a node under its new name, unless something was learnt under that already."""
+        if former not in self._clocks or name in self._clocks:
+            return []
+        self._clocks[name] = self._clocks[former]
+        for key, record in list(self._records.items()):
+            if key[0] == former:
+                self._records[moved := (name, key[1])] = record
+                self._by_stable_name.setdefault((name, record.name), set()).add(moved)
+                self._unsaved.add(moved)
+                self._outdated.add(moved)
+        return self.forget_node(former)
+
+    def note_retained(self, recommendation: Recommendation) -> list[Output]:
+        """Remember a recommendation that is not ours, so that it is deleted with its node."""
+        key = (recommendation.node, recommendation.workload_id)
+        if key not in self._records and len(self._strays) < WORKLOADS_MAX:
+            self._strays.add(key)
+        return []
+
     def forget_node(self, node: str) -> list[Output]:
         """Forget the workloads of a node, and delete their recommendations."""
         self._clocks.pop(node, None)
         self._listed.pop(node, None)
         self._unlisted.pop(node, None)
+        strays = {key for key in self._strays if key[0] == node}
+        self._strays -= strays
         out = self._forget([key for key in self._records if key[0] == node])
+        out += map(_deletion, sorted(strays))
         self._save()
         return out
 

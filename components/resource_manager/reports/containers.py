@@ -21,7 +21,7 @@ from components.resource_manager.records import (
     is_same_but_for,
     replace,
 )
-from components.resource_manager.reports import absent_containers, presence
+from components.resource_manager.reports import absent_containers, forgotten, presence
 from components.resource_manager.reports.retained import take_over
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Live, Query, Settled
@@ -93,6 +93,7 @@ def unread_models(live: Live) -> str | None:
 
 def on_status_reply(work: UnitOfWork, report: StatusReply) -> None:
     """Process an agent's status reply. It may also decide an action whose lease has ended."""
+    forgotten.note_alive(work, report.node)
     _apply_status_reply(work, report)
     judge_expired_lease(work, report)
 
@@ -366,13 +367,18 @@ def _apply_renames(work: UnitOfWork, report: NodeSnapshot | StatusReply, stamp: 
 
 
 def _follow_node_rename(work: UnitOfWork, report: NodeSnapshot | StatusReply) -> None:
-    """A new node with the machine and a container of an earlier one is that node, as after a new host name."""
+    """A new node with the machine and a container of an earlier one is that node, as after a new host name.
+
+    If its agent says that it had the earlier name, its containers may have been re-created meanwhile.
+    """
+    former_names = (report.former_names or ()) if isinstance(report, NodeSnapshot) else ()
     ids, new = {one.runtime_id for one in report.containers} - {""}, report.node
     for old in [one for one in work.ledger.nodes.values() if one.node != new and one.boot_id < report.boot_id]:
         records = work.ledger.workloads_of(old.node)
         is_here = old.machine and report.machine and same_machine(old.machine, report.machine)
+        had_name = old.node in former_names and same_machine(old.machine, report.machine)
         is_copy = presence.agent_answers(work, old.node)  # machines that were flashed alike may share their id
-        if is_copy or not (is_here and any(one.runtime_id in ids for one in records)):
+        if is_copy or not (had_name or (is_here and any(one.runtime_id in ids for one in records))):
             continue
         for record in records:
             left = _vacate_name(work, record, f"{record.name} on {new}")

@@ -57,7 +57,8 @@ class Published:
         """Each metric that an application publishes, or that a threshold without a source waits for, by node."""
         sourced = {(node, s.workload_id, s.metric) for node, one in overview.sources.items() for s in one.sources}
         found = {}
-        for (node, given, metric), status in self._heard.items():
+        for (addressed, given, metric), status in self._heard.items():
+            node = overview.names.present(addressed)
             name = overview.measures.name_of(node, given)
             found[node, name, metric] = status.model_copy(update={"workload_id": name})
         for key, remark in dict(self._remarks(overview.health.values())).items():

@@ -9,6 +9,7 @@ from typing import Any, Final
 from components.common.component import Instant
 from components.common.measurement.stated_latency import StatedLatency
 from components.common.messaging.control import is_copy
+from components.common.messaging.node_names import NodeNames
 from components.common.messaging.pauses import Pause, pause_of
 from components.common.messaging.presence import away, same_machine, supersedes
 from components.common.ranking import is_service
@@ -147,6 +148,7 @@ class Overview:
         self.components: dict[tuple[str, str], ComponentStatus] = {}
         self.actions = Actions()
         self._orders = Orders()
+        self.names = NodeNames()
         self.dead_letters: dict[str, DeadLetters] = {}
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         """What happened, the latest last."""
@@ -188,6 +190,8 @@ class Overview:
             self.history.expire(now_ms)
         now = Instant(now_ms / 1000 if monotonic is None else monotonic, now_ms)
         self.record.changes = Changes()
+        if isinstance(message, NodeSnapshot):
+            self.names.take(message)
         if isinstance(message, AppMetrics | AppValue):
             message = self._take_samples(message.metrics if isinstance(message, AppValue) else message, now)
         event = event_of(message, now_ms) if self._is_news(message, retained=retained) else None
@@ -322,12 +326,15 @@ class Overview:
         }
 
     def _take_samples(self, message: AppMetrics, now: Instant) -> AppMetrics:
-        """Give the record all samples of a payload. Returns the newest one, under its container's name."""
-        name = self.measures.name_of(message.node, message.workload_id)
+        """Give the record all samples of a payload. Returns the newest one, under its present names."""
+        node = self.names.present(message.node)
+        name = self.measures.name_of(node, message.workload_id)
         samples = [self._stated.first(one, name, now.monotonic) for one in message.samples]
         for one in samples:
-            self.record.add_sample((message.node, name), one.measures, now)
-        return samples[-1] if name == message.workload_id else samples[-1].model_copy(update={"workload_id": name})
+            self.record.add_sample((node, name), one.measures, now)
+        if (node, name) == (message.node, message.workload_id):
+            return samples[-1]
+        return samples[-1].model_copy(update={"node": node, "workload_id": name})
 
     def _take(self, message: Decoded, now_ms: int) -> None:
         match message:
@@ -354,6 +361,8 @@ class Overview:
         kind = cleared.message
         if kind in (ScalingControl, VehicleMode):
             self._orders.end(kind)
+        elif kind is NodeSnapshot:
+            self.names.forget(cleared.values["node"])
         elif kind in self._states:
             self._forget(kind, itemgetter(*topic_of(kind).fields)(cleared.values))
 
