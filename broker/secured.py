@@ -24,6 +24,7 @@ from broker.access import (
 from broker.certificates import BROKER, CA_FILE, GUESTS_FILE, CertificateError, give, issued_in, put
 from broker.configuration import CONNECTIONS_MAX, MosquittoConfiguration, ServerTls
 from broker.mosquitto import account_for
+from schemas.shell import command
 from schemas.topics import RESERVED, reserved_text
 
 PORT: Final = 8883
@@ -121,7 +122,8 @@ class SecuredBroker:
         source = certificates / BROKER
         missing = [str(source / name) for name in _FILES if not (source / name).is_file()]
         if missing:
-            raise CertificateError(f"missing: {', '.join(missing)}; make them: piriscale certs {certificates}")
+            remedy = command("piriscale", "certs", certificates)
+            raise CertificateError(f"missing: {', '.join(missing)}; make them: {remedy}")
         data = self.folder / "data"
         for folder in reversed([each for each in (self.folder, *self.folder.parents) if not each.exists()]):
             folder.mkdir()

@@ -7,7 +7,6 @@ There are two forms:
 
 import math
 import re
-import shlex
 from collections.abc import Iterable
 from typing import Final
 
@@ -16,6 +15,7 @@ from schemas.kinds import Kind
 from schemas.limits import KINDS, ROOMS, Amount, Limits
 from schemas.node import UnitReport
 from schemas.resources import NodeCapacity
+from schemas.shell import command
 
 _BY_UNIT: Final = {kind.unit: kind for kind in reversed([*KINDS.values()]) if kind.unit}
 """If several kinds have the same unit, the first one formats it."""
@@ -94,6 +94,6 @@ def override_remedy(unit: UnitReport, desired: Limits | None) -> str:
     user, systemctl = ("root", "systemctl") if unit.uid is None else (f"user {unit.uid}", "systemctl --user")
     return (
         f"until the next boot, an override hides the {own} of {unit.name}. "
-        f"To end it, run as {user}: rm {shlex.join(left)} && {systemctl} daemon-reload"
-        f" && {systemctl} try-restart {shlex.quote(unit.name)}"
+        f"To end it, run as {user}: {command('rm', *left)} && {systemctl} daemon-reload"
+        f" && {systemctl} try-restart {command(unit.name)}"
     )

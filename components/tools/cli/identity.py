@@ -16,6 +16,7 @@ from components.common.settings.broker import BrokerSettings
 from components.common.shell.shell import Connect
 from components.tools.cli.errors import UsageError, missing_package
 from components.tools.cli.private_socket import socket_for
+from schemas.shell import command
 from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
@@ -65,7 +66,7 @@ def configured_options(settings: BrokerSettings, identity: str | None = None) ->
             _log.warning("the password goes to %s:%d in clear; use mqtts:// or wss://", *address)
     for secret in (settings.password_file, settings.tls.key_file if settings.tls else None):
         if secret is not None and secret.stat().st_mode & stat.S_IROTH:
-            _log.warning("%s can be read by everybody on this machine: chmod 600 %s", secret, secret)
+            _log.warning("%s can be read by everybody on this machine: %s", secret, command("chmod", 600, secret))
     return BrokerOptions(
         host=host,
         port=port,

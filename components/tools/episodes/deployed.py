@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from components.tools.overview.heaps import HeapCrash
 from schemas.node import Deployment
+from schemas.shell import command
 
 _FORMATS: Final = ("pullpiri", "quadlet", "compose")
 _RESTART_UNIT: Final = "reload systemd, and restart the unit"
@@ -32,7 +33,7 @@ def give_label(deployment: Deployment, key: str, value: object, who: str = "it")
             return Remedy(f"add this to the labels of {place}, and create it again", in_yaml)
         case "quadlet":
             return Remedy(f"add this to [Container] in {place}, {_RESTART_UNIT}", f"Label={label}={value}")
-    return Remedy(f"create {who} with", f"--label {label}={value}")
+    return Remedy(f"create {who} with", command("--label", f"{label}={value}"))
 
 
 def give_memory(deployment: Deployment, mib: int | None) -> Remedy:
@@ -61,7 +62,7 @@ def give_variable(deployment: Deployment, advice: str, variable: str, memory_lim
     """How a container is created with the environment variable NAME=VALUE, and with a memory limit in MiB."""
     memory = give_memory(deployment, memory_limit).paste if memory_limit else ""
     if deployment.tool not in _FORMATS:
-        return Remedy(advice, f"{memory} --env {variable}".lstrip())
+        return Remedy(advice, f"{memory} {command('--env', variable)}".lstrip())
     name, _, value = variable.partition("=")
     line = {
         "pullpiri": f"env: [{{name: {name}, value: {json.dumps(value)}}}]",

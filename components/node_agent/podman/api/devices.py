@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final, Self
 
 from components.node_agent.podman.api.rest import oci_runtime
+from schemas.shell import command
 
 FIRST_CRUN_WITH_FIXED_RULES: Final = (1, 23)
 
@@ -99,7 +100,8 @@ class DeviceSetup:
     def remedy(self) -> str:
         """How to let an agent read the specification."""
         folder = Path(self.spec_path).parent.parent.parent
-        return f"let the agent read {folder} (in a container: -v {folder}:{folder}:ro)"
+        mount = command("-v", f"{folder}:{folder}:ro")
+        return f"let the agent read {folder} (in a container: {mount})"
 
 
 def without_repeats(rules: Sequence[Rule]) -> list[Rule]:

@@ -30,6 +30,7 @@ from components.node_agent.runtime import (
     UnknownContainerError,
 )
 from schemas.limits import KINDS, Limits
+from schemas.shell import command
 
 EVENTS_IDLE_S: Final = 120.0
 """A stream that is silent for this long is reopened."""
@@ -78,8 +79,9 @@ def default_url() -> str:
 def start_command(url: str) -> str:
     """The command that starts a Podman service at this URL."""
     if not Path("/run/systemd/system").is_dir() or url not in (ROOTFUL_URL, default_url()):
-        folder = f"mkdir -p {Path(url.removeprefix('unix://')).parent} && " if url.startswith("unix://") else ""
-        return f"{folder}podman system service --time 0 {url} &"
+        make_folder = command("mkdir", "-p", Path(url.removeprefix("unix://")).parent)
+        serve = command("podman", "system", "service", "--time", "0", url)
+        return f"{make_folder} && {serve} &" if url.startswith("unix://") else f"{serve} &"
     user = "" if url == ROOTFUL_URL else "--user "
     return f"systemctl {user}enable --now podman.socket"
 

@@ -20,6 +20,7 @@ from components.tools.cli.advice.fit import Nodes, combined
 from components.tools.cli.advice.spelling import UNKNOWN, comment, cpus, mebibytes, quota_us
 from schemas.limits import Limits
 from schemas.node import Deployment
+from schemas.shell import command
 from schemas.sizing import Recommendation
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -66,7 +67,7 @@ def _service(one: Recommendation) -> str:
 def _override_file(members: Sequence[Recommendation], nodes: Nodes) -> Iterator[str]:
     (node, project), file = _place(members[0]), (members[0].deployment or UNKNOWN).file
     written = _services_in(file)
-    apply = f"podman-compose -f {file or 'FILE'} -f THIS-FILE up -d"
+    apply = command("podman-compose", "-f", file or "FILE", "-f", "THIS-FILE", "up", "-d")
     yield comment(f"an override file for the project {project} on {node}: {apply}")
     if written is None:
         yield comment(

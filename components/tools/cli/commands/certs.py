@@ -24,6 +24,7 @@ from components.common.settings import Settings
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.options import PerhapsConfigured
 from components.tools.cli.screen import console, show_table
+from schemas.shell import command
 from schemas.topics import Role
 
 DAYS_MAX: Final = 3650
@@ -94,7 +95,8 @@ def _show(authority: BenchAuthority, made: Sequence[Issued]) -> None:
         mark = "new" if each.name in new else ""
         rows.append((f"{each.name}{hosts}", f"{each.until:%Y-%m-%d}", mark, str(each.folder)))
     show_table(console(), "", ("IDENTITY", "VALID UNTIL", "", "FOLDER"), rows)
-    print(_USE.format(directory=authority.directory))
+    configure = command("piriscale", "broker-config", authority.directory)
+    print(_USE.format(directory=authority.directory, broker_config=configure))
 
 
 _USE: Final = """
@@ -108,7 +110,7 @@ Give each machine only the folders of its own identities. In the configuration t
   key_file = "{directory}/{{identity}}/key.pem"
 
 Leave {{identity}} as it is. Each component puts its own name there, and commands put cli/USER.
-Run this now, and after each new identity: piriscale broker-config {directory}"""
+Run this now, and after each new identity: {broker_config}"""
 
 
 def broker_config(
@@ -178,9 +180,12 @@ def _explain(broker: SecuredBroker, written: Path) -> None:
         for vehicle in sorted(broker.vehicles - set(broker.topic_prefixes)):
             print(f"to let people see {vehicle} through its bridge, add --topic-prefix {vehicle}")
         for prefix in sorted(set(broker.topic_prefixes) - broker.vehicles - {""}):
-            print(f"no bridge may publish below {prefix}/ yet: piriscale certs DIRECTORY bridge/{prefix}")
+            remedy = command("piriscale", "certs", "DIRECTORY", f"bridge/{prefix}")
+            print(f"no bridge may publish below {prefix}/ yet: {remedy}")
     if broker.owner == "root":
         print(f"it will run as root: the user mosquitto cannot read {broker.folder}; use --into FOLDER")
-    print(f"start it: mosquitto -c {written}; if it runs already, reload it: kill -HUP its process id")
+    print(
+        f"start it: {command('mosquitto', '-c', written)}; if it runs already, reload it: kill -HUP its process id"
+    )
     print("after you add an application or a bridge, restart it")
     print(FOR_MOSQUITTO_2)

@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import os
-import shlex
 import signal
 from collections.abc import Collection, Sequence
 from pathlib import Path
@@ -14,6 +13,7 @@ import typer
 from components.tools.cli.errors import CliError
 from components.tools.cli.options import Configured
 from components.tools.cli.screen import printable
+from schemas.shell import command
 
 
 def reload(context: typer.Context, _checked: Configured) -> None:
@@ -46,8 +46,8 @@ def reload(context: typer.Context, _checked: Configured) -> None:
 def _remedy(other_files: Collection[Path | None], *, try_sudo: bool) -> str:
     """What to do if no process uses the named file. `other_files` are those that running processes do use."""
     remedies = []
-    if named := sorted(shlex.quote(str(file)) for file in other_files if file):
-        commands = " or ".join(f"`piriscale reload -c {file}`" for file in named)
+    if named := sorted(file for file in other_files if file):
+        commands = " or ".join(f"`{command('piriscale', 'reload', '-c', file)}`" for file in named)
         remedies.append(f"name the file that they were started with: {commands}")
     if None in other_files:
         remedies.append("piriscale was started without a file, so stop it and start it again with -c")

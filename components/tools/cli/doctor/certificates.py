@@ -14,6 +14,7 @@ from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.doctor.rights import ourselves
 from components.tools.cli.errors import UsageError
 from components.tools.cli.identity import EXPIRES_SOON, options_of, person
+from schemas.shell import command
 
 if TYPE_CHECKING:
     from broker.certificates import Issued
@@ -31,7 +32,8 @@ def judge(certificates: Iterable["Issued"], now: datetime) -> Iterator[Finding]:
     """A finding for each certificate that is not valid or expires soon, and one for all others."""
     good = []
     for each in certificates:
-        renew = f"piriscale certs DIRECTORY {each.name} --force, bring its files here, and restart its owner"
+        issue = command("piriscale", "certs", "DIRECTORY", each.name, "--force")
+        renew = f"{issue}, bring its files here, and restart its owner"
         if each.until <= now:
             yield wrong(f"{each.name}: expired on {each.until:%Y-%m-%d}", renew)
         elif each.begin > now:

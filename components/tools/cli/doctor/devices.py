@@ -12,6 +12,7 @@ from components.node_agent.podman.api.rest import PodmanRest, is_rootless, versi
 from components.node_agent.runtime import Container, UnknownContainerError
 from components.tools.cli.doctor.checks import Finding, note, wrong
 from components.tools.overview.diagnoses import some_of
+from schemas.shell import command
 
 _CULPRIT: Final = "an update by piriscale before 0.6.0 or by `podman update`"
 
@@ -42,7 +43,9 @@ def _judge(container: Container, setup: DeviceSetup, spec: RunSpec, host: Mappin
     if not devices or (setup.privileged and not spec.rules):
         return
     unit = container.labels.get("PODMAN_SYSTEMD_UNIT")
-    restart = f"restart it: systemctl restart {unit}" if unit else f"restart it: podman restart {name}"
+    restart = "restart it: " + (
+        command("systemctl", "restart", unit) if unit else command("podman", "restart", name)
+    )
     if not spec.rules:  # Podman 5.1 to 5.3 has forgotten the stored rules, so a restart does not bring them back
         text = f"{name} has lost its stored rules for {devices} in {_CULPRIT}"
         yield wrong(text, "re-create the container; a restart is not enough")

@@ -9,6 +9,7 @@ import psutil
 from components.common.settings import Settings, state_directory
 from components.tools.cli.assembly import WITH_DATABASE, database_of
 from components.tools.cli.doctor.checks import Finding, ok, wrong
+from schemas.shell import command
 
 FREE_MIB_MIN: Final = 64
 """With less free space the disk counts as full: the next write may fail, and then nothing is granted."""
@@ -35,10 +36,12 @@ def _check(directory: Path, free_mib_min: int) -> Finding:
     usage = os.statvfs(existing)
     if usage.f_flag & os.ST_RDONLY:
         mount = next(one for one in (existing, *existing.parents) if one.is_mount())
-        remedy = f"mount -o remount,rw {mount}, or name another place than {directory}"
+        remedy = f"{command('mount', '-o', 'remount,rw', mount)}, or name another place than {directory}"
         return wrong(f"{existing} is mounted read-only", remedy)
     if not os.access(existing, os.W_OK | os.X_OK):
-        remedy = f"run as another user, or: install -d -o {psutil.Process().username()} {directory}"
+        remedy = (
+            f"run as another user, or: {command('install', '-d', '-o', psutil.Process().username(), directory)}"
+        )
         return wrong(f"{existing} cannot be written by this user", remedy)
     free_mib = usage.f_bavail * usage.f_frsize // 2**20
     if free_mib < free_mib_min or (usage.f_files and not usage.f_favail):
