@@ -106,7 +106,7 @@ services:
       - ${PIRISCALE_CONFIG:-./piriscale.toml}:/etc/piriscale/piriscale.toml:ro,z
       - *private-socket
 
-  # The web page. It has no login, so through this one nobody scales; see [dashboard] in the manual.
+  # The web page. To scale on it, open the link that `piriscale page` prints in this container.
   dashboard:
     <<: *piriscale
     command: [run, dashboard, --config, /etc/piriscale/piriscale.toml, --metrics-port, "9464"]

@@ -246,7 +246,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
         ("[history]\nkeep = 7", "history.keep = 7: write a time with its unit"),
         ("[history]\nmax_size = '64'", "less than 1 MiB"),
         ("[dashboard]\nhost = ''\nscale_form = false", "dashboard.host = ''"),
-        ("[dashboard]\nhost = '0.0.0.0'", "anyone could scale, so this needs scale_form = false"),
+        ("[dashboard]\nhost = '0.0.0.0'", "unencrypted, so this needs scale_form = false"),
         (
             "[broker]\nurl = 'mqtts://a'\n[broker.tls]\nca_file = 'a'\n[dashboard]\nscale_form = true",
             "toml: dashboard.scale_form = true with [broker.tls]: anyone who reaches the port could scale",

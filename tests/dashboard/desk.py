@@ -106,7 +106,7 @@ class DashboardDriver(Driver):
     def submit(self, **fields: Any) -> tuple[Document | QueryError, list[ScalingAction]]:
         """The answer to a form, and the actions that were said."""
         form = {"node": NODE, "workload": WORKLOAD, "cpu": "2", "dry_run": False, **fields}
-        asked = Query("scale", (form,))
+        asked = Query("scale", (form,), is_owner=True)
         said = actions(self.handle(asked))
         error = asked.answer.exception(0)
         assert error is None or isinstance(error, QueryError)

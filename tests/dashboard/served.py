@@ -3,6 +3,7 @@
 import contextlib
 import json
 import socket
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ from components.common.settings.http import DashboardSettings
 from components.common.shell.run import Process
 from components.tools.dashboard import build
 from components.tools.dashboard.dashboard import Dashboard
+from components.tools.dashboard.owner import read_token, token_file
 from schemas.codec import decode, encode
 from schemas.message import Message
 from schemas.scaling import ScalingAction
@@ -57,6 +59,11 @@ class Site:
                 self.said.append(message)
             self._bus.ack(event)
 
+    @property
+    def token(self) -> str:
+        """The owner's; empty: the page needs none."""
+        return read_token(file) if (file := token_file(self.settings)) else ""
+
     def say(self, *messages: Message) -> None:
         for message in messages:
             self._bus.publish(encode(message))
@@ -83,10 +90,11 @@ class Site:
         return connection
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
-        """One request as our own page makes it; `headers` with `_` for `-` replace or, if empty, drop ours."""
+        """One request as the owner's page makes it; `headers` with `_` for `-` replace or, if empty, drop ours."""
         sent = {"Host": f"127.0.0.1:{self.port}"}
         if method == "POST":
             sent |= {"Origin": f"http://127.0.0.1:{self.port}", "Content-Type": "application/json"}
+            sent |= {"X-Piriscale-Token": self.token}
         sent |= {name.replace("_", "-").title(): value for name, value in headers.items()}
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         with contextlib.closing(self.connect()) as connection:
@@ -128,11 +136,12 @@ def serving(*, tls: bool = False, history: Path | None = None, **page: Any) -> I
     """A page while it is used; `page` are keys of [dashboard], `tls`: the broker wants certificates."""
     broker = MemoryBroker()
     broker.start()
+    folder = tempfile.TemporaryDirectory()
     options: dict[str, Any] = {"url": "mqtts://broker.car", "tls": {"ca_file": "ca.pem"}} if tls else {}
     settings = Settings(
         dashboard=DashboardSettings(**{"port": free_port(), **page}),
         broker=BrokerSettings.model_validate(options),
-        history={"database": history} if history else {"keep": "off"},
+        history={"database": history} if history else {"keep": "off", "database": Path(folder.name) / "history"},
     )
     process = Process(lambda identity, deliver: MemoryBus(broker, identity, deliver), metrics_port=0)
     dashboard = process.add(lambda post: build(settings, post))
@@ -147,4 +156,5 @@ def serving(*, tls: bool = False, history: Path | None = None, **page: Any) -> I
         site.socket, site.settings = settings.dashboard.socket, settings
         yield site
     finally:
-        assert process.stop()
+        with folder:
+            assert process.stop()

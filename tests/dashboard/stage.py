@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Self
 
+from tests.cli.system import Configuration
 from tests.fixtures.broker import free_port
 from tests.system.bench import NODE, Bench, running
 from tests.system.foreign import ForeignClient
@@ -26,6 +27,10 @@ class Stage:
     @property
     def url(self) -> str:
         return f"http://127.0.0.1:{self.page_port}/"
+
+    @property
+    def owners_link(self) -> str:
+        return Configuration(self.bench.configuration, self.bench.metrics_port).cli("page").stdout.strip()
 
     @property
     def client(self) -> ForeignClient:

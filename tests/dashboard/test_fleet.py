@@ -110,7 +110,11 @@ def episode(node: str, name: str, number: int) -> list[Message]:
 def test_a_killed_broker_is_told_at_once_and_no_agent_stays_green(browser: Browser) -> None:
     with running_broker() as broker:
         options = BrokerSettings.model_validate({"url": f"mqtt://127.0.0.1:{broker.port}"})
-        settings = Settings(dashboard=DashboardSettings(port=free_port()), broker=options, history={"keep": "off"})
+        settings = Settings(
+            dashboard=DashboardSettings(port=free_port(), scale_form=False),
+            broker=options,
+            history={"keep": "off"},
+        )
         process = Process(connector_for(options, {}), metrics_port=0)
         process.add(lambda post: build(settings, post))
         process.start()

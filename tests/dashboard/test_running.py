@@ -21,7 +21,7 @@ def stage() -> Iterator[Stage]:
 
 @pytest.fixture
 def seen(stage: Stage, browser: Browser) -> Iterator[Watched]:
-    with watched(browser, stage.url) as one:
+    with watched(browser, stage.owners_link) as one:
         yield one
 
 
@@ -118,6 +118,30 @@ def test_the_form_scales_and_shows_how_it_went(stage: Stage, page: Page) -> None
     (action,) = {one["action_id"] for one in stage.client.heard("scaling/action", mark)}
     assert stage.client.final(action)["outcome"] == "COMPLETED"
     expect(page.locator("#workload-list tr", has_text="sim-4")).to_contain_text("of 0.75")
+
+
+def test_a_visitor_may_ask_what_if_and_is_told_how_the_owner_scales(stage: Stage, browser: Browser) -> None:
+    with watched(browser, stage.url) as visitor:
+        page, result = visitor.page, visitor.page.locator("#form-result")
+        open_workload(page, "sim-3")
+        page.locator("#form-memory").fill("640Mi")
+        mark = stage.client.mark()
+        page.get_by_role("button", name="Scale now").click()
+        expect(result).to_contain_text("only the owner may scale. Run `piriscale page`")
+        visitor.forgive(403)
+
+        page.get_by_role("button", name="What if?").click()
+        stage.client.await_message("scaling/status", lambda b: b["workload_id"] == "sim-3" and b.get("dry_run"))
+        assert all(one["dry_run"] for one in stage.client.heard("scaling/action", mark))
+
+        page.goto(stage.owners_link)  # the same tab, in which only the fragment changes
+        expect(page).not_to_have_url(re.compile("token"))
+        page.reload()
+        open_workload(page, "sim-3")
+        page.locator("#form-memory").fill("640Mi")
+        page.get_by_role("button", name="Scale now").click()
+        expect(result).to_contain_text("COMPLETED")
+    assert stage.owners_link.rpartition("=")[2] not in stage.bench.log
 
 
 def test_what_cannot_be_meant_is_told_at_the_form(stage: Stage, seen: Watched) -> None:

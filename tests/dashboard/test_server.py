@@ -287,7 +287,7 @@ def test_a_port_that_is_taken_is_told_with_what_to_do() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         with pytest.raises(PortTakenError, match=rf"port {port} on 127.0.0.1 .* \[dashboard\] port"):
-            build(Settings(dashboard=DashboardSettings(port=port)), lambda _: None)
+            build(Settings(dashboard=DashboardSettings(port=port, scale_form=False)), lambda _: None)
 
 
 def test_switched_off_it_cannot_be_run() -> None:

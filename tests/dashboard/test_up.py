@@ -1,6 +1,7 @@
 """`up` and `run dashboard` as a user starts them: where the page is, and what a port that is taken means."""
 
 import socket
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -47,6 +48,25 @@ def test_up_says_where_the_page_is_and_serves_it(tmp_path: Path, broker: Running
     assert "piriscale_dashboard_watching 0.0" in metrics[1]
     assert code == 0, child.err
     assert "Traceback" not in child.err
+
+
+@pytest.mark.parametrize(
+    ("command", "terminal", "shown"), [("up", True, True), ("up", False, False), ("run dashboard", True, False)]
+)
+def test_up_shows_the_owners_link_on_a_terminal_and_in_no_log(
+    tmp_path: Path, broker: RunningBroker, command: str, terminal: bool, shown: bool
+) -> None:
+    settings = configured(tmp_path, broker, free_port())
+    on_terminal = (sys.executable, "-c", "import pty, sys; pty.spawn(sys.argv[1:])")
+    with settings.child(*command.split(), within=on_terminal if terminal else ()) as child:
+        while "Ctrl-C" not in child.read_line():
+            assert child.running, child.err
+        link = settings.cli("page").stdout.strip()
+        child.end()
+
+    assert "#token=" in link
+    assert (link in child.out, "`piriscale page`" in child.out) == (shown, not shown)
+    assert link.rpartition("=")[2] not in child.err
 
 
 def test_scaling_goes_on_without_the_page_when_its_port_is_taken(tmp_path: Path, broker: RunningBroker) -> None:

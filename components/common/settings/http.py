@@ -1,5 +1,7 @@
 """The configuration of what is served over HTTP: metrics and health, and the web page."""
 
+import ipaddress
+from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -28,7 +30,7 @@ class FormUse(StrEnum):
 
 
 class DashboardSettings(Section):
-    """The web page of `up` and `run dashboard`. A port has no login, so it allows scaling only on loopback."""
+    """The web page of `up` and `run dashboard`. On a port, scaling needs the token of the owner's link."""
 
     port: Annotated[int, Field(ge=0, le=65_535)] = 9465
     """0: not served."""
@@ -41,10 +43,22 @@ class DashboardSettings(Section):
     """Whether the page allows scaling; None: only if the broker does not use TLS."""
 
     @model_validator(mode="after")
-    def _form_needs_loopback(self) -> "DashboardSettings":
-        if self.socket is None and self.scale_form is not False and not is_loopback(self.host):
-            raise ValueError(f"on host {self.host!r} anyone could scale, so this needs scale_form = false")
+    def _token_stays_on_this_machine(self) -> "DashboardSettings":
+        if self.socket is None and self.scale_form is None and not is_loopback(self.host):
+            raise ValueError(
+                f"on host {self.host!r} the owner's token would cross the network unencrypted, so this needs "
+                "scale_form = false. Write true if only this machine reaches the port, as in a container"
+            )
         return self
+
+    @property
+    def url(self) -> str:
+        """The address of the page's port. A page that listens on all addresses is also on loopback."""
+        host = self.host
+        with suppress(ValueError):  # it is a name
+            if ipaddress.ip_address(host).is_unspecified:
+                host = "::1" if ":" in host else "127.0.0.1"
+        return f"http://{f'[{host}]' if ':' in host else host}:{self.port}/"
 
     @property
     def served(self) -> bool:

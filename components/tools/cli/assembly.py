@@ -2,6 +2,7 @@
 
 import importlib
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, cast
 
@@ -60,14 +61,27 @@ def builder_of(role: Role, settings: Settings) -> Build:
     return patiently(role, build)
 
 
-def places_of(component: Component, settings: Settings) -> list[tuple[str, str]]:
-    """The rows of a running component in the table of `up`."""
+def places_of(component: Component, settings: Settings, *, is_private: bool) -> list[tuple[str, str]]:
+    """The rows of a running component in the table of `up`. `is_private`: the table goes to no log."""
     rows = [(str(component.role), place_of(component.role, settings))]
-    if component.role is not Role.DASHBOARD or not settings.history.keep:
+    if component.role is not Role.DASHBOARD:
         return rows
     from components.tools.episodes.recorder import Recorder
 
-    return [*([] if isinstance(component, Recorder) else rows), ("history", str(settings.history_file))]
+    page = [] if isinstance(component, Recorder) else [*rows, *_to_scale(settings, is_private=is_private)]
+    return [*page, ("history", str(settings.history_file))] if settings.history.keep else page
+
+
+def _to_scale(settings: Settings, *, is_private: bool) -> list[tuple[str, str]]:
+    """The row with the link that allows scaling on the page. A log gets only the command that prints it."""
+    from components.tools.dashboard.owner import link_of, token_file
+
+    if (file := token_file(settings)) is None:
+        return []
+    if is_private:
+        with suppress(OSError, ValueError):  # the command explains it
+            return [("owner's link", link_of(settings.dashboard, file))]
+    return [("owner's link", "`piriscale page` prints it; it allows scaling on the page")]
 
 
 def place_of(role: Role, settings: Settings) -> str:
@@ -84,9 +98,7 @@ def place_of(role: Role, settings: Settings) -> str:
             return str(database_of(role, settings))
         case Role.DASHBOARD:
             page = settings.dashboard
-            if page.socket is not None:
-                return f"Unix socket {page.socket}"
-            return f"http://{f'[{page.host}]' if ':' in page.host else page.host}:{page.port}/"
+            return page.url if page.socket is None else f"Unix socket {page.socket}"
         case Role.DEBUG_TAP:
             return "JSON of every message under debug/"
         case _:

@@ -42,6 +42,7 @@ COMMANDS: Final = {
     "scale": ("commands.scale", "Change the limits of a running container."),
     "status": ("commands.status", "Show what needs attention, and everything at a glance."),
     "watch": ("watch", "Watch the whole system live."),
+    "page": ("commands.page", "Print the link with which you can scale on the web page."),
     "why": ("commands.why", "Say why a workload is slow, or was in its last episode."),
     "history": ("commands.history", "Show how scalings ended, and whether they helped."),
     "recommend": ("commands.recommend", "Show the limits that each container should be created with."),

@@ -2,7 +2,7 @@
 
 - `dashboard` is the component; `picture` makes its rows; `requested` repeats the form's action.
 - `server` and `web` serve HTTP from a thread. They reach the component only by `items`, so it needs no locks.
-- `gate` says who may ask.
+- `gate` says who may ask, and `owner` keeps the token that allows scaling.
 - `page/` is plain HTML, CSS and ES modules, without a build step. The server words all rows.
 
 Starlette on uvicorn is small enough to be a thread of `up`. Server-sent events are enough, since data flows
@@ -17,6 +17,7 @@ from components.common.database.storage import StorageError
 from components.common.settings import Settings
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.gate import Gate
+from components.tools.dashboard.owner import keep_token, token_file
 from components.tools.dashboard.server import PageServer
 from components.tools.dashboard.web import Application
 from components.tools.episodes import recorder
@@ -29,7 +30,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Dashboard:
     page = settings.dashboard
     if not page.served:
         raise ValueError("the web page is switched off: [dashboard] port is 0")
-    app = Application(post, Gate((page.host, *page.names)))
+    app = Application(post, Gate((page.host, *page.names), _token(settings), only_owners=page.socket is not None))
     return Dashboard(
         PageServer(page.socket or (page.host, page.port), app),
         lambda: f"web-{uuid.uuid4().hex}",
@@ -37,6 +38,15 @@ def build(settings: Settings, post: Callable[[object], None]) -> Dashboard:
         signs=settings.broker.names_identities,
         recorder=_recorder(settings, post),
     )
+
+
+def _token(settings: Settings) -> str | None:
+    """None: there is no link that allows scaling."""
+    try:
+        return keep_token(file) if (file := token_file(settings)) else None
+    except OSError as error:
+        _log.warning("nobody can scale on the page, since it has no token: %s; see [history] database", error)
+        return None
 
 
 def _recorder(settings: Settings, post: Callable[[object], None]) -> recorder.Recorder | None:

@@ -201,7 +201,8 @@ class Dashboard(Component):
             return []
         try:
             if query.kind == "scale":
-                action, warnings = self._scale(now, *query.arguments), warnings_about(*query.arguments)
+                (form,) = query.arguments
+                action, warnings = self._scale(now, form, is_owner=query.is_owner), warnings_about(form)
                 query.answer.set_result(
                     {"action_id": action.action_id} | ({"warnings": warnings} if warnings else {})
                 )
@@ -241,10 +242,10 @@ class Dashboard(Component):
         timings_ms = line.action.status.timings_ms if line.action else {}
         return {**timeline_row(line), "timings_ms": timings_ms, "left_out": line.left_out, "steps": steps}
 
-    def _scale(self, now: Instant, form: Document) -> ScalingAction:
+    def _scale(self, now: Instant, form: Document, *, is_owner: bool) -> ScalingAction:
         if self._form_use is FormUse.NOTHING:
             raise QueryError(
-                "this page only shows: the broker requires certificates, but this port has no login. Use "
+                "this page only shows: the broker requires certificates, and this port takes none. Use "
                 "[dashboard] socket",
                 403,
             )
@@ -253,6 +254,12 @@ class Dashboard(Component):
             raise QueryError("dry_run: write true or false", 422)
         if not dry_run and self._form_use is not FormUse.SCALE:
             raise QueryError("scaling from this page is switched off: [dashboard] scale_form", 403)
+        if not (dry_run or is_owner):
+            raise QueryError(
+                "only the owner may scale. Run `piriscale page` as root or as the user that runs piriscale, and "
+                "open the link that it prints. A program sends that link's token in the header X-Piriscale-Token",
+                403,
+            )
         try:
             action = action_of(form, self._new_id(), CauseType.EXTERNAL)
         except ValueError as error:

@@ -1,10 +1,11 @@
 """Which requests are answered, and what browsers may do with the answers.
 
-The page has no login: whoever reaches the port may use it. But a foreign web page in a browser here must not.
+Whoever reaches the port may look, and only the owner may scale. A foreign web page in a browser may do neither.
 - It can send requests to us. So a request that changes anything must come from our own origin.
 - It can point its own host name at us (DNS rebinding). So we answer only under names that we know.
 """
 
+import hmac
 import ipaddress
 from collections.abc import Iterable, Mapping
 from http import HTTPStatus
@@ -12,6 +13,8 @@ from typing import Final
 from urllib.parse import urlsplit
 
 LOOPBACK_NAMES: Final = ("localhost", "127.0.0.1", "::1")
+TOKEN_HEADER: Final = "x-piriscale-token"  # noqa: S105 - only its name
+"""Not `Authorization`, which a proxy in front of the page may need for its own login."""
 
 HEADERS: Final = {
     "Cache-Control": "no-cache",  # an update of the package is seen at once
@@ -32,8 +35,12 @@ Denial = tuple[HTTPStatus, str]
 class Gate:
     """Judges requests by their method, path and headers (names in lower case)."""
 
-    def __init__(self, names: Iterable[str]) -> None:
-        """`names`: host names and addresses under which the page is reached, besides those of loopback."""
+    def __init__(self, names: Iterable[str], token: str | None = None, *, only_owners: bool = False) -> None:
+        """`names`: host names and addresses under which the page is reached, besides those of loopback.
+
+        `token` is the owner's proof. With `only_owners` none is needed, since nobody else can connect.
+        """
+        self._token, self._only_owners = token, only_owners
         names = tuple(names)
         self._names = {_plain(name) for name in (*LOOPBACK_NAMES, *names) if not _unspecified(name)}
         self._any_address = any(_unspecified(name) for name in names)
@@ -54,6 +61,11 @@ class Gate:
         if method != "POST":
             return HTTPStatus.METHOD_NOT_ALLOWED, "GET, HEAD and POST are understood"
         return _refusal_of_post(host, headers)
+
+    def is_owner(self, headers: Mapping[str, str]) -> bool:
+        """Whether a request may scale. The time of the comparison tells nothing about the token."""
+        given = headers.get(TOKEN_HEADER, "").encode()
+        return self._only_owners or (self._token is not None and hmac.compare_digest(given, self._token.encode()))
 
     def _knows(self, host: str) -> bool:
         name = _plain(_without_port(host))

@@ -24,6 +24,8 @@ class Query:
 
     kind: Literal["series", "timeline", "episodes", "scale"]
     arguments: tuple[Any, ...]
+    is_owner: bool = False
+    """Whether the browser has proved to be the owner's."""
     answer: "Future[Document]" = field(default_factory=Future, compare=False)
 
 

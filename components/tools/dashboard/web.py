@@ -144,7 +144,9 @@ class Application:
             return _refused(HTTPStatus.REQUEST_TIMEOUT, f"the body did not come within {BODY_WITHIN_S:g} s")
         if not isinstance(form, dict):
             return _refused(HTTPStatus.UNPROCESSABLE_ENTITY, "the body is not a form")
-        return await self._query(Query("scale", (form,)), HTTPStatus.ACCEPTED)
+        return await self._query(
+            Query("scale", (form,), self._gate.is_owner(request.headers)), HTTPStatus.ACCEPTED
+        )
 
     async def _query(self, query: Query, status: HTTPStatus = HTTPStatus.OK) -> Response:
         self._post(query)

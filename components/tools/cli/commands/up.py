@@ -4,6 +4,7 @@ import contextlib
 import logging
 import os
 import signal
+import sys
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -37,6 +38,7 @@ from schemas.instant import InstantChange
 from schemas.message import Message
 from schemas.operations import DeadLetter
 from schemas.resources import ResourceState
+from schemas.shell import command
 from schemas.topics import Role
 
 if TYPE_CHECKING:
@@ -193,7 +195,8 @@ def _serve(
         listening.enter_context(statistics or contextlib.nullcontext())
         listening.enter_context(gateway or contextlib.nullcontext())
         if announce:
-            _announce(process, settings, options, managed)
+            is_private = context.info_name == "up" and sys.stdout.isatty()  # `run` is for units, which keep a log
+            _announce(process, settings, options, managed, is_private=is_private)
         process.start()
         why = process.wait()
         _log.info("ending: %s", why or "on request")
@@ -375,18 +378,23 @@ def _signals_handled(process: Process, context: typer.Context) -> Iterator[list[
             signal.signal(number, handler)
 
 
-def _announce(process: Process, settings: Settings, options: BrokerOptions, managed: "Brokers | None") -> None:
+def _announce(
+    process: Process, settings: Settings, options: BrokerOptions, managed: "Brokers | None", *, is_private: bool
+) -> None:
     """A short table of what runs, and where. Plain, since rich would stay in memory for good."""
     public, private = (managed.public, managed.private) if managed else (None, None)
     address = configured_options(settings.broker) if settings.broker.needs_private else options
     where = f"{address}, log in {public.log_file}" if public else str(address)
     rows = [("broker", f"{where}, topics under {options.topic_prefix}/" if options.topic_prefix else where)]
     if public and public.socket:
-        rows.append(("socket", f"{public.socket}; for a container: -v {public.socket.parent}:/run/mqtt:ro"))
+        mount = command("-v", f"{public.socket.parent}:/run/mqtt:ro")
+        rows.append(("socket", f"{public.socket}; for a container: {mount}"))
     if settings.broker.needs_private:
         log = f", log in {private.log_file}" if private else ""
         rows.append(("private", f"{options} takes actions, pauses and modes{log}"))
-    rows += [row for shell in process.shells for row in places_of(shell.component, settings)]
+    rows += [
+        row for shell in process.shells for row in places_of(shell.component, settings, is_private=is_private)
+    ]
     if settings.policy_manager.observe and any(shell.role is Role.POLICY_MANAGER for shell in process.shells):
         rows.append(("observing", "automatic scalings are only dry runs; see `piriscale recommend`"))
     if process.metrics_port:

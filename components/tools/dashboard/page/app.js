@@ -5,6 +5,7 @@ import { follow, startChart } from './chart.js';
 import { byId, h, keyed, set, setText, show } from './dom.js';
 import { drawEpisodes, startEpisodes } from './episodes.js';
 import { drawForm, formFor, startForm } from './form.js';
+import { takeToken } from './owner.js';
 import { about, connect, liveness, rooms, rows, sections } from './live.js';
 import { drawNodes } from './nodes.js';
 import { drawPast, drawRefusals, markScaling, startScalings } from './scalings.js';
@@ -101,6 +102,7 @@ function choose(hash) {
 }
 
 function fromHash() {
+  takeToken();
   const wanted = new URLSearchParams(location.hash.slice(1));
   chosen = wanted.has('workload') || chosen;
   workload = wanted.get('workload') ?? workload;

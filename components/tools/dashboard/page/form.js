@@ -2,11 +2,12 @@
 
 import { byId, h, set, setText, show } from './dom.js';
 import { about, sections } from './live.js';
+import { proof } from './owner.js';
 
 const NOTES = {
   scale: '“What if?” only asks: nothing is changed or reserved.',
   ask: '“What if?” only asks. Scaling from this page is switched off ([dashboard] scale_form).',
-  nothing: 'This page only shows: the broker requires certificates, but this port has no login. Use [dashboard] socket.',
+  nothing: 'This page only shows: the broker requires certificates, and this port takes none. Use [dashboard] socket.',
 };
 
 let workload = null; // {node, workload}
@@ -67,7 +68,7 @@ async function send(dryRun) {
   try {
     const answer = await fetch('/api/scale', {
       method: 'POST',
-      headers: { 'Content-Type': 'application/json' },
+      headers: { 'Content-Type': 'application/json', ...proof() },
       body: JSON.stringify(body),
     });
     reply = await answer.json();
