@@ -17,7 +17,7 @@ from typing import Final, Self
 
 from broker.frames import TopicPrefix
 from schemas.message import is_name
-from schemas.topics import DEBUG_PREFIX, RESERVED, TOPICS, Role, Topic, reserved_text
+from schemas.topics import DEBUG_PREFIX, OBSERVABLE, RESERVED, TOPICS, Role, Topic, reserved_text
 
 EVERYTHING_OF_DEBUG: Final = f"{DEBUG_PREFIX}#"
 BROKER_STATISTICS: Final = "$SYS/#"
@@ -72,7 +72,7 @@ GUEST: Final = "CN="
 guests' authority cannot issue one of our names. With passwords, and at third-party brokers, there is no prefix."""
 
 OBSERVERS: Final[frozenset[Kind]] = frozenset({Role.DEBUG_TAP, Role.DASHBOARD, Role.CLI, Person.ADMIN})
-"""These receive all messages: the debug tap to republish them, the web page to show them, people to debug."""
+"""These receive all but secrets: the debug tap to republish them, the web page to show them, people to debug."""
 
 
 @dataclass(frozen=True)
@@ -186,7 +186,8 @@ def rights_of(principal: Principal, applications: ApplicationTopics = UNCONFIGUR
     if kind is Person.ADMIN:
         publish = [_own(topic, principal) for topic in TOPICS if Role.CLI in topic.writers]
         publish += [topic.filter() for topic in TOPICS if Role.CLI in topic.deleters]
-    subscribe = [_of_node(topic, principal) for topic in TOPICS if kind in topic.readers or kind in OBSERVERS]
+    read = OBSERVABLE if kind in OBSERVERS else (topic for topic in TOPICS if kind in topic.readers)
+    subscribe = [_of_node(topic, principal) for topic in read]
     if kind is Role.DEBUG_TAP:
         publish.append(EVERYTHING_OF_DEBUG)
     elif kind in (Role.CLI, Person.ADMIN):

@@ -12,14 +12,13 @@ from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.message import Wire
 from schemas.operations import DeadLetter, RejectReason
 from schemas.scaling import ScalingAction, ScalingStatus
-from schemas.topics import DEBUG_PREFIX, TOPICS, Role
+from schemas.topics import DEBUG_PREFIX, OBSERVABLE, SECRETS_PREFIX, TOPICS, Role
 
 GATEWAY: Final = "gateway"
 """The name under which refusals are published."""
-SECRETS_PREFIX: Final = "secrets/"
 
 READABLE: Final = (
-    *(topic.filter() for topic in TOPICS if not topic.template.startswith(SECRETS_PREFIX)),
+    *(topic.filter() for topic in OBSERVABLE),
     f"{DEBUG_PREFIX}#",
 )
 """The filters of all topics that guests can read. No two of them overlap, so each message arrives once."""

@@ -20,7 +20,7 @@ info:
       in an actual state it is unlimited.
     - MQTT 3.1.1 is enough: nothing depends on properties of MQTT 5. Metrics may be published with QoS 0 or 1.
     - A configured `topic_prefix` is put before every address. Under `debug/` every message is repeated as
-      JSON, for people. An empty payload on a retained topic deletes what is retained.
+      JSON, for people, except those under `secrets/`. An empty payload on a retained topic deletes what is retained.
   license:
     name: Apache-2.0
     url: https://www.apache.org/licenses/LICENSE-2.0
@@ -225,6 +225,9 @@ examples:
     {v: 1, id: msg-42, ts: 1780000000042, source: node_agent/hpc-1, node: hpc-1, boot_id: 1779000000, generation: 1780000000041,
     workloads: [{workload_id: navigation, runtime_id: 3f9c1b7e, most: {cpu_limit: 2000, memory_limit: 2048}, least_cpu: 1000,
     factor: 2.0}], unwatched: {}, expired: false}
+  secrets/hpc-1/sources:
+    {v: 1, id: msg-50, ts: 1780000000050, source: node_agent/hpc-1, node: hpc-1, endpoints: [{runtime_id: 3f9c1b7e, kind: probe,
+    endpoint: ':8080/health?token=example'}]}
   node/hpc-1/instant:
     {v: 1, id: msg-43, ts: 1780000000043, source: node_agent/hpc-1, node: hpc-1, workload_id: navigation, runtime_id: 3f9c1b7e,
     before: {memory_limit: 512}, after: {memory_limit: 1024}, used_memory: 455, growth_mib_s: 900}

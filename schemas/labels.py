@@ -2,14 +2,19 @@
 
 from typing import Annotated, Literal
 
-from pydantic import Field
+from pydantic import AfterValidator, Field, PlainSerializer
 
 from schemas.enums import RaiseOn, WorkloadClass
 from schemas.limits import SETTINGS
 from schemas.message import Count, Frozen, Text
+from schemas.redaction import redacted, redacted_text
 
 Preallocate = bool | Literal["cpu", "memory"]
 """The resources that are raised before they are needed: both, none, or the named one."""
+Endpoint = Annotated[Text, PlainSerializer(redacted)]
+"""Only the process that has read the label knows its secret. No message, file or output gets it."""
+Complaint = Annotated[Text, AfterValidator(redacted_text)]
+"""It may quote a URL, and releases up to 0.11.0 have stored those with their passwords."""
 
 
 class OwnPolicy(Frozen):
@@ -40,8 +45,8 @@ class OwnPolicy(Frozen):
     throughput_min: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = Field(
         None, description="it is degraded below this throughput, per second"
     )
-    probe: Text | None = Field(None, description=":PORT/PATH; its response time is the latency")
-    prometheus: Text | None = Field(None, description=":PORT/PATH of its Prometheus endpoint")
+    probe: Endpoint | None = Field(None, description=":PORT/PATH, redacted; its response time is the latency")
+    prometheus: Endpoint | None = Field(None, description=":PORT/PATH of its Prometheus endpoint, redacted")
     metric: Text | None = Field(None, description="the metric to read at the Prometheus endpoint")
     name: Text | None = Field(None, description="the workload's name across deployments")
     container: Text | None = Field(None, description="the member of its pod or model that the labels mean")
@@ -54,7 +59,7 @@ class OwnPolicy(Frozen):
     instant: bool | None = Field(None, description="false: only the ordinary chain raises its limits")
     raise_on: RaiseOn | None = Field(None, description="throttling: it gets more CPU before it misses a threshold")
     from_model: bool | None = Field(None, description="true: the labels of its Pullpiri model are included")
-    unreadable: dict[str, Text] | None = Field(None, description="labels that cannot be read, and why")
+    unreadable: dict[str, Complaint] | None = Field(None, description="labels that cannot be read, and why")
     warnings: dict[str, Text] | None = Field(
         None, description="labels that are read, but probably mean something else than their writer meant"
     )
@@ -65,6 +70,10 @@ class OwnPolicy(Frozen):
             return f"nobody scales or corrects {name}, since its label piriscale.enabled is unreadable: {why}"
         place = " in its Pullpiri model" if self.from_model else ""
         return f"{name} is switched off by the label piriscale.enabled=false{place}: nobody scales or corrects it"
+
+    def without_secrets(self) -> "OwnPolicy":
+        """The labels as they are after being sent or stored."""
+        return OwnPolicy.model_validate(self.model_dump(exclude_none=True))
 
     @property
     def untouchable(self) -> bool:

@@ -1,10 +1,13 @@
 """The places from which metrics_adapter reads metrics."""
 
-from typing import Annotated
+from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
 from schemas.message import Count, Frozen, Message, Name, Text
+
+SOURCES_MAX: Final = 256
+"""The most sources that are read on one node."""
 
 
 class SourceStatus(Frozen):
@@ -12,7 +15,7 @@ class SourceStatus(Frozen):
 
     workload_id: Name
     kind: Name = Field(description="prometheus, probe, topic or pullpiri")
-    address: Text = Field(description="its URL or topic")
+    address: Text = Field(description="its topic, or its URL with *** in place of a user and a query")
     metric: Text = Field(description="the name under which its value is published")
     reads: Text | None = Field(None, description="the application's own name of what is read")
     unit: Text | None = Field(None, description="the unit in which the application gives it, or its `scale`")
@@ -30,3 +33,21 @@ class NodeSources(Message):
     node: Name
     sources: tuple[SourceStatus, ...] = ()
     unlisted: Count = Field(0, description="further sources that did not fit into this message")
+
+
+class SecretEndpoint(Frozen):
+    """A label whose URL has a user or a query."""
+
+    runtime_id: str = Field(max_length=256, description="the container that has the label")
+    kind: Literal["probe", "prometheus"] = Field(description="the label, after `piriscale.`")
+    endpoint: Text = Field(repr=False, description="its whole value")
+
+
+class SourceSecrets(Message):
+    """The secrets in the labels of a node's running containers. All other messages have `***` in their place.
+
+    It is published only once a label has a secret. Only the node's metrics_adapter may read it.
+    """
+
+    node: Name
+    endpoints: tuple[SecretEndpoint, ...] = Field((), max_length=SOURCES_MAX, description="one for each label")

@@ -40,10 +40,12 @@ from schemas.scaling import (
     VehicleMode,
 )
 from schemas.sizing import Recommendation
-from schemas.sources import NodeSources
+from schemas.sources import NodeSources, SourceSecrets
 
 DEBUG_PREFIX: Final = "debug/"
 """debug_tap republishes every message as JSON under this prefix, for people. No other client publishes there."""
+SECRETS_PREFIX: Final = "secrets/"
+"""Only the readers of such a topic get its messages. Nothing may show, log or repeat them."""
 
 
 class Role(StrEnum):
@@ -185,6 +187,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("node/{node}/actual", NodeSnapshot, {_NA}, {_MS, _PM, _AC, _RM, _MA}, retained=True, deleters={_CLI}),
     Topic("node/{node}/info", NodeInfo, {_NA}, {_AC, _RM, _MS, _CLI, _ANY}, retained=True, deleters={_CLI}),
     Topic("node/{node}/sources", NodeSources, {_MA}, {_CLI, _ANY}, retained=True, deleters={_CLI}),
+    Topic("secrets/{node}/sources", SourceSecrets, {_NA}, {_MA}, retained=True, deleters={_CLI}),
     Topic(
         "component/{component}/{instance}",
         ComponentStatus,
@@ -198,6 +201,15 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("control/state", ControlState, {_PM}, {_MS, _PM, _RM, _CLI, _ANY}, retained=True),
     Topic("deadletter/{component}", DeadLetter, _EACH, {_CLI, _ANY}, qos=0),
 )
+
+
+def is_secret(topic: str) -> bool:
+    """Whether the messages of a topic, given without the configured prefix, are secret."""
+    return topic.startswith(SECRETS_PREFIX)
+
+
+OBSERVABLE: Final = tuple(topic for topic in TOPICS if not is_secret(topic.template))
+"""The topics that people and their tools may read."""
 
 RESERVED: Final[frozenset[str]] = frozenset(
     (

@@ -17,7 +17,7 @@ from components.common.messaging.aliases import Aliases
 from components.common.metrics import gauges
 from components.common.settings import Settings
 from components.common.settings.sources import SourceKind
-from components.metrics_adapter.discovery import discover
+from components.metrics_adapter.discovery import Secrets, discover
 from components.metrics_adapter.probe import OPEN_MAX, Probe
 from components.metrics_adapter.prometheus import Prometheus
 from components.metrics_adapter.pullpiri import Pullpiri
@@ -25,12 +25,11 @@ from components.metrics_adapter.source import LATENCY, MEASURES, Get, Polled, Re
 from components.metrics_adapter.topic import Topic
 from schemas.metrics import AppMetrics, ContainerMetrics
 from schemas.node import ContainerReport, NodeSnapshot
-from schemas.sources import NodeSources, SourceStatus
+from schemas.sources import SOURCES_MAX, NodeSources, SourceSecrets, SourceStatus
 from schemas.topics import DEBUG_PREFIX, Role, lookup, topic_of
 
 _log = logging.getLogger(__name__)
 
-SOURCES_MAX: Final = 256
 SPREAD: Final = 0.618034
 """Multiples of it spread any number of sources evenly over a second. Requests in a heap would slow the probes."""
 STATUS_S: Final = 5.0
@@ -66,6 +65,7 @@ class MetricsAdapter(Component):
         self.only = {"node": self.instance}
         self.handlers = {
             NodeSnapshot: self._on_snapshot,
+            SourceSecrets: self._on_secrets,
             ContainerMetrics: self._on_use,
             Delivery: self._on_foreign,
             Returned: self._on_returned,
@@ -75,6 +75,7 @@ class MetricsAdapter(Component):
         self._kinds = _KINDS.copy()
         self._kinds[SourceKind.PROBE] = partial(Probe, window=settings.monitoring.window)
         self._containers: dict[str, ContainerReport] = {}
+        self._secrets: Secrets = {}
         self._aliases = Aliases()
         self._sources: dict[str, Source] = {}
         """By the text of their specs."""
@@ -92,7 +93,8 @@ class MetricsAdapter(Component):
 
     def subscriptions(self) -> Sequence[Subscription]:
         """Its node's containers and their use, and the topics of all sources that could be on this node."""
-        own = [topic_of(NodeSnapshot), topic_of(ContainerMetrics)]
+        # The retained secrets then come before the snapshot that needs them.
+        own = [topic_of(SourceSecrets), topic_of(NodeSnapshot), topic_of(ContainerMetrics)]
         foreign = {one.topic for one in self._settings.source if one.topic and one.node in (None, self.instance)}
         return [
             *(Subscription(topic.filter(**self.only), topic.qos) for topic in own),
@@ -148,10 +150,18 @@ class MetricsAdapter(Component):
         self._discover()
         return []
 
+    def _on_secrets(self, secrets: SourceSecrets, now: Instant) -> list[Output]:
+        """They come before their snapshot, so those of the containers that it will end are kept for now."""
+        running = {one.runtime_id for one in self._containers.values()}
+        kept = {key: endpoint for key, endpoint in self._secrets.items() if key[0] in running}
+        self._secrets = kept | {(one.runtime_id, one.kind): one.endpoint for one in secrets.endpoints}
+        self._discover()
+        return []
+
     def _discover(self) -> None:
         """Keep the sources that are still wanted as they were, and make the others."""
         before, self._sources, refused = self._sources, {}, []
-        for found in discover(self._settings, self._containers, self._aliases):
+        for found in discover(self._settings, self._containers, self._aliases, self._secrets):
             if isinstance(found, SourceStatus):
                 refused.append(found)
                 continue
@@ -237,7 +247,7 @@ class MetricsAdapter(Component):
         workload = source.settings.workload
         if source.error and source.error != source.logged and error is None:
             source.logged = source.error
-            _log.warning("%s: %s", source.settings.address, source.error, extra={"workload_id": workload})
+            _log.warning("%s: %s", source.settings.shown_address, source.error, extra={"workload_id": workload})
         values = reading.values if reading else {}
         values = {name: value for name, value in values.items() if self._passes(source, name, value, now)}
         if reading is None or not values:

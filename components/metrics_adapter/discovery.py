@@ -12,7 +12,7 @@ from components.common.labels.merging import thresholds_for
 from components.common.messaging.aliases import Aliases
 from components.common.settings import Settings
 from components.common.settings.lookup import names_workload
-from components.common.settings.sources import SourceKind, SourceSettings
+from components.common.settings.sources import USER_PATTERN, SourceKind, SourceSettings
 from components.metrics_adapter.catalog import known_unit
 from components.metrics_adapter.intent import intent_of, value_name
 from components.metrics_adapter.source import (
@@ -28,15 +28,19 @@ from components.metrics_adapter.source import (
 )
 from schemas.labels import OwnPolicy
 from schemas.node import ContainerReport
+from schemas.redaction import may_hold_secret, redacted
 from schemas.sources import SourceStatus
 
-_PORT_AND_PATH: Final = re.compile(r"(?:(https|grpc)://)?(:\d{1,5})(/[!-~]*)?", re.ASCII)
+_PORT_AND_PATH: Final = re.compile(rf"(?:(https?|grpc)://({USER_PATTERN})?)?(:\d{{1,5}})(/[!-~]*)?", re.ASCII)
 _NO_LABELS: Final = OwnPolicy()
 _DEFAULT_PATHS: Final = {SourceKind.PROBE: "/", SourceKind.PROMETHEUS: "/metrics"}
 
+Secrets = Mapping[tuple[str, str], str]
+"""The whole values of the labels that a snapshot has redacted, by container id and kind of source."""
+
 
 def discover(
-    settings: Settings, containers: Mapping[str, ContainerReport], aliases: Aliases
+    settings: Settings, containers: Mapping[str, ContainerReport], aliases: Aliases, secrets: Secrets
 ) -> Iterator[Spec | SourceStatus]:
     """The sources of this node with these running containers. A label that gives none yields its error.
 
@@ -49,12 +53,12 @@ def discover(
     found: list[Spec | SourceStatus] = []
     for name in dict.fromkeys((*entries, *containers)):
         container = containers.get(name) or ContainerReport(workload_id=name, running=True, started_at=0)
-        found += _sources_of(container, entries.get(name, []), settings)
+        found += _sources_of(container, entries.get(name, []), settings, secrets)
     yield from sorted(found, key=lambda one: not isinstance(one, Spec) or one.labelled)
 
 
 def _sources_of(
-    container: ContainerReport, entries: list[SourceSettings], settings: Settings
+    container: ContainerReport, entries: list[SourceSettings], settings: Settings, secrets: Secrets
 ) -> Iterator[Spec | SourceStatus]:
     name, labels = container.workload_id, container.policy or _NO_LABELS
     kinds = [kind for kind in _DEFAULT_PATHS if getattr(labels, kind)]
@@ -65,7 +69,7 @@ def _sources_of(
     configured = range(len(specs))
     for kind in kinds:
         metric = LATENCY if kind is SourceKind.PROBE else _purpose(labels, thresholds)
-        label = _labelled(container, labels, kind, metric, thresholds)
+        label = _labelled(container, labels, kind, metric, thresholds, secrets)
         same = [at for at in configured if _metric_of(specs[at]) == metric]
         replacing = [at for at in same if _replaces(specs[at], label)]
         for at in replacing:
@@ -152,11 +156,13 @@ def _labelled(
     kind: SourceKind,
     metric: str,
     thresholds: Mapping[str, Threshold],
+    secrets: Secrets,
 ) -> Spec | SourceStatus:
     place: str = getattr(labels, kind)
     intent = _intent_of_label(labels, kind, metric)
     try:
-        entry = {"workload": container.workload_id, kind: _url(container, place, kind)}
+        whole = _with_secret(place, secrets.get((container.runtime_id, kind)))
+        entry = {"workload": container.workload_id, kind: _url(container, whole, kind)}
         if intent is not Intent.POSSIBLE:
             entry["as"] = metric
         if kind is SourceKind.PROMETHEUS:
@@ -169,7 +175,21 @@ def _labelled(
             error.errors()[0]["msg"].removeprefix("Value error, ") if isinstance(error, ValidationError) else error
         )
         text = f"the label piriscale.{kind} gives no source: {why}"
-        return SourceStatus(workload_id=container.workload_id, kind=kind, address=place, metric=metric, error=text)
+        return SourceStatus(
+            workload_id=container.workload_id, kind=kind, address=redacted(place), metric=metric, error=text
+        )
+
+
+def _with_secret(place: str, whole: str | None) -> str:
+    """The value of a label as its owner wrote it. Raises ValueError."""
+    if not may_hold_secret(place):
+        return place
+    if whole is None or redacted(whole) != redacted(place):
+        raise ValueError(
+            "its query or password has not come from the node's agent; "
+            "on a locked broker, run `piriscale broker-config` again"
+        )
+    return whole
 
 
 def _url(container: ContainerReport, place: str, kind: SourceKind) -> str:
@@ -183,10 +203,10 @@ def _url(container: ContainerReport, place: str, kind: SourceKind) -> str:
         )
     address = ipaddress.ip_address(container.address)
     host = f"[{address}]" if address.version == 6 else str(address)
-    scheme, port, path = parts.groups()
+    scheme, user, port, path = parts.groups()
     if scheme == "grpc" and kind is not SourceKind.PROBE:
         raise ValueError("grpc:// belongs to piriscale.probe")
-    return f"{scheme or 'http'}://{host}{port}{path or _DEFAULT_PATHS[kind]}"
+    return f"{scheme or 'http'}://{user or ''}{host}{port}{path or _DEFAULT_PATHS[kind]}"
 
 
 def _purpose(labels: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:

@@ -9,11 +9,12 @@ from functools import lru_cache, partial
 from http.client import HTTPException
 from pathlib import Path
 from typing import Final
-from urllib.parse import SplitResult, urlsplit
+from urllib.parse import SplitResult, unquote, urlsplit
 
 from urllib3.connection import HTTPConnection
 from urllib3.exceptions import HTTPError
 from urllib3.response import HTTPResponse
+from urllib3.util import make_headers
 
 from components.common.settings.sources import DEFAULT_PORTS
 from components.metrics_adapter.response import BoundedResponse, time_left_s
@@ -63,7 +64,7 @@ def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool
             raise kind(f"no whole answer within {timeout_s:g} s") from error
         if isinstance(cause, _HANG_UPS):
             raise _hung_up(over_tls=context is not None) from error
-        raise _in_words(cause, parts.netloc) from error
+        raise _in_words(cause, _host_and_port(parts)) from error
     encoding, location = (response.headers.get(name, "") for name in ("content-encoding", "location"))
     return Answer(response.status, body, time.monotonic() - began, encoding.lower(), location)
 
@@ -79,10 +80,18 @@ def _request(
         connection.sock = _shake_hands(connection.sock, context, parts)
     connection.timeout = time_left_s(deadline)
     target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    headers = {"Host": parts.netloc.removesuffix(f":{DEFAULT_PORTS[parts.scheme]}"), **_HEADERS}
+    headers = {"Host": _host_and_port(parts).removesuffix(f":{DEFAULT_PORTS[parts.scheme]}"), **_HEADERS}
+    if parts.username is not None:
+        login = unquote(f"{parts.username}:{parts.password or ''}", "latin-1")
+        headers |= make_headers(basic_auth=login)
     with suppress(*_HANG_UPS):  # the server may have sent its reason before it hung up, so that is read first
         connection.request("GET", target, headers=headers, preload_content=False, decode_content=False)
     return connection.getresponse()
+
+
+def _host_and_port(parts: SplitResult) -> str:
+    """Where a URL leads, without its user and password."""
+    return parts.netloc.rpartition("@")[2]
 
 
 def _body_of(response: HTTPResponse) -> bytes:

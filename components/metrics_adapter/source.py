@@ -261,7 +261,7 @@ class Source:
         return SourceStatus(
             workload_id=self.settings.workload,
             kind=self.settings.kind,
-            address=self.settings.address,
+            address=self.settings.shown_address,
             metric=self.metric,
             reads=self.reads and self.reads[:TEXT_MAX],
             unit=self.unit if self.settings.scale is None else f"scale {self.settings.scale:g}",

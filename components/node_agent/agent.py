@@ -214,7 +214,8 @@ class NodeAgent(Component):
     def connected(self, now: Instant) -> list[Output]:
         """Publish the retained messages again."""
         self._kills.connected = True
-        retained = (self._info.last, self._snapshots.last, self._permits.status if self._permits else None)
+        status = self._permits.status if self._permits else None
+        retained = (self._info.last, self._snapshots.secrets, self._snapshots.last, status)
         return [message for message in retained if message is not None]
 
     def disconnected(self, now: Instant) -> None:

@@ -14,6 +14,7 @@ from components.node_agent.runtime import Container
 from schemas.labels import OwnPolicy
 from schemas.message import is_name
 from schemas.node import MODEL_LABEL
+from schemas.redaction import redacted_text
 
 PULLPIRI: Final = "io.pullpiri."
 COMPOSE: Final = "com.docker.compose."
@@ -29,7 +30,7 @@ def is_of_platform(key: str) -> bool:
 def pullpiris(labels: Mapping[str, str]) -> dict[str, str] | None:
     """Pullpiri's labels, bounded in number and length; None when there are none."""
     chosen = sorted(key for key in labels if key.startswith(PULLPIRI) and len(key) <= LENGTH_MAX)
-    return {key: str(labels[key])[:LENGTH_MAX] for key in chosen[:LABELS_MAX]} or None
+    return {key: redacted_text(str(labels[key]))[:LENGTH_MAX] for key in chosen[:LABELS_MAX]} or None
 
 
 def labelled_policy(container: Container) -> OwnPolicy | None:

@@ -63,10 +63,10 @@ def test_no_change_of_a_retained_topic_is_lost_on_the_way_to_it() -> None:
     assert qos["metrics/+/node"] == 0
 
 
-def test_it_hears_the_whole_registry_but_not_itself() -> None:
+def test_it_hears_the_whole_registry_but_neither_itself_nor_secrets() -> None:
     filters = [one.filter for one in DebugTap().subscriptions()]
 
-    assert len(filters) == len(TOPICS)
+    assert set(filters) == {one.filter() for one in TOPICS} - {"secrets/+/sources"}
     assert not any(text.startswith(("debug", "#", "+")) for text in filters)
     assert say(DebugTap(), "debug/scaling/action", {"a": 1}) == []
 

@@ -12,7 +12,7 @@ from broker.options import TlsFiles
 from broker.tls import read_alert, tls_trouble
 from schemas.topics import TOPICS, Role, lookup
 from tests.security.secured import OBSERVER, Foreign, Secured, secured, until
-from tests.security.truth import CONTRACT, IDENTITIES, RIGHTS, hearable, sayable
+from tests.security.truth import CONTRACT, IDENTITIES, RIGHTS, SECRETS, hearable, sayable
 
 MARK = "marker"
 """A topic of the observer: what came before it has come."""
@@ -41,7 +41,7 @@ def settle(observer: Foreign, payload: bytes = b"settled") -> None:
 
 
 def test_the_table_speaks_of_every_topic_and_every_kind_of_identity() -> None:
-    spoken_of = {found[0].template for line in CONTRACT.split() if (found := lookup(line))}
+    spoken_of = {found[0].template for line in (CONTRACT + SECRETS).split() if (found := lookup(line))}
     assert spoken_of == {topic.template for topic in TOPICS}
     kinds = {name.partition("/")[0] for name in IDENTITIES.values()}
     assert kinds >= {*COMPONENTS, *Person, *Role} - {Role.ANYONE}

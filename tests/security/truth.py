@@ -113,6 +113,12 @@ deadletter/dashboard                WEB         -
 OBSERVERS: Final = frozenset({"TAP", "WEB", "CLI", "ADM"})
 """People, the web page and the debug tap hear all of the above."""
 
+SECRETS: Final = """
+secrets/a/sources                   A,ADM       MA
+secrets/b/sources                   B,ADM       -
+"""
+"""No observer hears these."""
+
 BESIDES: Final = """
 debug/scaling/action                TAP         CLI,ADM
 debug/resources/state/a/nav         TAP         CLI,ADM
@@ -135,7 +141,7 @@ def _set(text: str) -> frozenset[str]:
     return frozenset() if text == "-" else frozenset(text.split(","))
 
 
-RIGHTS: Final = _rows(CONTRACT, OBSERVERS) | _rows(BESIDES, frozenset())
+RIGHTS: Final = _rows(CONTRACT, OBSERVERS) | _rows(SECRETS, frozenset()) | _rows(BESIDES, frozenset())
 """By topic: who may say it, who may hear it."""
 
 

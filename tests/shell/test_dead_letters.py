@@ -107,3 +107,14 @@ def test_the_same_fault_on_a_topic_is_logged_once(caplog):
         "resources/validate",
         "resources/desired",
     ]
+
+
+@pytest.mark.parametrize("payload", [b"SECRET", b'{"endpoints": [{"kind": "SECRET"}]}', b'{"node": "SECRET"}'])
+def test_the_dead_letter_of_a_secret_topic_repeats_nothing_of_the_message(payload: bytes, caplog) -> None:
+    bench = SteppedDispatcher()
+
+    bench.dispatcher.delivered(delivery("secrets/hpc-1/sources", payload))
+
+    (letter,) = bench.bus.said
+    assert (letter.topic, letter.head) == ("secrets/hpc-1/sources", "")
+    assert "SECRET" not in letter.message + caplog.text

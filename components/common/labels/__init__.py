@@ -11,11 +11,12 @@ from functools import lru_cache, partial
 from typing import Final
 
 from components.common.settings.quantities import minutes_warning
-from components.common.settings.sources import DEFAULT_PORTS
+from components.common.settings.sources import DEFAULT_PORTS, USER_PATTERN
 from schemas.enums import RaiseOn, WorkloadClass
 from schemas.labels import OwnPolicy, Preallocate
 from schemas.limits import CPU, KINDS, SETTINGS
 from schemas.message import NAME_LENGTH_MAX, is_name, letters, nearest
+from schemas.redaction import redacted_text
 from schemas.units import parse_duration, parse_rate, read_cpu
 
 OURS: Final = "piriscale."
@@ -57,7 +58,8 @@ _KEY: Final = re.compile(
 _CAMEL: Final = re.compile(r"(?<=[a-z])(?=[A-Z])")
 _PATTERN: Final = re.compile(rf"(?:[\w.*?-]|\[!?[\w.-]+\]){{1,{NAME_LENGTH_MAX}}}", re.ASCII)
 _ENDPOINT: Final = re.compile(
-    r"(?:(?P<scheme>https?|grpc)://)?(?P<host>localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\])?"
+    rf"(?:(?P<scheme>https?|grpc)://(?P<user>{USER_PATTERN})?)?"
+    r"(?P<host>localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\])?"
     r"(?:(?::|^)(?P<port>[0-9]{1,5}))?(?P<path>/[!-~]*)?",
     re.IGNORECASE | re.ASCII,
 )
@@ -75,7 +77,7 @@ def own_policy(labels: Mapping[str, str]) -> OwnPolicy | None:
             unreadable[f"{key}-min"] = f"above {OURS}{key}-max"
     values |= {name: _CAUTIOUS.get(name) for name in unreadable}
     unknown = [_escaped(key) for key, (name, _) in ours if not name][:LABELS_MAX]
-    told = {OURS + name: why[:WHY_MAX] for name, why in unreadable.items()}
+    told = {OURS + name: redacted_text(why)[:WHY_MAX] for name, why in unreadable.items()}
     told |= {key: f"unknown label {key[:_QUOTED_MAX]}; {_KNOWN}" for key in unknown}
     fields = {_FIELDS[name]: value for name, value in values.items()}
     return OwnPolicy.model_validate(fields | {"unreadable": told or None, "warnings": warnings or None})
@@ -93,8 +95,8 @@ def only_restricts(key: str, value: str) -> bool:
 
 
 def _escaped(key: str) -> str:
-    """A key that is safe to print on a terminal."""
-    return repr(key)[1:-1]
+    """A key that is safe to print. A label that lacks its "=" has its value in the key."""
+    return redacted_text(repr(key)[1:-1])
 
 
 def _read_all(
@@ -183,14 +185,16 @@ def _number(text: str, above: float, most: float, unit: str = "") -> float:
 
 
 def _endpoint(text: str) -> str:
-    """`[SCHEME://]:PORT/PATH`. A label names no host: an image must not make its node call others."""
+    """`[SCHEME://[USER:PASSWORD@]]:PORT/PATH`. A label names no host: it must not make its node call others."""
     match = _ENDPOINT.fullmatch(text)
     scheme = (match["scheme"] or "http").lower() if match else ""
     port = int(match["port"] or (DEFAULT_PORTS.get(scheme, 0) if match["host"] else 0)) if match else 0
     if match is None or not 0 < port <= PORT_MAX:
         examples = ":8080/health, https://:8443/ or grpc://:50051"
-        raise ValueError(f"{text!r} is not :PORT/PATH of the container, such as {examples}")
-    return f"{scheme}://:{port}{match['path'] or ''}".removeprefix("http://")
+        shown = redacted_text(text)
+        raise ValueError(f"{shown!r} is not :PORT/PATH of the container, such as {examples}")
+    endpoint = f"{scheme}://{match['user'] or ''}:{port}{match['path'] or ''}"
+    return endpoint if match["user"] else endpoint.removeprefix("http://")
 
 
 def _metric(text: str) -> str:

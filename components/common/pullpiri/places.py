@@ -1,5 +1,6 @@
 """YAML values that know their file and line, read as strictly or loosely as Pullpiri reads them."""
 
+import io
 import logging
 import re
 from collections.abc import Callable, Iterator
@@ -247,7 +248,8 @@ def documents(file: Path, tell: Tell = to_log) -> Iterator[Place]:
         if line.lstrip(" -").startswith(NO_BREAK_SPACE) or f":{NO_BREAK_SPACE}" in line.partition("#")[0]:
             tell(f"{file}:{number}: a no-break space is no space in YAML; write a plain one")
     try:
-        nodes = list(yaml.compose_all(text, Loader=yaml.SafeLoader))
+        # The error for a stream quotes no line, which might have a secret.
+        nodes = list(yaml.compose_all(io.StringIO(text), Loader=yaml.SafeLoader))
     except RecursionError as error:
         raise ModelError(f"{file}: no YAML that can be read: its lists and maps are nested too deeply") from error
     except yaml.YAMLError as error:

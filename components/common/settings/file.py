@@ -12,6 +12,7 @@ from pydantic import BaseModel, ValidationError
 from components.common.settings.quantities import types_in
 from schemas.limits import SETTINGS, Limits
 from schemas.message import nearest
+from schemas.redaction import redacted_text
 
 FILE_BYTES_MAX: Final = 16 * 2**20
 NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
@@ -27,8 +28,6 @@ _TOKEN: Final = re.compile(
 )
 """A comment, a string or a word of TOML. Dots inside the first two belong to no key."""
 _UNQUOTED: Final = re.compile(r"=\s*([0-9.]+ ?[A-Za-z%]+|\.[0-9]+)")
-_WITH_PASSWORD: Final = re.compile(r"(://).*@")
-"""Finds a password in a URL. Such a URL is refused, and the error text must not repeat the password."""
 _DEPLOYMENT_SUFFIXES: Final = frozenset({".yaml", ".yml", ".json", ".container", ".pod", ".kube", ".service"})
 """Suffixes of files that create containers. They hold labels, so people mistake them for the configuration."""
 _NOT_A_CONFIGURATION: Final = (
@@ -38,14 +37,14 @@ _NOT_A_CONFIGURATION: Final = (
 
 
 class _Brief(reprlib.Repr):
-    """Writes a value briefly, however long or deep it is, and without a password."""
+    """Writes a value briefly, however long or deep it is, and without the secrets of a URL."""
 
     def __init__(self) -> None:
         super().__init__()
         self.maxstring, self.maxdict, self.maxlevel = 200, 8, 3
 
     def repr_str(self, x: str, level: int) -> str:
-        return super().repr_str(_WITH_PASSWORD.sub(r"\1…@", x), level)
+        return super().repr_str(redacted_text(x), level)
 
 
 def read_text(path: Path, bytes_max: int) -> str:

@@ -11,11 +11,14 @@ from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, model_v
 
 from components.common.settings.quantities import Pattern, Section
 from schemas.message import Name, is_name
+from schemas.redaction import redacted
 from schemas.topics import lookup
 
 METRIC_PATTERN: Final = r"[A-Za-z_:][A-Za-z0-9_:]*"
 """The name of a Prometheus metric that needs no quotes."""
 DEFAULT_PORTS: Final = {"http": 80, "https": 443}
+USER_PATTERN: Final = r"[\w!$&'()*+,;=:.~%@-]+@"
+"""USER:PASSWORD@ in a URL."""
 _GRPC: Final = re.compile(r"grpc://[^/?#]+:[0-9]+(/[\w.-]{0,127})?", re.ASCII | re.IGNORECASE)
 _FILTER: Final = re.compile(r"(([^+#/\0]*|\+)/)*([^+#/\0]*|\+|#)")
 
@@ -47,10 +50,6 @@ def check_url(url: str) -> str:
         usable = False
     if not usable:
         raise ValueError("a whole URL is needed, such as http://127.0.0.1:8080/metrics")
-    if parts.username is not None:
-        raise ValueError(
-            "a URL with a user or a password is not supported: every reader of the broker would see it"
-        )
     if not re.fullmatch(r"[!-~]+", url):
         raise ValueError("write spaces and special characters of a URL with %, such as %20")
     return url
@@ -63,6 +62,8 @@ def is_grpc(url: str) -> bool:
 
 def _check_probe(url: str) -> str:
     check_url(f"http://{url.partition('://')[2]}" if is_grpc(url) else url)
+    if is_grpc(url) and "@" in url:
+        raise ValueError("a gRPC probe sends no user and no password")
     if is_grpc(url) and not _GRPC.fullmatch(url):
         raise ValueError(
             "a gRPC probe has a port and at most a service's name, as grpc://127.0.0.1:50051/nav.Routes"
@@ -157,6 +158,11 @@ class SourceSettings(Section):
     def address(self) -> str:
         """Its URL or topic."""
         return str(getattr(self, self.kind))
+
+    @property
+    def shown_address(self) -> str:
+        """The address without its secrets, for messages, logs and output."""
+        return self.topic or redacted(self.address)
 
     @property
     def is_pattern(self) -> bool:

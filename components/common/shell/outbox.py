@@ -12,6 +12,7 @@ from components.common.shell.counters import Counters
 from schemas.codec import Cleared, Frame, Malformed, clear, encode
 from schemas.message import NAME_LENGTH_MAX, Message, Wire
 from schemas.operations import DeadLetter
+from schemas.topics import is_secret
 
 _log = logging.getLogger(__name__)
 
@@ -81,6 +82,8 @@ class Outbox:
             return []
         self._letters_left -= 1
         topic, reason = malformed.topic, malformed.reason
+        if is_secret(topic):
+            malformed = Malformed(topic, reason, "the content of this topic is secret, and so is its mistake", "")
         if now - self._logged_at.get((topic, reason), -math.inf) >= LOG_AGAIN_S:
             self._logged_at = self._logged_at if len(self._logged_at) < LOGGED_MAX else {}
             self._logged_at[topic, reason] = now

@@ -9,12 +9,14 @@ from typing import Any, Final
 from components.common.component import Instant, Output
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter
+from components.node_agent.observing.secrets import secrets_in
 from components.node_agent.runtime import UnknownContainerError
 from components.node_agent.work import Poller, Take, call, explain
 from schemas.codec import BadRequest
 from schemas.enums import Reason, SnapshotTrigger
 from schemas.limits import ROOMS
 from schemas.node import NodeSnapshot, RuntimeStatus, StatusReply, StatusRequest
+from schemas.sources import SourceSecrets
 
 _log = logging.getLogger(__name__)
 
@@ -54,6 +56,8 @@ class Snapshots:
     ) -> None:
         """`here` identifies the sender. `seen` receives each observation, `unseen` the cause of a failure."""
         self.last: NodeSnapshot | None = None
+        self.secrets: SourceSecrets | None = None
+        """What was last published of the labels' secrets; None: no label has had one."""
         self.problem: str | None = None
         """Why the last observation failed, or was incomplete."""
         self._here = here
@@ -177,7 +181,14 @@ class Snapshots:
         again = self._begin(now) if seen.complete else self.want(trigger, now, after_s=RETRY_S)
         if waits := [one.instant.waits_s for one in seen.samples if one.instant and one.instant.waits_s]:
             again += self.limits_changed(now, after_s=min(waits) + DEBOUNCE_S)
-        return [self.last, *kills, *again, *consequences]
+        return [*self._changed_secrets(self.last), self.last, *kills, *again, *consequences]
+
+    def _changed_secrets(self, snapshot: NodeSnapshot) -> list[Output]:
+        secrets = secrets_in(snapshot)
+        if secrets.endpoints == (self.secrets.endpoints if self.secrets else ()):
+            return []
+        self.secrets = secrets
+        return [secrets]
 
     def _failed(self, trigger: SnapshotTrigger, error: Exception, now: Instant) -> list[Output]:
         """Publish nothing, since an empty snapshot would mean that all containers are gone. Retry soon."""

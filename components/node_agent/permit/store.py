@@ -4,9 +4,9 @@ import logging
 import threading
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
-from pydantic import Field, ValidationError
+from pydantic import AfterValidator, Field, ValidationError
 
 from components.node_agent.state_files import replace_file, sync_directory
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit
@@ -17,7 +17,7 @@ from schemas.message import Count, Frozen, Name
 _log = logging.getLogger(__name__)
 
 FILE_NAME: Final = "permit.json"
-VERSION: Final = 4
+VERSION: Final = 5
 BYTES_MAX: Final = 4 << 20
 
 
@@ -26,7 +26,8 @@ class Identity(Frozen):
 
     image_id: str
     created_with: Limits | None = None
-    labels: OwnPolicy | None = None
+    labels: Annotated[OwnPolicy, AfterValidator(OwnPolicy.without_secrets)] | None = None
+    """As in the file, so that a container is recognised after a restart. Versions before 5 have the secrets."""
 
 
 class Known(Frozen):
@@ -54,7 +55,7 @@ ReplacedRuns = tuple[tuple[tuple[Name, str, Limits | None], LastRun], ...]
 class StoredPermit(Frozen):
     """The content of the file."""
 
-    version: Literal[1, 2, 3, 4]
+    version: Literal[1, 2, 3, 4, 5]
     terms: Permit
     """The last permit, without its workloads."""
     node_memory: Count
@@ -74,7 +75,14 @@ class PermitStore:
         self._path, self._lock = directory / FILE_NAME, threading.Lock()
 
     def load(self) -> StoredPermit | None:
-        """None: there is no usable file."""
+        """None: there is no usable file. An older one is written again, without the secrets that it may have."""
+        stored = self._read()
+        if stored is not None and stored.version < VERSION:
+            stored = stored.model_copy(update={"version": VERSION})
+            self.save(stored)
+        return stored
+
+    def _read(self) -> StoredPermit | None:
         try:
             with self._path.open("rb") as file:
                 return StoredPermit.model_validate_json(file.read(BYTES_MAX))

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 from broker.disk import REFUSALS
-from components.node_agent.state_files import replace_file, sync_directory
+from components.node_agent.state_files import PRIVATE_FILE, make_private, replace_file, sync_directory
 
 _log = logging.getLogger(__name__)
 
@@ -84,8 +84,8 @@ class FileStore:
     def _open(self) -> None:
         """Give the file its full size, and write its last slot again to see that the disk takes it."""
         if self._file < 0:
-            self._directory.mkdir(parents=True, exist_ok=True)
-            self._file = os.open(self._directory / "intents", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            make_private(self._directory)
+            self._file = os.open(self._directory / "intents", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE)
         while (size := os.fstat(self._file).st_size) < SLOTS * SLOT_BYTES:  # a full disk takes only a part
             os.pwrite(self._file, (_EMPTY * SLOTS)[size:], size)
         os.pwrite(self._file, os.pread(self._file, SLOT_BYTES, size - SLOT_BYTES), size - SLOT_BYTES)

@@ -13,7 +13,7 @@ from components.common.metrics import counter
 from components.tools.debug_tap.rendering import render
 from components.tools.overview.instant import OF_INSTANT
 from schemas.codec import Frame
-from schemas.topics import DEBUG_PREFIX, TOPICS, Role, lookup
+from schemas.topics import DEBUG_PREFIX, OBSERVABLE, Role, lookup
 
 PER_TOPIC_PER_S: Final = 100
 """A scaling has about seven statuses, and a busy node has several scalings a second."""
@@ -43,10 +43,10 @@ class DebugTap(Component):
         )
 
     def subscriptions(self) -> Sequence[Subscription]:
-        """All topics of the registry. Retained ones need QoS 1, because a lost value would stay wrong."""
+        """All topics but the secret. Retained ones need QoS 1, because a lost value would stay wrong."""
         return [
             Subscription(one.filter(), 1 if one.retained else 0, optional=one.message in OF_INSTANT)
-            for one in TOPICS
+            for one in OBSERVABLE
         ]
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:

@@ -47,10 +47,11 @@ def lines_of(child: Child, count: int) -> list[str]:
     return lines
 
 
-def test_messages_are_shown_decoded_with_fields_of_the_future_and_without_debug(
+def test_messages_are_shown_decoded_with_fields_of_the_future_and_without_debug_and_secrets(
     alone: Configuration, broker: RunningBroker
 ) -> None:
-    said = (("debug/scaling/action", b"{}"), ("scaling/action", pack(ACTION, Wire.MSGPACK)))
+    hidden = (("debug/scaling/action", b"{}"), ("secrets/hpc-1/sources", b"{}"))
+    said = (*hidden, ("scaling/action", pack(ACTION, Wire.MSGPACK)))
 
     with Speaker(broker, *said), alone.child("tail") as child:
         lines = [line for line in lines_of(child, 30) if "(retained)" not in line]  # the broker is shared

@@ -22,7 +22,8 @@ from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ScalingControl
-from schemas.topics import TOPICS, Role, topic_of
+from schemas.sources import SourceSecrets
+from schemas.topics import OBSERVABLE, Role, topic_of
 from schemas.wording import describe, describe_actual, override_remedy
 
 ANSWER_WITHIN_S: Final = 10.0
@@ -31,7 +32,7 @@ REPUBLISH_WITHIN_S: Final = 1.0
 """Within this time a running component publishes again what was deleted."""
 _RETAINED_OF_A_NODE: Final[tuple[type[Message], ...]] = (
     *(NodeInfo, NodeSnapshot, NodeCapacity, ResourceState, ComponentStatus),
-    *(topic.message for topic in TOPICS if topic.retained and "node" in topic.fields),
+    *(topic.message for topic in OBSERVABLE if topic.retained and "node" in topic.fields),
 )
 """In the order of deletion. After the first ones the components forget the node, and do not publish it again."""
 
@@ -144,6 +145,7 @@ def forget_node(
         gone = [
             Cleared(type(one), {name: getattr(one, name) for name in topic_of(type(one)).fields}) for one in kept
         ]
+        session.clear(Cleared(SourceSecrets, {"node": node}))  # people may not read it, so nothing confirms this
         left = _delete(session, node, gone)
     if left:
         raise CliError(f"still retained, or published again meanwhile: {', '.join(left)}")

@@ -30,6 +30,7 @@ from schemas.metrics import AppMetrics, AppValue
 from schemas.node import ContainerReport, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.performance import WorkloadHealth
+from schemas.redaction import redacted
 from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role, topic_of
 
@@ -106,12 +107,12 @@ class _Nodes:
             read |= {(source.workload_id, source.address) for source in report.sources}
         for entry in settings.source:
             found = dict(self._containers(entry))
-            if any((name, entry.address) in read for name in (entry.workload, *found)):
+            if any((name, entry.shown_address) in read for name in (entry.workload, *found)):
                 continue
             status = SourceStatus(
                 workload_id="-",
                 kind=entry.kind,
-                address=entry.address,
+                address=entry.shown_address,
                 metric=entry.as_ or "",
                 **_why_unread(entry, found),
             )
@@ -189,7 +190,7 @@ def _show_offers(url: str, workload: str, ca_file: Path | None, *, as_json: bool
         answer = get(check_url(url), TIMEOUT_S, ca_file)
         offers, keys, remark = offers_of(url, answer.content())
     except SourceError as error:
-        raise CliError(printable(f"{url}: {error}{nor}")) from error
+        raise CliError(printable(f"{redacted(url)}: {error}{nor}")) from error
     except ValueError as error:
         raise UsageError(f"URL: {error}") from error
     entry: dict[str, Any] = {"workload": workload, **keys}

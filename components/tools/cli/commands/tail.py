@@ -14,7 +14,7 @@ from components.tools.cli.errors import UsageError
 from components.tools.cli.options import Configured, Json
 from components.tools.cli.screen import STYLE_OF, console, printable, remark
 from components.tools.debug_tap.rendering import body_of
-from schemas.topics import DEBUG_PREFIX
+from schemas.topics import DEBUG_PREFIX, is_secret
 
 _FAMILY_STYLES: Mapping[str, str] = {
     "metrics": "dim",
@@ -37,7 +37,7 @@ def tail(
 ) -> None:
     """Show messages as they pass, decoded.
 
-    It leaves out debug/, unless the filter begins with it.
+    It leaves out debug/, unless the filter begins with it. It never shows secrets/.
     """
     _check(pattern)
     with Session(settings.broker, (Subscription(pattern, 0),)) as session:
@@ -57,7 +57,9 @@ def _follow(session: Session, pattern: str, *, as_json: bool) -> None:
         if session.connected != connected:
             connected = session.connected
             remark("connected again" if connected else session.problem)
-        if delivery is None or (delivery.topic.startswith(DEBUG_PREFIX) and not wants_debug):
+        if delivery is None or is_secret(delivery.topic):
+            continue
+        if delivery.topic.startswith(DEBUG_PREFIX) and not wants_debug:
             continue
         if as_json:
             message = body_of(delivery.payload) if delivery.payload else None

@@ -1,0 +1,98 @@
+"""The user, password and query of a URL are hidden, also where the URL has a mistake. The rest stays readable."""
+
+import pytest
+
+from components.common.labels import own_policy
+from components.common.pullpiri.models import ModelError, read_models
+from components.common.settings import SettingsError, load_settings
+from schemas.codec import encode
+from schemas.labels import OwnPolicy
+from schemas.redaction import may_hold_secret, redacted, redacted_text
+from schemas.resources import ResourceState
+
+MISTAKEN = [
+    "http://admin:SECRET@elsewhere/",
+    "http://admin:SECRET/SECRET@localhost:80/",
+    "http://admin:SECRET?SECRET@localhost:80/",
+    "http://admin:SECRET SECRET@localhost:80/",
+    "http://admin:SECRET@SECRET@localhost:0/",
+    "http://admin:SECRET'SECRET\"@localhost:0/",
+    "http://SECRET@localhost:0/",
+    "htp://admin:SECRET@localhost:80/",
+    "admin:SECRET@localhost:80/",
+    ":0/ok?token=SECRET",
+    ":80/ok?token=SECRET SECRET",
+    ":0/ok?token=SECRET'SECRET",
+    ":0/ok?mail=SECRET@SECRET",
+    ":0/ok?next=http://SECRET@SECRET",
+    f"http://admin:{'SECRET' * 35}@localhost:0/",
+]
+
+
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        (":8080/health?token=abc", ":8080/health?***"),
+        ("http://admin:abc@:8080/health", "http://***@:8080/health"),
+        ("HTTPS://abc@[::1]:8443?a=b", "HTTPS://***@[::1]:8443?***"),
+        ("http://a:b@c@host/?mail=me@home", "http://***@host/?***"),
+        ("http://host/@scope/health", "http://host/@scope/health"),
+        ("grpc://:50051/nav.Routes", "grpc://:50051/nav.Routes"),
+        (":8080/health?", ":8080/health?"),
+    ],
+)
+def test_a_url_loses_only_its_user_and_its_query(url, shown):
+    assert redacted(url) == shown == redacted(shown)
+    assert may_hold_secret(url) == may_hold_secret(shown) == (url != shown)
+
+
+@pytest.mark.parametrize(
+    "text", ["unknown label a; did you mean piriscale.probe?", "'db-?x y' is not a list", "'a@b' is not a name"]
+)
+def test_a_text_without_a_url_stays_as_it_is(text):
+    assert redacted_text(text) == text
+
+
+def sent(labels):
+    return encode(ResourceState(node="n", workload_id="w", sync_state="UNKNOWN", policy=labels)).payload
+
+
+@pytest.mark.parametrize(
+    "key", ["piriscale.probe", "piriscale.prometheus", "piriscale.latency-ms", "piriscale.prob"]
+)
+@pytest.mark.parametrize("url", [":80/ok?token=SECRET", "http://admin:SECRET@localhost:80/", *MISTAKEN])
+def test_no_message_has_the_secret_of_a_label_whether_it_is_readable_or_not(key, url):
+    assert b"SECRET" not in sent(own_policy({key: url}))
+
+
+def test_a_label_that_lacks_its_equals_sign_has_no_secret_in_its_key():
+    assert b"SECRET" not in sent(own_policy({"piriscale.whatever: http://admin:SECRET@localhost/": ""}))
+
+
+def test_what_an_earlier_release_has_stored_is_published_without_its_secrets():
+    complaint = "'http://admin:SECRET@localhost:80/' is not :PORT/PATH of the container"
+    stored = OwnPolicy(probe=":80/ok?token=SECRET", unreadable={"piriscale.prometheus": complaint})
+
+    assert b"SECRET" not in sent(stored)
+    assert b"localhost:80/' is not :PORT/PATH" in sent(stored)
+
+
+@pytest.mark.parametrize("url", MISTAKEN)
+def test_a_mistake_in_the_configuration_is_told_without_the_secret(url, tmp_path):
+    (file := tmp_path / "piriscale.toml").write_text(
+        f"[[source]]\nworkload = 'a'\nprobe = '''{url}'''\ntopic = 't'"
+    )
+
+    with pytest.raises(SettingsError) as error:
+        load_settings(file)
+
+    assert "SECRET" not in str(error.value).replace(str(file), "")
+
+
+def test_a_mistake_in_the_yaml_of_a_model_is_told_by_its_line_and_not_quoted(tmp_path):
+    (file := tmp_path / "model.yaml").write_text('kind: Model\npiriscale.probe: ":80/?token=SECRET" oops')
+
+    with pytest.raises(ModelError, match="line 2") as error:
+        read_models([file])
+
+    assert "SECRET" not in str(error.value)
