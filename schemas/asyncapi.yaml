@@ -18,7 +18,7 @@ info:
       in an actual state it is unlimited.
     - MQTT 3.1.1 is enough: nothing depends on properties of MQTT 5. Metrics may be published with QoS 0 or 1.
     - A configured `topic_prefix` is put before every address. Under `debug/` every message is repeated as
-      JSON, for people. An empty payload on a retained topic deletes what is retained.
+      JSON, for people, except those under `secrets/`. An empty payload on a retained topic deletes what is retained.
   license:
     name: Apache-2.0
     url: https://www.apache.org/licenses/LICENSE-2.0
@@ -352,6 +352,15 @@ channels:
     messages:
       NodeSources:
         $ref: '#/components/messages/NodeSources'
+    parameters:
+      node:
+        $ref: '#/components/parameters/node'
+  sourceSecrets:
+    address: secrets/{node}/sources
+    description: QoS 1, retained.
+    messages:
+      SourceSecrets:
+        $ref: '#/components/messages/SourceSecrets'
     parameters:
       node:
         $ref: '#/components/parameters/node'
@@ -1736,6 +1745,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  node_agent.send.SourceSecrets:
+    action: send
+    channel:
+      $ref: '#/channels/sourceSecrets'
+    messages:
+    - $ref: '#/channels/sourceSecrets/messages/SourceSecrets'
+    tags:
+    - name: node_agent
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
   node_agent.send.ComponentStatus:
     action: send
     channel:
@@ -1781,6 +1803,19 @@ operations:
       $ref: '#/channels/nodeSnapshot'
     messages:
     - $ref: '#/channels/nodeSnapshot/messages/NodeSnapshot'
+    tags:
+    - name: metrics_adapter
+    bindings:
+      mqtt:
+        qos: 1
+        retain: true
+        bindingVersion: 0.2.0
+  metrics_adapter.receive.SourceSecrets:
+    action: receive
+    channel:
+      $ref: '#/channels/sourceSecrets'
+    messages:
+    - $ref: '#/channels/sourceSecrets/messages/SourceSecrets'
     tags:
     - name: metrics_adapter
     bindings:
@@ -3089,6 +3124,25 @@ components:
           unwatched: {}
           expired: false
       x-messagepack-hex: 8aa17601a26964a66d73672d3432a27473cf0000019e7044882aa6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a7626f6f745f6964ce6a0962c0aa67656e65726174696f6ecf0000019e70448829a9776f726b6c6f6164739185ab776f726b6c6f61645f6964aa6e617669676174696f6eaa72756e74696d655f6964a83366396331623765a46d6f737482a96370755f6c696d6974cd07d0ac6d656d6f72795f6c696d6974cd0800a96c656173745f637075cd03e8a6666163746f72cb4000000000000000a9756e7761746368656480a765787069726564c2
+    SourceSecrets:
+      name: SourceSecrets
+      summary: The secrets in the labels of a node's running containers. All other messages have `***` in their place.
+      payload:
+        $ref: '#/components/schemas/SourceSecrets'
+      examples:
+      - summary: secrets/hpc-1/sources
+        payload:
+          v: 1
+          id: msg-50
+          ts: 1780000000050
+          source: node_agent/hpc-1
+          node: hpc-1
+          endpoints:
+          - runtime_id: 3f9c1b7e
+            kind: probe
+            endpoint: :8080/health?token=example
+      x-messagepack-hex: 86a17601a26964a66d73672d3530a27473cf0000019e70448832a6736f75726365b06e6f64655f6167656e742f6870632d31a46e6f6465a56870632d31a9656e64706f696e74739183aa72756e74696d655f6964a83366396331623765a46b696e64a570726f6265a8656e64706f696e74ba3a383038302f6865616c74683f746f6b656e3d6578616d706c65
+      description: It is published only once a label has a secret. Only the node's metrics_adapter may read it.
     InstantChange:
       name: InstantChange
       summary: A limit that the agent has changed within its permit. If it lasts, a reconcile reports it to Podman.
@@ -5800,11 +5854,11 @@ components:
         probe:
           maxLength: 4096
           type: string
-          description: :PORT/PATH; its response time is the latency
+          description: :PORT/PATH, redacted; its response time is the latency
         prometheus:
           maxLength: 4096
           type: string
-          description: :PORT/PATH of its Prometheus endpoint
+          description: :PORT/PATH of its Prometheus endpoint, redacted
         metric:
           maxLength: 4096
           type: string
@@ -7380,6 +7434,28 @@ components:
       - workload_id
       - state
       - phase
+    SecretEndpoint:
+      description: A label whose URL has a user or a query.
+      properties:
+        runtime_id:
+          description: the container that has the label
+          maxLength: 256
+          type: string
+        kind:
+          description: the label, after `piriscale.`
+          enum:
+          - probe
+          - prometheus
+          type: string
+        endpoint:
+          description: its whole value
+          maxLength: 4096
+          type: string
+      required:
+      - runtime_id
+      - kind
+      - endpoint
+      type: object
     SignedAction:
       description: A ScalingAction on a topic with its sender's name. Access rules let only that sender publish there.
       properties:
@@ -7485,6 +7561,41 @@ components:
       - UPDATE
       - CONTAINER
       type: string
+    SourceSecrets:
+      description: The secrets in the labels of a node's running containers. All other messages have `***` in their place.
+        It is published only once a label has a secret. Only the node's metrics_adapter may read it.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the node's name, as configured for its agent
+        endpoints:
+          default: []
+          description: one for each label
+          items:
+            $ref: '#/components/schemas/SecretEndpoint'
+          maxItems: 256
+          type: array
+      type: object
     SourceStatus:
       description: One source, with its last value or its error.
       properties:
@@ -7497,7 +7608,7 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
         address:
-          description: its URL or topic
+          description: its topic, or its URL with *** in place of a user and a query
           maxLength: 4096
           type: string
         metric:
