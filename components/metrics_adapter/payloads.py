@@ -19,8 +19,8 @@ _COLLECTD: Final = re.compile(r"(\d{9,}+\.?\d*+|N):(\S++)", re.IGNORECASE | re.A
 _WORD: Final = r"(?:[^\\,= \n]|\\.)++"
 _STRING: Final = r'"(?:[^"\\]++|\\.)*+"'
 _VALUE: Final = rf"{_STRING}|[^, \r\n]++"
-_WHOLE_LINE: Final = re.compile(rf"[ \t]*+#.*+|(?:={_STRING}|.)++")
-"""A comment, or a line with the line ends that its strings hold."""
+_WHOLE_LINE: Final = re.compile(rf"[ \t]*+(?:#.*+|(?:\\.|[^ \n])*+(?:\\.|={_STRING}|.)*+)")
+"""A comment, or a line with the line ends that the strings of its fields hold."""
 _LINE: Final = re.compile(
     rf"[ \t]*+(?!#)(?P<name>(?:[^\\, \n]|\\.)++)(?P<tags>(?:,{_WORD}={_WORD})*+) ++"
     rf"(?P<fields>{_WORD}=(?>{_VALUE})(?:,{_WORD}=(?>{_VALUE}))*+)(?: ++(?P<time>\d++))?[ \r]*+"
@@ -110,7 +110,7 @@ def _record(document: Any) -> PayloadRecord:
         return PayloadRecord(numbers)
     tags = document.get("tags")
     stamp = next((_stamp_ms(document[key]) for key in _STAMP_KEYS if key in document), None)
-    return PayloadRecord(numbers, str(document.get("name", "")), tags if isinstance(tags, dict) else {}, stamp)
+    return PayloadRecord(numbers, str(document.get("name") or ""), tags if isinstance(tags, dict) else {}, stamp)
 
 
 def _numbers(value: Any, path: tuple[str, ...]) -> Iterator[tuple[str, float]]:

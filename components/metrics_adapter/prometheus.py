@@ -13,7 +13,9 @@ from components.metrics_adapter.histogram import Observations, quantile
 from components.metrics_adapter.processes import Processes, Seen
 from components.metrics_adapter.scrape import SERIES_MAX, Labels, Series, start_time
 from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped, choose_metric, select
+from components.metrics_adapter.slow_series import describe_slow, slow_labels
 from components.metrics_adapter.source import (
+    FPS,
     LATENCY,
     MS_PER_UNIT,
     THROUGHPUT,
@@ -31,6 +33,10 @@ GAP_INTERVALS: Final = 10
 PER_PROCESS: Final = (
     "per-process counters: each scrape reaches one of several processes, so it misses the others' requests; let "
     "the server add them up (in Python, with PROMETHEUS_MULTIPROC_DIR), or use a probe"
+)
+ONLY_A_MEAN: Final = (
+    "this is the mean, which hides a slow minority: the histogram has no buckets in its text, like a native "
+    "one. For a quantile, give it classic buckets too (in Go, with Buckets beside NativeHistogramBucketFactor)"
 )
 _STATISTICS: Final = {"gauge": "value", "counter": "rate", "ratio": "ratio", "summary": "mean"}
 
@@ -58,6 +64,8 @@ class Prometheus(Polled):
 
     def read(self, parsed: Scraped, now: Instant) -> Reading | None:
         """The value of a gauge, or of the time since the last scrape. No requests is no sample."""
+        if parsed.kind in DISTRIBUTIONS and parsed.unit in MS_PER_UNIT and self.metric in (THROUGHPUT, FPS):
+            parsed = parsed._replace(kind="counter", values=parsed.counts, counts={}, buckets={})
         if parsed.name != self.reads:
             self._processes = Processes()
         if not parsed.is_guess:
@@ -67,21 +75,40 @@ class Prometheus(Polled):
         doubt = self._check_duration(parsed) if self.metric == LATENCY else None
         value = None
         if parsed.kind == "gauge":
-            known = [value for value in parsed.values.values() if not math.isnan(value)]
-            value = self.worst(known) if known else None
+            value = self._of_gauge(parsed)
         elif before := self._processes.earlier(Seen(now.monotonic, parsed)):
             value = self._since(before.scraped, parsed, now.monotonic - before.at)
         if self._processes.are_several:
             self.add_note(PER_PROCESS)
         if value is None:
             self.note = self.note or ("nothing new since the last scrape" if parsed.values else "no series yet")
+        self._describe(parsed, doubt)
+        return None if value is None else self.reading(value * self.factor(), now)
+
+    def _describe(self, parsed: Scraped, doubt: str | None) -> None:
+        """Say how the value was obtained, where that is not what one would expect."""
         if parsed.is_guess:
             self.add_note(f"a guess; confirm or correct it with {self.spec.metric_key}")
-        for note in filter(None, (doubt, parsed.note)):
+        if parsed.kind == "histogram" and parsed.values and not _has_bounds(parsed.buckets):
+            self.statistic = "mean"
+            self.add_note(ONLY_A_MEAN)
+        for note in filter(None, (doubt, parsed.note, self._on_slow_series(parsed))):
             self.add_note(note)
         if parsed.left_out:
             self.add_note(f"without {some(parsed.left_out, 3)}")
-        return None if value is None else self.reading(value * self.factor(), now)
+
+    def _of_gauge(self, parsed: Scraped) -> float | None:
+        known = [value for value in parsed.values.values() if not math.isnan(value)]
+        if self.metric == THROUGHPUT and known:  # as with a counter, a service without requests is only idle
+            known = [value for value in known if value]
+            self.note = None if known else "it is 0, so the service is idle"
+        return self.worst(known) if known else None
+
+    def _on_slow_series(self, parsed: Scraped) -> str | None:
+        if self.metric != LATENCY or self.threshold is None:
+            return None
+        slow = slow_labels(parsed, self.threshold.value / self.factor())
+        return describe_slow(slow, is_labelled=self.spec.labelled) if slow else None
 
     def _check_duration(self, parsed: Scraped) -> str | None:
         """The note for a guessed unit. Raises SourceError unless the metric can be read as milliseconds."""
@@ -109,12 +136,10 @@ class Prometheus(Polled):
                 return None
             # A pipeline without frames has stalled. A service without requests is only idle.
             return total / span_s if values and (total or self.metric != THROUGHPUT) else None
-        if buckets:
+        if _has_bounds(buckets):
             if not values:
                 self.note = f"only as fine as the buckets, because {after.name} has no sum"
             return quantile(_observations(buckets, values), self.settings.quantile)
-        if after.kind == "histogram" and values:
-            self.statistic = "mean"
         return total / count if values and count > 0 else None
 
 
@@ -125,6 +150,11 @@ def _increase(before: Series, after: Series, *, from_zero: bool) -> Series | Non
     """
     grown = {key: value - before.get(key, 0) for key, value in after.items() if from_zero or key in before}
     return grown if all(0 <= value < math.inf for value in grown.values()) else None
+
+
+def _has_bounds(buckets: Series) -> bool:
+    """The text of a native histogram has only the bucket +Inf."""
+    return any(_series_and_bound(labels)[1] < math.inf for labels in buckets)
 
 
 def _observations(buckets: Series, sums: Series) -> list[Observations]:

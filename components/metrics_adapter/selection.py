@@ -21,7 +21,7 @@ from components.metrics_adapter.source import LATENCY, NothingToChooseError, Sou
 from schemas.suggestions import similar_names
 
 DISTRIBUTIONS: Final = ("histogram", "summary")
-_ROUTE_LABEL: Final = re.compile(r"(^|[_.])(path|route|uri|url|handler|endpoint|target|rule)$")
+ROUTE_LABEL: Final = re.compile(r"(^|[_.])(path|route|uri|url|handler|endpoint|target|rule)$")
 _NO_METRICS: Final = "the answer has no Prometheus metrics; check the path"
 
 
@@ -125,7 +125,7 @@ def _of_no_request(every: set[Label], name: str, settings: SourceSettings) -> It
     known = look_up(name)
     own_path = urlsplit(settings.address).path.strip("/")  # empty: a port of its own, and / is the application's
     for key, value in every:
-        scraped = own_path and value.removeprefix("GET ").strip("/") == own_path and _ROUTE_LABEL.search(key)
+        scraped = own_path and value.removeprefix("GET ").strip("/") == own_path and ROUTE_LABEL.search(key)
         no_request = scraped or (known and value in known.exclude.get(key, ()))
         if no_request and key not in settings.labels:
             yield key, value

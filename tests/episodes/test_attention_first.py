@@ -123,6 +123,12 @@ def test_the_needs_of_other_workloads_and_nodes_are_left_out():
     assert printed(why.answer(WEB, seen_with(*others), None))[0] == "web on hpc-1 is in time"
 
 
+def test_the_note_of_a_source_is_shown_only_while_its_workload_is_late():
+    noted, line = probe(reads="rpc_seconds", note="/poll is slow"), ("source", "rpc_seconds: /poll is slow")
+    assert line in why.answer(WEB, seen_with(OPEN, noted), None).lines
+    assert line not in why.answer(WEB, seen_with(noted), None).lines
+
+
 def test_lateness_or_a_kill_that_the_headline_has_is_not_said_twice():
     killed = but(health(), oom_kills=1, killed_at=NOW_MS - 60_000, oom_cause="CONTAINER", oom_limit=64)
     assert printed(why.answer(WEB, seen_with(OPEN), None))[0].startswith("web on hpc-1 has been late")

@@ -80,6 +80,46 @@ def test_a_wrong_or_missing_sum_leaves_the_sample_in_its_bucket(total, expected)
     assert adapter.poll(body) == [{"latency_ms": approx(expected)}]
 
 
+@pytest.mark.parametrize("bounded", ["", 'rpc_seconds_bucket{{le="0.1"}} {quick}\n'])
+def test_a_native_histogram_gives_a_mean_and_says_so(bounded):
+    page = bounded + 'rpc_seconds_bucket{{le="+Inf"}} {all}\nrpc_seconds_sum {sum}\nrpc_seconds_count {all}\n'
+    adapter = AdapterDriver(prometheus=URL, metric="rpc_seconds")
+    adapter.poll(page.format(quick=0, all=0, sum=0))
+    (sample,) = adapter.poll(page.format(quick=90, all=100, sum=5.9))
+    if bounded:
+        assert sample["latency_ms"] > 100 and (adapter.status.statistic, adapter.status.note) == ("p95", None)
+    else:
+        assert sample["latency_ms"] == approx(59) and adapter.status.statistic == "mean"
+        assert "give it classic buckets" in adapter.status.note
+
+
+@pytest.mark.parametrize(("purpose", "expected"), [("throughput", []), ("fps", [{"fps": 0}])])
+def test_a_throughput_of_zero_is_idleness_but_a_frame_rate_of_zero_is_a_stall(purpose, expected):
+    adapter = AdapterDriver(prometheus=URL, metric="tokens", as_=purpose)
+    assert adapter.poll("tokens 0") == expected and adapter.status.error is None
+    assert adapter.poll("tokens 12") == [{purpose: 12}]
+
+
+def test_the_throughput_of_a_histogram_of_durations_is_the_rate_of_its_requests(registry):
+    histogram = Histogram("request_seconds", "", registry=registry)
+    adapter = AdapterDriver(prometheus=URL, metric="request_seconds", as_="throughput")
+    adapter.poll(text(registry))
+    observe(histogram, 0.02, 40)
+    assert adapter.poll(text(registry)) == [{"throughput": 40}] and adapter.status.statistic == "rate"
+
+
+@pytest.mark.parametrize(("others_s", "is_named"), [(0.02, True), (0.5, False)])
+def test_long_polls_among_quick_requests_are_named_with_the_way_to_leave_them_out(registry, others_s, is_named):
+    histogram = Histogram("http_request_duration_seconds", "", ["code", "route"], registry=registry)
+    adapter = AdapterDriver(container(latency_ms=100, prometheus=":9100"))
+    adapter.poll(text(registry))
+    observe(histogram.labels("204", "/poll"), 30, 10)
+    for _ in range(2):  # no poll ends in the second interval
+        observe(histogram.labels("200", "/route"), others_s, 50)
+        assert adapter.poll(text(registry))
+        assert ('[[source]] with exclude = { route = ["/poll"] }' in (adapter.status.note or "")) is is_named
+
+
 def test_a_gzipped_answer_is_read():
     adapter = AdapterDriver(prometheus=URL, metric="depth")
     assert adapter.poll(Answer(200, gzip.compress(b"depth 7"), 0)) == [{"depth": 7}]

@@ -30,6 +30,10 @@ def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_
         found.add_line("restarts", describe_restarts(loop))
     if crowded := crowded_bursts(overview, key):
         _add_bursts(found, crowded)
+    if key in overview.degraded and key[0] in overview.sources:
+        for source in overview.sources[key[0]].sources:
+            if source.workload_id == key[1] and source.note:
+                found.add_line("source", f"{source.reads or source.address}: {source.note}")
     found.needs = _needs(key, cause, overview, now_ms)
     repeats = [("note", text) for _, text in found.lines if any(text in need for need in found.needs)]
     found.lines = [line for line in found.lines if line not in repeats]
