@@ -110,7 +110,7 @@ class Subscription:
     foreign: bool = False
     """An application's own topic. It gets no prefix, and the client works on if the broker refuses it."""
     optional: bool = False
-    """A topic of ours that older access rules may lack. The client works on if the broker refuses it."""
+    """A topic of ours that the identity may lack. The client works on if the broker refuses it."""
     no_local: bool = False
     """The client's own messages do not come back."""
     retain_as_published: bool = False

@@ -2,12 +2,24 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from schemas.enums import Reason
 
 Value = int | str
 """The value of a limit: a number, or a list of CPUs."""
+
+
+class Parts(Protocol):
+    """An `Amount`, which this module cannot import."""
+
+    @property
+    def cpu(self) -> int:
+        """Millicores."""
+
+    @property
+    def memory(self) -> int:
+        """MiB."""
 
 
 class Gauge(NamedTuple):
@@ -84,7 +96,7 @@ class Kind:
         """Format a value exactly, with its unit: "500m"."""
         return f"{self.exact(value)}{self.unit}"
 
-    def room(self, amount: object) -> int:
+    def room(self, amount: Parts) -> int:
         """The part of an `Amount` that belongs to this kind, or 0 if it has none."""
         return int(getattr(amount, self.part)) if self.part else 0
 

@@ -81,11 +81,6 @@ class OwnPolicy(Frozen):
         return self.enabled is False
 
     @property
-    def held(self) -> frozenset[str]:
-        """The released name of `frozen_limits`."""
-        return self.frozen_limits
-
-    @property
     def frozen_limits(self) -> frozenset[str]:
         """The limits, such as `memory_limit`, that nobody may change because a bound of theirs is unreadable."""
         if not (labels := self.unreadable):

@@ -10,7 +10,8 @@ import pytest
 from pydantic import BaseModel
 from typer.main import get_command
 
-from components.common.settings import Settings, keys_of
+from components.common.settings import Settings
+from components.common.settings.file import keys_of
 from components.tools.cli.main import COMMANDS, app
 from schemas.labels import OwnPolicy
 

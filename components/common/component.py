@@ -101,8 +101,6 @@ class Component:
     """The machine's id. Set it if components on two machines must not share one name."""
     renewal: str | None = None
     """Why the component must be restarted, as if its process had ended; None: it need not."""
-    _optional_messages: tuple[type[Message], ...] = ()
-    """It works without these, so the broker may deny their subscriptions."""
 
     @property
     def problem(self) -> str | None:
@@ -117,8 +115,7 @@ class Component:
     def subscriptions(self) -> Sequence[Subscription]:
         """The topics to subscribe to. Metrics use QoS 0: with QoS 1, a flood of them would delay all else."""
         topics = [topic_of(kind) for kind in self.handlers if issubclass(kind, Message)]
-        optional = self._optional_messages
-        return [Subscription(one.filter(**self.only), one.qos, optional=one.message in optional) for one in topics]
+        return [Subscription(one.filter(**self.only), one.qos) for one in topics]
 
     def concerns(self, topic: str) -> bool:
         """Whether a delivery on this topic is for this instance. Called before anything is decoded."""

@@ -4,25 +4,18 @@
 `observing` reports limits and usage. They reach containers through the protocol in `runtime`, which `podman` and
 `simulated` implement. `meters` computes usage from the kernel's counters, `identity` finds a container's stable
 name and settings, and `heaps` its language runtime. `work` runs what blocks, and `state_files` writes to the disk.
-
-The package exports the names of `wiring`. They are loaded on first use, because the watcher's process imports this
-package too, and must stay small.
 """
 
-import importlib
-from typing import Any
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from components.common.component import Component
+    from components.common.settings import Settings
 
 
-def __getattr__(name: str) -> Any:
-    if name == "__all__":
-        return [one for one in __dir__() if not one.startswith("_")]
-    try:
-        return importlib.import_module(f"{__name__}.{name}")
-    except ModuleNotFoundError as error:
-        if error.name != f"{__name__}.{name}":
-            raise
-    return getattr(importlib.import_module(f"{__name__}.wiring"), name)
+def build(settings: "Settings", post: Callable[[object], None]) -> "Component":
+    """The agent of this node. Raises what `wiring.build` raises."""
+    from components.node_agent import wiring  # noqa: PLC0415 - the watcher imports this package, and must stay small
 
-
-def __dir__() -> list[str]:
-    return dir(importlib.import_module(f"{__name__}.wiring"))
+    return wiring.build(settings, post)

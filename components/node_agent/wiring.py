@@ -19,9 +19,6 @@ from components.node_agent.runtime import ContainerRuntime, CountedKills
 from components.node_agent.updating.store import FileStore, machine_id
 from schemas.metrics import NodeMetrics
 
-is_service = runs_in_foreground
-"""The name under which release 0.5.0 exported it."""
-
 _STORED: Final = {
     "boot": "the number of the agent's last start",
     "intents": "the list of updates that were under way when the agent ended",

@@ -68,8 +68,6 @@ class PolicyManager(Durable):
     """
 
     role = Role.POLICY_MANAGER
-    _optional_messages = (PermitStatus,)
-    """The access rules of releases before 0.6.0 deny it."""
     prune_s = PRUNE_S
 
     def __init__(self, settings: Settings, journal: Journal, new_id: Callable[[], str]) -> None:

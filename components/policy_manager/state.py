@@ -28,7 +28,7 @@ from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.output.exposition import Counts
 from components.policy_manager.output.messages import Stamp, outcome_of
 from components.policy_manager.ownership.accounts import unchanged_accounts, valid_record
-from components.policy_manager.rules import memory_by_chain, refusals
+from components.policy_manager.rules import refusals
 from components.policy_manager.rules.bottlenecks import MEMORY_METRIC
 from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
@@ -267,8 +267,6 @@ class State:
             waits_for_extra=workload.waits_for_extra,
             may_borrow=workload.borrows_above is not None,
         )
-        if node.needs_early_return:
-            facts = replace(facts, returns_memory_above=memory_by_chain.usage_to_keep(facts))
         if node.policy_at_risk and must_not_borrow(self.settings, policy) and workload.serves is None:
             facts = replace(facts, policy_at_risk=node.policy_at_risk)
         yields = policy.background and why_not_yielding(workload, facts) is None

@@ -72,8 +72,6 @@ class ResourceManager(Durable):
     """Owner of the desired state and of the capacity on every node."""
 
     role = Role.RESOURCE_MANAGER
-    _optional_messages = (WorkloadDemand, PermitRequest)
-    """Older access rules deny the demand and the request for a permit. Scaling works without both."""
 
     def __init__(self, ledger: Ledger, settings: Settings, now: Instant) -> None:
         super().__init__(ledger.database)

@@ -399,7 +399,7 @@ class ActionRow:
     attempt: int = 1
     target: Limits = _NO_LIMITS
     manual: bool | None = None
-    """Whether `target` becomes the baseline once it is in force; None: an older ActionController did not say."""
+    """Whether `target` becomes the baseline once it is in force; None: the request did not say."""
     temporary: bool = False
     """Whether `target` is preallocated or borrowed."""
     generation: int = 0

@@ -108,20 +108,6 @@ def test_a_node_with_room_leaves_a_raise_where_it_is():
     assert (car.memory("a"), car.all(ScalingAction)) == (256, [])
 
 
-@pytest.mark.parametrize(("stale", "limit"), [({}, 64), ({"boot_id": 1}, 256), ({"problem": "it ended"}, 256)])
-def test_memory_is_returned_early_for_a_working_agent_of_release_0_6(stale, limit):
-    car = SmallNode(memory=2 * 64 + 192)
-    car.serve("a", "b")
-    assert car.peak("a", 200)
-    car.wait(7)
-    status = car.retained[f"node/{NODE}/permit/status"]
-    older = tuple(one.model_copy(update={"memory": None}) for one in status.workloads)
-    car.publish(status.model_copy(update={"workloads": older, **stale}))
-    car.need("a", memory=10)
-    car.wait(10)
-    assert car.memory("a") == limit
-
-
 def test_memory_in_use_is_never_returned():
     car = SmallNode(memory=2 * 64 + 192)
     car.serve("a", "b")
@@ -248,17 +234,13 @@ def test_a_plan_that_could_not_be_stored_is_reported_and_installed_later():
     assert car.peak("app", 200) and not needs(car)
 
 
-@pytest.mark.parametrize(("older", "between"), [(True, 64), (False, 256)])
-def test_unused_memory_returns_early_only_under_a_permit_of_0_6_0(monkeypatch, older, between):
-    if older:
-        monkeypatch.setattr("components.policy_manager.rules.instant._memory_bounds", lambda _facts: None)
-        monkeypatch.setattr("components.policy_manager.handlers.permits._start_terms", lambda *_: None)
+def test_unused_memory_stays_until_a_neighbour_needs_it():
     car = SmallNode(memory=320)
     car.serve("a", "b")
     assert car.peak("a", 200)
     car.need("a", memory=10)
     car.wait(10)
-    assert car.memory("a") == between
+    assert car.memory("a") == 256
     assert car.peak("b", 200)
 
 

@@ -7,7 +7,6 @@ import pytest
 from components.policy_manager.handlers import node_pass
 from components.resource_manager.holding import RESTART_S
 from components.resource_manager.reports import permits
-from components.resource_manager.store import unit_of_work
 from schemas.limits import Amount
 from schemas.scaling import ScalingAction
 from tests.integration.status import needs
@@ -63,10 +62,7 @@ def with_a_hold_taken(peak=200):
     return car
 
 
-@pytest.mark.parametrize("names_holds", [True, False], ids=["each hold", "only their sum, as from 0.8.0"])
-def test_a_hold_lowers_no_raise_while_the_permit_lacks_its_workload_as_during_a_restart(names_holds, monkeypatch):
-    if not names_holds:
-        monkeypatch.setattr(unit_of_work, "largest", lambda _: None)
+def test_a_hold_lowers_no_raise_while_the_permit_lacks_its_workload_as_during_a_restart():
     car = with_a_hold_taken(peak=130)
     car.wait(7)
     status = car.retained[f"node/{NODE}/permit/status"]

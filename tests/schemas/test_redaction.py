@@ -3,7 +3,8 @@
 import pytest
 
 from components.common.labels import own_policy
-from components.common.pullpiri.models import ModelError, read_models
+from components.common.pullpiri.models import read_models
+from components.common.pullpiri.places import ModelError
 from components.common.settings import SettingsError, load_settings
 from schemas.codec import encode
 from schemas.labels import OwnPolicy

@@ -9,6 +9,14 @@ from typing import TYPE_CHECKING
 
 from greenlet import getcurrent  # type: ignore[import-untyped]  # has no stubs
 
+from components.node_agent.errors import (
+    NotRunningError,
+    QueryFailedError,
+    RuntimeRefusedError,
+    RuntimeTimeoutError,
+    RuntimeUnavailableError,
+    UnknownContainerError,
+)
 from components.node_agent.runtime import (
     Container,
     ContainerRuntime,
@@ -16,14 +24,8 @@ from components.node_agent.runtime import (
     Enforced,
     Host,
     Notice,
-    NotRunningError,
-    QueryFailedError,
     QuickReading,
     RuntimeInfo,
-    RuntimeRefusedError,
-    RuntimeTimeoutError,
-    RuntimeUnavailableError,
-    UnknownContainerError,
 )
 from components.node_agent.watcher.throttling import Throttling
 from schemas.limits import ROOMS, Amount, Limits, mismatches, ranges

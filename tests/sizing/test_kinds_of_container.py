@@ -6,7 +6,7 @@ import pytest
 
 from components.policy_manager.sizing.store import read_recommendations
 from schemas.limits import Limits
-from schemas.node import MODEL_LABEL, Deployment, Heap
+from schemas.node import Deployment, Heap
 from schemas.sizing import Recommendation
 from tests.integration.queues import QueueVehicle
 from tests.sizing.test_safety import deploy
@@ -67,21 +67,10 @@ def test_memory_is_not_advised_below_the_reservation():
     assert app.run(10).recommended.memory_limit == 200
 
 
-@pytest.mark.parametrize(
-    ("name", "deployment"),
-    [("hold", Deployment(tool="pause")), ("0123456789ab-infra", None)],
-    ids=["new", "old agent"],
-)
-def test_a_pause_container_gets_no_advice(name, deployment):
+def test_a_pause_container_gets_no_advice():
     app = Observed()
-    deploy(app, name, deployment=deployment)
-    assert app.run(10, name=name).recommended.empty
-
-
-def test_a_model_is_known_by_its_label_if_the_agent_is_older():
-    app = Observed()
-    deploy(app, "hud_main", labels={MODEL_LABEL: "hud"})
-    assert app.run(10, name="hud_main").deployment == Deployment(tool="pullpiri", name="hud", member="main")
+    deploy(app, "hold", deployment=Deployment(tool="pause"))
+    assert app.run(10, name="hold").recommended.empty
 
 
 @pytest.mark.parametrize(

@@ -62,8 +62,8 @@ def _implies_service(settings: Settings, workload: str, own: OwnPolicy | None, p
 
 
 def _with_labels(found: PolicySettings, own: OwnPolicy) -> PolicySettings:
-    most = _bounds(own, "max").merged(found.max)
-    least = _bounds(own, "min").merged(found.min).at_most(most)
+    most = bounds_in_labels(own, "max").merged(found.max)
+    least = bounds_in_labels(own, "min").merged(found.min).at_most(most)
     labels = own.model_dump(include=_POLICY_LABELS, exclude_none=True)
     if own.startup_cpu is not None:
         lasts = {} if own.startup_s is None else {"for_s": own.startup_s}
@@ -72,7 +72,7 @@ def _with_labels(found: PolicySettings, own: OwnPolicy) -> PolicySettings:
     return found.model_copy(update={"min": least, "max": most, **gaps})
 
 
-def _bounds(own: OwnPolicy, end: str) -> Limits:
+def bounds_in_labels(own: OwnPolicy, end: str) -> Limits:
     """The limits in labels such as `cpu_max` and `memory_max`."""
     return Limits(**{name: getattr(own, f"{setting.key}_{end}", None) for name, setting in SETTINGS.items()})
 

@@ -4,7 +4,7 @@ import logging
 import math
 from typing import TYPE_CHECKING
 
-from components.common.labels.merging import _bounds
+from components.common.labels.merging import bounds_in_labels
 from components.common.pullpiri.cpu_thresholds import with_thresholds
 from components.common.pullpiri.labels import labels_by_name
 from components.common.settings import PolicySettings, Settings
@@ -70,5 +70,5 @@ def _unlabelled(bounds: Limits, one: "Described", end: str) -> Limits:
 
     A misplaced label may only lower a bound.
     """
-    unnamed = SETTINGS.keys() - _bounds(one.placed or one.labels, end).numbers.keys()
-    return bounds.only(unnamed).at_most(_bounds(one.labels, end))
+    unnamed = SETTINGS.keys() - bounds_in_labels(one.placed or one.labels, end).numbers.keys()
+    return bounds.only(unnamed).at_most(bounds_in_labels(one.labels, end))

@@ -4,8 +4,16 @@ from typing import Annotated
 
 from pydantic import BeforeValidator, Field, model_validator
 
-from components.common.settings.broker import Section
-from components.common.settings.quantities import Cpu, Mode, Pattern, Percent, Seconds, Share, WrittenLimits
+from components.common.settings.quantities import (
+    Cpu,
+    Mode,
+    Pattern,
+    Percent,
+    Seconds,
+    Section,
+    Share,
+    WrittenLimits,
+)
 from schemas.enums import RaiseOn, WorkloadClass
 from schemas.kinds import Kind
 from schemas.labels import Preallocate

@@ -29,7 +29,7 @@ ENVELOPE_BYTES: Final = 4096
 """Room for all fields of a message besides its containers."""
 PLAIN_BYTES_MAX: Final = MESSAGE_BYTES_MAX - ENVELOPE_BYTES
 COMPRESSED_BYTES_MAX: Final = MESSAGE_BYTES_MAX * 5 // 8
-"""The remainder is left for plain reports, because releases up to 0.7.0 read only those."""
+"""The remainder is left for plain reports, for the readers that do not unpack `overflow`."""
 PEAK_ABOVE: Final = 1.1
 """A memory peak is reported if it is this far above the usage, apart from rounding."""
 

@@ -7,10 +7,10 @@ from functools import partial
 from typing import Any, Final
 
 from components.common.component import Instant, Output
+from components.node_agent.errors import UnknownContainerError
 from components.node_agent.observing.observe import Observation, Observer
 from components.node_agent.observing.reporter import Reporter
 from components.node_agent.observing.secrets import secrets_in
-from components.node_agent.runtime import UnknownContainerError
 from components.node_agent.work import Poller, Take, call, explain
 from schemas.codec import BadRequest
 from schemas.enums import Reason, SnapshotTrigger

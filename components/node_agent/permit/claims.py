@@ -11,10 +11,11 @@ from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple, TypeVar
 
 from components.common.component import Refusal
+from components.node_agent.errors import QueryFailedError
 from components.node_agent.observing.observe import InstantPart
 from components.node_agent.permit import recording
 from components.node_agent.permit.supervisor import WatcherHandle
-from components.node_agent.runtime import NO_LIMITS, Container, QueryFailedError
+from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.watcher import plan as shared
 from components.node_agent.watcher.memory_rule import STEADY_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State
@@ -34,7 +35,7 @@ OVERTAKES_S: Final = 120.0
 """An ordinary raise is written at most this long after its grant, so only a younger change can overtake it."""
 
 
-class Claim(NamedTuple):
+class ClaimResult(NamedTuple):
     """What an update may write, given the instant changes of its container."""
 
     target: Limits
@@ -74,7 +75,7 @@ class SharedPool:
         """By container id, the CPU limit of its last update."""
         self._rewritten: str | None = None
         """The container whose limits systemd is writing."""
-        self._early_claims: dict[str, shared.Claim] = {}
+        self._early_claims: dict[str, shared.WriteClaim] = {}
         """The claims from before the files were in use."""
 
     @contextmanager
@@ -225,20 +226,20 @@ class SharedPool:
 
     def claim(
         self, container: Container, target: Limits, replaces: Limits = NO_LIMITS, *, automatic: bool = False
-    ) -> Claim:
+    ) -> ClaimResult:
         """Take the capacity for an update. Unless the claim has a refusal, `release` must follow."""
         key, limits = container.id, target.only(ROOMS).numbers
         try:
             with self._lock:
                 if not self._in_use:
                     self._early_claims[key] = self._new_claim(key, limits, {})
-                    return Claim(target)
+                    return ClaimResult(target)
                 with self._pool.locked() as state:
                     return self._claim(state, key, target, replaces, automatic=automatic)
         except OSError as error:
-            return Claim(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
+            return ClaimResult(target, refusal=Refusal(Reason.STORAGE_ERROR, f"nothing was written: {error}"))
 
-    def _claim(self, state: State, key: str, target: Limits, replaces: Limits, *, automatic: bool) -> Claim:
+    def _claim(self, state: State, key: str, target: Limits, replaces: Limits, *, automatic: bool) -> ClaimResult:
         memory = target.memory_limit
         if memory and memory == replaces.memory_limit and memory in self._reported.get(key, ()):
             self._note_lost_raise(state, key, memory)
@@ -253,7 +254,7 @@ class SharedPool:
             elif lacks:
                 kind = ROOMS[name]
                 text = f"needs {kind.show(lacks)} {kind.lack}: an instant raise has taken it since it was granted"
-                return Claim(target, refusal=Refusal(kind.shortage or Reason.OVERLOADED, text))
+                return ClaimResult(target, refusal=Refusal(kind.shortage or Reason.OVERLOADED, text))
         state["claims"][key] = self._new_claim(key, limits, found)
         if CPU in limits:
             self._updated_cpu[key] = limits[CPU]
@@ -263,7 +264,7 @@ class SharedPool:
         if limits.get(MEMORY, math.inf) < (self._pool.limit(key, MEMORY) or 0):
             self._watcher.wake()  # a brake must move below the new limit
         kept = {name for name, value in limits.items() if value != target.number(name)}
-        return Claim(
+        return ClaimResult(
             target.merged(Limits.model_validate(limits)),
             frozenset(instant),
             target.only(target.by_name.keys() - kept),
@@ -285,8 +286,8 @@ class SharedPool:
                 return True
         return False
 
-    def _new_claim(self, key: str, limits: Amounts, found: Amounts, lasts_s: float = CLAIM_S) -> shared.Claim:
-        return shared.Claim(container_id=key, limits=limits, found=found, until=self._clock() + lasts_s)
+    def _new_claim(self, key: str, limits: Amounts, found: Amounts, lasts_s: float = CLAIM_S) -> shared.WriteClaim:
+        return shared.WriteClaim(container_id=key, limits=limits, found=found, until=self._clock() + lasts_s)
 
     def _tidy_notes(self, state: State, key: str) -> Amounts:
         """Forget the notes that are no longer valid. Returns the values of the others."""
@@ -366,7 +367,7 @@ class SharedPool:
             _log.warning("%s", error)
         self._watcher.wake()
 
-    def _keep_base(self, state: State, claim: shared.Claim, memory: int | None) -> None:
+    def _keep_base(self, state: State, claim: shared.WriteClaim, memory: int | None) -> None:
         """An automatic update sets no baseline, so the watcher may give its raise to a neighbour at once."""
         if memory and memory > claim.get("base", memory):
             note = shared.Note(values=[memory], base=claim["base"], at=self._clock(), recorded=True)

@@ -14,7 +14,7 @@ from components.node_agent.watcher.plan import Note
 
 _PARENT: Final = "piriscale-watcher"
 _OWNER: Final = "owner"
-"""The link to the agent's state. Release 0.7.0 calls it `state`, and neither takes nor respects the lock."""
+"""The link to the agent's state."""
 
 
 def shared_directory(state_dir: Path) -> Path:
@@ -34,7 +34,6 @@ def claim(directory: Path, state_dir: Path, files: SharedFiles) -> None:
     with suppress(OSError):
         directory.mkdir(0o700, parents=True, exist_ok=True)
         files.hold_directory()
-        (directory / "state").unlink(missing_ok=True)
         (directory / _OWNER).symlink_to(state_dir.resolve())
     with suppress(OSError):
         for other in directory.parent.iterdir():

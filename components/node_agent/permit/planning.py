@@ -6,11 +6,12 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.memo import Memo
 from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked, with_all_holders
-from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, ContainerRuntimeError, Enforced
+from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, Enforced
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Place, Plan
 from schemas.instant import REFUSALS_MAX, InstantBounds, InstantRefusal, Permit
 from schemas.limits import ROOMS, Limits, parse_cpuset, rooms

@@ -33,9 +33,10 @@ from components.node_agent.errors import (
 from components.node_agent.oom.causes import Machine
 from components.node_agent.oom.kills import OomDeaths
 from components.node_agent.podman.api.catalog import Catalog
+from components.node_agent.podman.api.creation import FIRST_THAT_STORES
 from components.node_agent.podman.api.events import EventWatcher
 from components.node_agent.podman.api.orphans import Orphans
-from components.node_agent.podman.api.preserving import FIRST_THAT_STORES, Preserver
+from components.node_agent.podman.api.preserving import Preserver
 from components.node_agent.podman.api.rest import (
     PodmanRest,
     before,

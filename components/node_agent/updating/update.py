@@ -11,7 +11,7 @@ from typing import Final
 from components.common.component import Refusal
 from components.node_agent.cgroup.units import WEIGHT
 from components.node_agent.errors import ContainerRuntimeError, NotRunningError, RuntimeTimeoutError
-from components.node_agent.permit.claims import Claim, SharedPool
+from components.node_agent.permit.claims import ClaimResult, SharedPool
 from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntime, ContainerState, Enforced
 from components.node_agent.updating.refusals import refuse_container, refuse_target, refuse_unreadable_bound
 from components.node_agent.updating.store import IntentStore, StoreError
@@ -169,12 +169,12 @@ class UpdateProcedure:
         seen, present = self._read(Updated(container=container, wrote=order.wrote), container)
         if (
             order.is_reconcile
-            and self._changes(container, Claim(order.target), present).cpu_shares
+            and self._changes(container, ClaimResult(order.target), present).cpu_shares
             and (refusal := self._runtime.refuse_changes(container, order.target.only([WEIGHT])))
         ):
             return self._update_without_weight(order, container, refusal)
         # The claim comes after the reading, so it knows of each instant change that the reading shows.
-        claim = Claim(order.target)
+        claim = ClaimResult(order.target)
         if self._pool is not None:
             claim = self._pool.claim(container, order.target, order.replaces, automatic=order.automatic)
         if claim.refusal is not None:
@@ -211,7 +211,7 @@ class UpdateProcedure:
         present, instant = (part.into(present), part.limits) if part else (present, None)
         return replace(result, container=container, actual=present.limits, instant=instant, seq=seq), present
 
-    def _changes(self, container: Container, claim: Claim, present: Enforced) -> Limits:
+    def _changes(self, container: Container, claim: ClaimResult, present: Enforced) -> Limits:
         """The limits to write: those that are not in force, and those that the runtime may not know of."""
         if container.id in self._interrupted:
             return claim.target

@@ -87,7 +87,7 @@ class Plan(TypedDict):
     """By container id."""
 
 
-class Claim(TypedDict):
+class WriteClaim(TypedDict):
     """The limits that a call to Podman or systemd is writing. They count until the call has ended."""
 
     container_id: str
@@ -133,7 +133,7 @@ class State(TypedDict):
     """When the watcher last changed a limit."""
     busy_at: NotRequired[float]
     """When the services last used so much CPU that a call to Podman would make them wait."""
-    claims: dict[str, Claim]
+    claims: dict[str, WriteClaim]
     growth: dict[str, Growth]
     notes: dict[str, dict[str, Note]]
     """By container id and limit."""

@@ -18,7 +18,6 @@ from components.node_agent.watcher.plan import (
     MEMORY,
     Amounts,
     Cgroup,
-    Claim,
     Growth,
     Member,
     Need,
@@ -27,6 +26,7 @@ from components.node_agent.watcher.plan import (
     State,
     Store,
     Transfer,
+    WriteClaim,
 )
 from components.node_agent.watcher.refusals import Refusals, refusal_of
 from schemas.room import Bound
@@ -69,7 +69,7 @@ class Pool:
         self.refusals = Refusals()
         """Why a container did not get what it wanted."""
         self._open_cgroup, self._available_mib, self._number = open_cgroup, available_mib, 0
-        self._claims: dict[str, Claim] = {}
+        self._claims: dict[str, WriteClaim] = {}
         self.usage = MemberUsage()
 
     # Moving limits.

@@ -18,7 +18,7 @@ from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules.demand import Demand, baseline_in_mode, demand
 from components.policy_manager.rules.instant import memory_floor
-from components.policy_manager.rules.memory_by_chain import next_raises
+from components.policy_manager.rules.next_raise import next_raises
 from schemas.limits import KINDS, ROOMS, SCALED
 
 PEAK_FRESH_S: Final = 2.0
@@ -246,15 +246,15 @@ def _shortfall(
     newest = node.workloads.get(node.newest or "")
     # If no container has just started, the capacity goes to the containers without a limit.
     by_usage = node.margin(name) and not (newest and now - newest.started_at < tuning.CALM_S)
-    unnamed = node.unnamed_yield(name)
+    overtaken = 0
     if name == CPU_LIMIT and node.instant:
         # An action that the watcher has overtaken stays allocated for a while, although no limit has that CPU.
         has = {it: it.reported.state.actual for it in node.workloads.values() if it.actions and it.reported}
         taken = (it.limits(now)[name] - own.cpu_limit for it, own in has.items() if own and own.cpu_limit)
-        unnamed += sum(max(0, cpu) for cpu in (node.unexplained.get(name, 0), *taken))
+        overtaken = sum(max(0, cpu) for cpu in (node.unexplained.get(name, 0), *taken))
     return _Shortfall(
         awaited=bool(rising and free < 0) or any(amount > free for _, amount in waiting),
-        overdrawn=free + unnamed < 0 and not node.follows_instant_change(name, now),
+        overdrawn=free + overtaken < 0 and not node.follows_instant_change(name, now),
         gainer=rising[0].facts.name if rising else waiting[0][0] if waiting else None if by_usage else node.newest,
         for_lender=any(plan.facts.account(name).lent_to for plan in rising),
         is_left_to_watcher=bool(rising)

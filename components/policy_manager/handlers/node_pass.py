@@ -27,7 +27,6 @@ from components.policy_manager.rules import (
     episodes,
     giving_up,
     leak,
-    memory_by_chain,
     memory_growth,
     preallocation,
     spare,
@@ -60,7 +59,6 @@ _RULES: Final = (
     leak.judge,
     spare.release,
     spare.step_back,
-    memory_by_chain.return_early,
 )
 """The rules that update a record for new samples and for the passing of time. They run in this order."""
 
@@ -71,9 +69,8 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
     dependencies.propagate(state, node, work)
-    node.needs_early_return = memory_by_chain.needs_early_return(node, work.at)
     favoured, kept = lowest_favoured(node), state.standing.pop(node.name, {})
-    shared = (state.pauses, node.policy_at_risk, node.needs_early_return, favoured, favoured and favoured.priority)
+    shared = (state.pauses, node.policy_at_risk, favoured, favoured and favoured.priority)
     kept = standing.unchanged(node, kept, shared) if informed else {}
     involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], favoured, work)
     if (involved or kept) and informed:

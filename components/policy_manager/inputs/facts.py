@@ -106,8 +106,6 @@ class Facts:
     can_free_memory: Callable[[], bool] = lambda: False
     running_since: float = -math.inf
     """When the container's present run began, or `now` if it does not run."""
-    returns_memory_above: int | None = None
-    """The memory usage that it keeps under `rules/memory_by_chain.py`; None: that rule does not apply."""
     fills_memory: bool = False
     """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
@@ -320,8 +318,7 @@ class Facts:
 
     def safe_memory(self, baseline: int, *, this_run: bool = False) -> int | None:
         """The lowest memory limit that causes no OOM kill; None: not known."""
-        regains_peak = (self.node_moves_memory and this_run) or self.returns_memory_above is not None
-        if not regains_peak:
+        if not (self.node_moves_memory and this_run):
             return self.memory_for_peak(baseline, this_run=this_run)
         return None if (used := self.present_memory) is None else self._with_margin(used, baseline)
 

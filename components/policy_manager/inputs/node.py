@@ -43,10 +43,7 @@ class Node:
     workloads: dict[str, Workload] = field(default_factory=dict)
     capacity: NodeCapacity | None = None
     unexplained: dict[str, int] = field(default_factory=dict)
-    """The allocated limits that no workload's state accounts for, such as those of a failed action.
-
-    A ResourceManager before 0.6.0 does not name the usage of containers without limits, so that is included then.
-    """
+    """The allocated limits that no workload's state accounts for, such as those of a failed action."""
     state_at: float = LONG_AGO
     """When a state arrived that `capacity` may not reflect yet."""
     newest: str | None = None
@@ -77,8 +74,6 @@ class Node:
     """The boot of the agent that sent the newest snapshot."""
     instant: dict[str, InstantBounds] = field(default_factory=dict)
     """The workloads whose limits the agent raises by itself now."""
-    needs_early_return: bool = False
-    """As of the last pass; see `rules/memory_by_chain.py`."""
 
     def follow_permit(self) -> None:
         """Update `instant`. The retained status of an agent's earlier boot promises nothing."""
@@ -108,7 +103,7 @@ class Node:
     def moves_memory(self, workload: Workload) -> bool:
         """Whether the node's agent has confirmed that it alone moves this container's memory limit.
 
-        Otherwise the chain does, as with `instant = false`, or with a component of a release before 0.7.0.
+        Otherwise the chain does, as with `instant = false`.
         """
         return MEMORY_LIMIT in self.instant_limits(workload) and self.instant[workload.name].memory is not None
 
@@ -153,12 +148,6 @@ class Node:
         stopped = (one for one in map(self.workloads.get, published) if one and one.stopped)
         parts = {one: min(ROOMS[name].room(published[one.name]), one.allocated(name, now)) for one in stopped}
         return {one: part for one, part in parts.items() if part}
-
-    def unnamed_yield(self, name: str) -> int:
-        """The memory that holds yield to the watcher, if ResourceManager gives only its sum, as up to 0.8.0."""
-        room, is_watched = self.capacity, self.permit and (self.permit.covers_starts or self.instant)
-        is_sum = room and room.yielding is None and is_watched and name == MEMORY_LIMIT
-        return room.held_for_absent.memory if is_sum and room and room.held_for_absent else 0
 
     def shared(self, name: str, allocated: Mapping[Workload, int]) -> Capacity:
         """One resource of the node, if its workloads hold these limits."""

@@ -61,7 +61,7 @@ class Reported:
 
     @cached_property
     def baselines(self) -> dict[str, Baseline]:
-        """The owner's values of the limits that the container has. An older ResourceManager reports none."""
+        """The owner's values of the limits that the container has."""
         return {name: baseline for name, baseline in (self.state.baselines or {}).items() if name in self.limits}
 
     @cached_property

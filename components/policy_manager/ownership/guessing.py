@@ -1,8 +1,7 @@
 """Guesses the baselines that ResourceManager does not know. Pure.
 
-That is needed with a ResourceManager or an ActionController up to 0.5.0, for limits that such a release has set,
-and after the ledger was lost together with the retained states. A guess can be wrong, because an owner may choose
-the very number that piriscale had set.
+That is needed for stored limits without a baseline, and after the ledger was lost together with the retained
+states. A guess can be wrong, because an owner may choose the very number that piriscale had set.
 """
 
 from dataclasses import replace

@@ -6,5 +6,5 @@
 
 `instant` bounds and follows the agent's own raises, `preallocation` sets the target of preallocated limits, and
 `starvation` protects background jobs. `refusals` steps in when the agent cannot raise a memory limit, and
-`memory_by_chain` has what only older agents and `instant = false` need. `leak` only reports, and changes no limit.
+`next_raise` keeps memory free where the agent does not move it. `leak` only reports, and changes no limit.
 """

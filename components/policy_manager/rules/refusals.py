@@ -8,7 +8,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.rules import control_law, memory_by_chain
+from components.policy_manager.rules import control_law
 from components.policy_manager.rules.bottlenecks import Finding, memory_ran_out
 from components.policy_manager.rules.demand import ceiling
 from schemas.diagnosis import Bottleneck
@@ -21,12 +21,9 @@ def in_force(node: Node, workload: Workload, now: float, name: str) -> InstantRe
     """What the agent says stops a limit, unless the limit has passed that since. Its maximum is known here."""
     if node.permit is None or name not in node.instant_limits(workload):
         return None
-    if node.permit.refusals is None:
-        return memory_by_chain.expected_refusal(node, workload, now) if name == MEMORY_LIMIT else None
     own = (node.instant[workload.name].runtime_id, name)
-    said = (
-        one for one in (*node.permit.refusals, *(node.permit.blocked or ())) if (one.runtime_id, one.limit) == own
-    )
+    listed = (*(node.permit.refusals or ()), *(node.permit.blocked or ()))
+    said = (one for one in listed if (one.runtime_id, one.limit) == own)
     if (limit := workload.limits(now).get(name)) is None:  # after a start, a refusal can arrive before the state
         return None
     # While a higher rank waits for processors, the attainable limit moves with the node's usage.

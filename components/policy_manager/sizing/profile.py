@@ -43,14 +43,14 @@ class Window:
     """The highest memory limit that was hit, or at which a process was OOM-killed."""
     kills: int = 0
     killed_at_limit: int = 0
-    """The highest memory limit at which a process was OOM-killed. Releases before 0.5.0 did not store it."""
+    """The highest memory limit at which a process was OOM-killed. 0: none, or it was not stored."""
     leak_killed: bool = False
     """Whether a likely leak ended in an OOM kill."""
     cpu_held: int = 0
     """The highest CPU need that was only estimated, because the container was throttled."""
     cpu_cured: int = 0
     memory_cured: int = 0
-    """Limits that were granted. Only 0.2.0 wrote these two, and no advice rests on them."""
+    """Limits that were granted. Only stored profiles have these two, and no advice rests on them."""
     cache_unseen: int = 0
     """The highest limit that it filled, on a kernel that counts no refaults."""
     working_set: int = 0

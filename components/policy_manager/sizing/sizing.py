@@ -2,7 +2,6 @@
 
 import logging
 import math
-import re
 from collections.abc import Callable, Container, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import replace
@@ -26,7 +25,7 @@ from schemas.allocation import Leak, WorkloadDemand
 from schemas.codec import Cleared
 from schemas.limits import ROOMS, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
-from schemas.node import STATED_MAX, ContainerReport, Deployment, NodeSnapshot
+from schemas.node import ContainerReport, NodeSnapshot
 from schemas.sizing import Recommendation
 
 _log = logging.getLogger(__name__)
@@ -49,7 +48,6 @@ WITHDRAW_AFTER_S: Final = 300.0
 """The retained recommendation of a removed one-off container is deleted after this long. Its profile stays."""
 WITHDRAW_EVERY_S: Final = 60.0
 
-_PAUSE_NAME: Final = re.compile(r"[0-9a-f]{12}-infra")
 _SUBSTANCE: Final = attrgetter("recommended", "current", "name", "deployment", "memory_max")
 
 
@@ -261,7 +259,7 @@ class Sizing:
             record.died_of_sigbus = True
             self._changed(key)
         # A runtime that a script starts is found some seconds after the start. Until then the earlier one counts.
-        heap, deployment = report.heap or record.heap, report.deployment or record.deployment or _guessed(report)
+        heap, deployment = report.heap or record.heap, report.deployment or record.deployment
         if (record.heap, record.deployment) != (heap, deployment):
             record.heap, record.deployment = heap, deployment
             self._changed(key)
@@ -439,15 +437,6 @@ class Sizing:
 
 def _deletion(key: Key) -> Cleared:
     return Cleared(Recommendation, {"node": key[0], "workload_id": key[1]})
-
-
-def _guessed(report: ContainerReport) -> Deployment | None:
-    """What can be told without the field `deployment`, which agents before 0.6.0 do not report."""
-    if model := report.model:
-        return Deployment(
-            tool="pullpiri", name=model[:STATED_MAX], member=report.workload_id.removeprefix(f"{model}_")
-        )
-    return Deployment(tool="pause") if _PAUSE_NAME.fullmatch(report.workload_id) else None
 
 
 def _clamp(value: float, bounds: tuple[float, float]) -> float:

@@ -5,6 +5,7 @@ import sqlite3
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
@@ -12,7 +13,8 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from components.common.component import Instant
 from components.common.database.bodies import body_of
-from components.common.database.storage import Database
+from components.common.database.sentence_migration import add_codes
+from components.common.database.storage import Database, Migration
 from components.common.messaging.pauses import Pause
 from components.common.set_aside import set_aside_part
 from components.policy_manager.inputs.record import Record
@@ -30,7 +32,7 @@ EVENTS_MAX: Final = 500_000
 """The most answered events kept. Each takes 100 bytes or more, and a busy fleet must not fill the disk."""
 NOTICES_MAX: Final = 10_000
 
-_MIGRATIONS: Final = (
+_MIGRATIONS: Final[tuple[Migration, ...]] = (
     """
     CREATE TABLE event (
         event_id TEXT PRIMARY KEY, wire TEXT, outcome TEXT, decided_ms INTEGER NOT NULL
@@ -116,6 +118,8 @@ _MIGRATIONS: Final = (
     INSERT INTO control SELECT epoch_ms FROM clock;
     CREATE TABLE receipt (digest TEXT NOT NULL, revision INTEGER NOT NULL);
     """,
+    partial(add_codes, table="event", column="outcome"),
+    partial(add_codes, table="event", column="effect"),
 )
 _RECORD: Final = TypeAdapter(Record)
 

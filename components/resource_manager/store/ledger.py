@@ -309,8 +309,6 @@ class Ledger:
         """Note that the grants of a lost ledger have expired."""
         self._flags.update({flag: False for flag in _Flag if self._flags[flag]})
 
-    doubt, trust = begin_recovery, end_recovery  # their released names
-
     def save(self, record: WorkloadRecord) -> None:
         """Save a workload, and remember its generation."""
         key, known = record.key, self.workloads.get(record.key)

@@ -27,7 +27,7 @@ ROLES: Final = (
 WITH_DATABASE: Final = (Role.RESOURCE_MANAGER, Role.ACTION_CONTROLLER, Role.POLICY_MANAGER)
 TOOLS: Final = frozenset({Role.DASHBOARD, Role.DEBUG_TAP})
 OPTIONAL: Final = TOOLS | {Role.METRICS_ADAPTER}
-"""Scaling works without these. If one fails, `up` goes on: older certificates lack the adapter."""
+"""Scaling works without these. If one fails, `up` goes on."""
 
 
 def role_of(name: str) -> Role:

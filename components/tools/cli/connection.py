@@ -18,7 +18,6 @@ from components.common.shell.shell import Connect
 from components.tools.cli.errors import CliError, UsageError
 from components.tools.cli.identity import IDENTITY_VARIABLE, options_of, person
 from components.tools.cli.private_socket import denied_socket
-from components.tools.overview.instant import OF_INSTANT
 from components.tools.overview.overview import Overview
 from schemas.codec import Cleared, clear, encode
 from schemas.message import Message
@@ -223,7 +222,7 @@ def quiet_after(connect_s: float) -> float:
 
 def subscriptions_to(*messages: type[Message], qos: int = 1) -> tuple[Subscription, ...]:
     """Subscriptions to all topics of these messages."""
-    return tuple(Subscription(topic_of(one).filter(), qos, optional=one in OF_INSTANT) for one in messages)
+    return tuple(Subscription(topic_of(one).filter(), qos) for one in messages)
 
 
 def node_of(overview: Overview) -> str:

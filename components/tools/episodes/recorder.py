@@ -20,7 +20,7 @@ from components.tools.episodes import unwritten
 from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.exposition import attention_gauge
-from components.tools.overview.instant import OF_INSTANT, is_instant
+from components.tools.overview.instant import is_instant
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
@@ -88,7 +88,7 @@ class Recorder(Component):
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the history is made of."""
         topics = map(topic_of, SUBSCRIBED)
-        return [Subscription(one.filter(), one.qos, optional=one.message in OF_INSTANT) for one in topics]
+        return [Subscription(one.filter(), one.qos) for one in topics]
 
     def start(self, now: Instant) -> list[Output]:
         """Plan the first pruning."""

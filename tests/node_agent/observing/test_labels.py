@@ -172,7 +172,7 @@ def test_an_unreadable_observe_changes_nothing(label) -> None:
     ],
 )
 def test_an_unreadable_bound_holds_its_limit(label, text, held) -> None:
-    assert own_policy({label: text}).held == {held}
+    assert own_policy({label: text}).frozen_limits == {held}
 
 
 def test_labels_of_other_programs_are_not_mistaken_for_ours() -> None:

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from components.node_agent.podman.adapter import PodmanRuntime
-from components.node_agent.podman.api.rest import start_command
-from components.node_agent.runtime import (
+from components.node_agent.errors import (
     QueryFailedError,
     RuntimeRefusedError,
     RuntimeTimeoutError,
     RuntimeUnavailableError,
     UnknownContainerError,
 )
+from components.node_agent.podman.adapter import PodmanRuntime
+from components.node_agent.podman.api.rest import start_command
 from components.node_agent.updating.update import UpdateOrder, UpdateProcedure
 from schemas.enums import Reason
 from schemas.limits import Limits

@@ -124,9 +124,6 @@ def test_the_unrecorded_changes_of_release_0_6_are_taken_over(tmp_path):
 def test_a_starting_agent_removes_only_the_folders_of_ended_agents_whose_state_is_gone(tmp_path, monkeypatch):
     monkeypatch.setenv("RUNTIME_DIRECTORY", str(tmp_path))
     (tmp_path / "stopped").mkdir()
-    of_0_7 = shared_directory(tmp_path / "unseen of 0.7.0")
-    of_0_7.mkdir(parents=True)
-    (of_0_7 / "state").symlink_to(tmp_path / "unseen of 0.7.0")
     living = permit.build(tmp_path / "unseen", print)
     names = ("stopped", "gone", "new")
     for name in names:
@@ -134,7 +131,6 @@ def test_a_starting_agent_removes_only_the_folders_of_ended_agents_whose_state_i
     living.close()
     assert [shared_directory(tmp_path / name).exists() for name in names] == [True, False, True]
     assert shared_directory(tmp_path / "unseen").exists()
-    assert of_0_7.exists()
 
 
 @pytest.fixture

@@ -43,7 +43,7 @@ FULL = "it grows; its agent cannot raise that limit, because the node is full"
     case("another container's does not hold", None, refusals=[refusal(runtime_id="an earlier one")]),
     case("another limit's does not hold", None, refusals=[refusal(CPU_LIMIT, 200)]),
     case("none holds without a permit", None, refusals=[refusal()], permitted=[]),
-    case("an older agent is expected to refuse on a full node", "NODE"),
+    case("none holds if the agent has refused nothing", None),
 )
 def test_the_refusal_that_is_in_force(given, expected):
     nav = workload()

@@ -185,3 +185,14 @@ def test_a_raise_of_version_14_that_had_not_proved_its_use_opens_whole(tmp_path)
     driver.wait(3)
     plan = driver.retained["scaling/demand/hpc-1/nav"]
     assert (plan.baseline.cpu_limit, plan.given.cpu_limit) == (250, 500)
+
+
+def test_a_decision_and_an_effect_that_have_only_sentences_get_their_codes(tmp_path):
+    ids = {"event_id": "e1", "node": "hpc-1", "workload_id": "nav"}
+    outcome = {**ids, "outcome": "NOT_REQUIRED", "reason": "PAUSED", "message": "nav is only observed"}
+    effect = {**ids, "episode_id": "p1", "action_id": "a1", "metric": "latency_ms", "before": 450, "after": 50}
+    effect |= {"helped": False, "message": "latency_ms 450, then 50; the raise was needless"}
+    opened(tmp_path, 11, {"event": ("e1", None, outcome, NOW_MS, effect)}, None)
+    with closing(sqlite3.connect(tmp_path / "policy_manager.sqlite3")) as connection:
+        stored = connection.execute("SELECT outcome, effect FROM event").fetchone()
+    assert [*map(json.loads, stored)] == [outcome | {"observed": True}, effect | {"verdict": "NEEDLESS"}]

@@ -17,6 +17,13 @@ from components.common.labels import own_policy
 from components.common.labels.scope import combine
 from components.common.pullpiri.labels import of_model
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
+from components.node_agent.errors import (
+    ContainerRuntimeError,
+    RuntimeRefusedError,
+    RuntimeTimeoutError,
+    RuntimeUnavailableError,
+    UnknownContainerError,
+)
 from components.node_agent.heaps import program_of
 from components.node_agent.podman.api.creation import FIRST_THAT_STORES, created_by_command
 from components.node_agent.podman.api.deployment import deployment_of
@@ -32,16 +39,7 @@ from components.node_agent.podman.api.images import (
 )
 from components.node_agent.podman.api.rest import PodmanRest
 from components.node_agent.podman.api.ulimits import RunUlimits
-from components.node_agent.runtime import (
-    Container,
-    ContainerRuntimeError,
-    ContainerState,
-    RuntimeRefusedError,
-    RuntimeTimeoutError,
-    RuntimeUnavailableError,
-    UnknownContainerError,
-    workload_name,
-)
+from components.node_agent.runtime import Container, ContainerState, workload_name
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from schemas.node import MODEL_LABEL, STATED_MAX

@@ -14,12 +14,13 @@ from typing import Any, Final
 
 from components.common.component import Refusal
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
+from components.node_agent.errors import RuntimeRefusedError
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.podman.api.creation import FIRST_THAT_STORES
 from components.node_agent.podman.api.devices import DeviceSetup, RunSpec, without_repeats
 from components.node_agent.podman.api.rest import PodmanRest, full_set, is_rootless
 from components.node_agent.podman.api.ulimits import Ulimit
-from components.node_agent.runtime import Container, RuntimeRefusedError
+from components.node_agent.runtime import Container
 from schemas.enums import Reason
 from schemas.limits import Limits
 

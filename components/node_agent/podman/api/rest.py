@@ -20,15 +20,15 @@ import podman
 from podman.errors import APIError, NotFound, PodmanError
 
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, OwnValues, Resources
-from components.node_agent.runtime import (
+from components.node_agent.errors import (
     ContainerRuntimeError,
-    Host,
     QueryFailedError,
     RuntimeRefusedError,
     RuntimeTimeoutError,
     RuntimeUnavailableError,
     UnknownContainerError,
 )
+from components.node_agent.runtime import Host
 from schemas.limits import KINDS, Limits
 from schemas.shell import command
 

@@ -5,11 +5,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from components.node_agent.errors import UnknownContainerError
 from components.node_agent.podman.api.catalog import from_inspect
+from components.node_agent.podman.api.creation import FIRST_THAT_STORES
 from components.node_agent.podman.api.devices import DeviceSetup, RunSpec
-from components.node_agent.podman.api.preserving import FIRST_THAT_STORES
 from components.node_agent.podman.api.rest import PodmanRest, is_rootless, version_in
-from components.node_agent.runtime import Container, UnknownContainerError
+from components.node_agent.runtime import Container
 from components.tools.cli.doctor.checks import Finding, note, wrong
 from components.tools.overview.diagnoses import some_of
 from schemas.shell import command

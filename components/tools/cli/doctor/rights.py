@@ -9,11 +9,10 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import filterfalse
 from typing import Final
 
 from broker.access import PER_NODE, Person, Principal, component_identity, rights_of
-from broker.frames import TopicPrefix, matches
+from broker.frames import TopicPrefix
 from broker.options import BrokerOptions
 from broker.paho_client import REFUSED_FROM
 from broker.probe import Probe, ask_to_publish
@@ -21,12 +20,10 @@ from components.common.settings import Settings
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.assembly import ROLES
 from components.tools.cli.doctor.checks import Finding, client_id, note, ok, wrong
-from components.tools.cli.doctor.permits import NEW_RULES
 from components.tools.cli.errors import UsageError
 from components.tools.cli.identity import options_of, person
 from components.tools.overview.diagnoses import some_of
-from components.tools.overview.instant import OF_INSTANT
-from schemas.topics import Role, topic_of
+from schemas.topics import Role
 
 ANSWER_WITHIN_S: Final = 5.0
 PROBE_BODY: Final = b'{"v": 0, "note": "a question of piriscale doctor, to be ignored"}'
@@ -153,15 +150,9 @@ def _judge(
 ) -> Iterator[Finding]:
     no_write = [one for one in account.publish_topics(principal) if publish_codes.get(one, 0) >= REFUSED_FROM]
     no_read = [one for one in rights_of(principal).subscribe if subscribe_codes[one] >= REFUSED_FROM]
-    only_instant = all(map(_is_of_instant_raises, (*no_write, *no_read)))
-    if not only_instant:
-        no_write, no_read = (list(filterfalse(_is_of_instant_raises, one)) for one in (no_write, no_read))
     lacking = [f"publish {_list(no_write)}"] if no_write else []
     lacking += [f"subscribe to {_list(no_read)}"] if no_read else []
-    if lacking and only_instant:
-        text = f"the access rules do not know instant raises, so there are none: {account} may not"
-        yield note(f"{text} {' or '.join(lacking)}", NEW_RULES)
-    elif lacking:
+    if lacking:
         prefix = TopicPrefix(topic_prefix)
         lines = [f"topic write {prefix.add(one)}" for one in no_write]
         lines += [f"topic read {prefix.add(one)}" for one in no_read]
@@ -169,8 +160,3 @@ def _judge(
             f"{account} lacks rights of {principal.kind}: it may not {' or '.join(lacking)}",
             f"write its ACL again (piriscale broker-config), or allow it there for {account}: {_list(lines)}",
         )
-
-
-def _is_of_instant_raises(topic: str) -> bool:
-    """Everything else works without these topics."""
-    return any(matches(topic_of(kind).filter(), topic) for kind in OF_INSTANT)
