@@ -1,7 +1,8 @@
 """Bounded collections: the newest value of each key, and the latest ids."""
 
-from collections import OrderedDict
 from typing import Final, TypeVar
+
+from cachetools import FIFOCache
 
 SILENT_MS: Final = 300_000
 """A measure expires after this time, as in MonitoringServer (`fleet.SILENT_S`)."""
@@ -35,19 +36,7 @@ class ExpiringMap(dict[K, V]):
             del self[key]
 
 
-class Recent(OrderedDict[K, V]):
-    """A map of at most `most` keys. The oldest makes room for a new one."""
-
-    def __init__(self, most: int) -> None:
-        self.most = most
-
-    def __setitem__(self, key: K, value: V) -> None:
-        super().__setitem__(key, value)
-        if len(self) > self.most:
-            self.popitem(last=False)
-
-
-class RecentIds(Recent[K, None]):
+class RecentIds(FIFOCache[K, None]):
     """The latest ids, to recognise repeated messages."""
 
     def add(self, one: K) -> bool:

@@ -13,6 +13,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
+from cachetools import FIFOCache
 from pydantic import ValidationError
 
 from broker.access import component_identity
@@ -32,7 +33,6 @@ from components.tools.cli.identity import configured_options, connector_for, opt
 from components.tools.cli.options import Configured, load
 from components.tools.cli.skipping import Tell, run_skippable
 from components.tools.overview.events import Event, Level
-from components.tools.overview.newest import Recent
 from components.tools.overview.steps import event_of
 from schemas.instant import InstantChange
 from schemas.message import Message
@@ -284,7 +284,9 @@ class EventLog:
     """Logs each event in a component's messages once, even if repeated. The rest is logged at debug level."""
 
     def __init__(self) -> None:
-        self._newest: Recent[tuple[str, str | None, str | None], tuple[str, str | None]] = Recent(SUBJECTS_MAX)
+        self._newest: FIFOCache[tuple[str, str | None, str | None], tuple[str, str | None]] = FIFOCache(
+            SUBJECTS_MAX
+        )
 
     def __call__(self, message: Message, topic: str) -> None:
         """Log a message that was sent."""
