@@ -6,7 +6,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
-from schemas.limits import KINDS, Limits
+from schemas.limits import KERNEL_CPU_SHARES, KINDS, Limits
 from schemas.units import parse_cpu, parse_memory
 
 FIRST_THAT_STORES: Final = (5, 1)
@@ -28,8 +28,12 @@ def created_by_command(stored: Limits, config: Mapping[str, Any]) -> Limits | No
         stated = _limits_in(_values_of_options(words))
     except ValueError:
         return None
-    updated = {name for name, one in stated.numbers.items() if not KINDS[name].same(one, stored.number(name) or 0)}
-    return stored.merged(stated.only(updated)).model_copy(update={"cpu_shares": stated.cpu_shares})
+    # An update removes no limit. So what only the command has is not the container's, but that of its pod.
+    both = stated.numbers.keys() & stored.numbers.keys()
+    updated = {name for name in both if not KINDS[name].same(stated.numbers[name], stored.numbers[name])}
+    created = stored.merged(stated.only(updated))
+    has_added_weight = stated.cpu_shares is None and stored.cpu_shares != KERNEL_CPU_SHARES
+    return created.model_copy(update={"cpu_shares": None}) if has_added_weight else created
 
 
 def _podmans_words(config: Mapping[str, Any]) -> Sequence[str] | None:

@@ -34,6 +34,18 @@ def test_the_arguments_of_the_container_are_no_options(arguments):
     assert created("podman create --cpus 0.2 -m 64m image", arguments) == expected
 
 
+@pytest.mark.parametrize(
+    ("command", "stored"),
+    [
+        ("podman pod create --cpus 1 --memory 1g --cpu-shares 512", Limits()),
+        ("podman run --cpus 0.2 --memory 64m image", Limits(cpu_limit=200, memory_limit=64, cpu_shares=1024)),
+    ],
+    ids=["infra container", "default weight"],
+)
+def test_a_container_that_was_never_updated_has_its_stored_limits(command, stored):
+    assert created_by_command(stored, {"CreateCommand": command.split()}) == stored
+
+
 @pytest.mark.parametrize("command", ["", "podman kube play a.yaml", "podman system service", "podman run -m x i"])
 def test_without_a_readable_command_the_creation_is_not_known(command):
     assert created(command) is None
