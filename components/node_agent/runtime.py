@@ -2,7 +2,6 @@
 
 Podman (`podman/`) and the simulated runtime (`simulated.py`) implement it. It raises the types of `errors`.
 """
-# ruff: noqa: PLC0414 - `import x as x` makes the errors a part of the protocol's module
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -11,13 +10,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple, Protocol
 
 from components.common.component import Refusal
-from components.node_agent.errors import ContainerRuntimeError as ContainerRuntimeError
-from components.node_agent.errors import NotRunningError as NotRunningError
-from components.node_agent.errors import QueryFailedError as QueryFailedError
-from components.node_agent.errors import RuntimeRefusedError as RuntimeRefusedError
-from components.node_agent.errors import RuntimeTimeoutError as RuntimeTimeoutError
-from components.node_agent.errors import RuntimeUnavailableError as RuntimeUnavailableError
-from components.node_agent.errors import UnknownContainerError as UnknownContainerError
+from components.node_agent.errors import NotRunningError
 from components.node_agent.watcher.plan import Place
 from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms

@@ -1,5 +1,4 @@
 """Pullpiri's models: which containers they make, what limits these begin with, and their labels."""
-# ruff: noqa: PLC0414 - `import x as x` keeps released names at their place
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
@@ -12,12 +11,7 @@ import yaml
 from components.common.labels import own_policy
 from components.common.labels.scope import combine, scope_to_member
 from components.common.pullpiri.misplaced import Misplaced, misplaced_in, models_of_package
-from components.common.pullpiri.places import FILE_BYTES_MAX as FILE_BYTES_MAX
-from components.common.pullpiri.places import ModelError as ModelError
-from components.common.pullpiri.places import Place as Place
-from components.common.pullpiri.places import Tell as Tell
-from components.common.pullpiri.places import documents as documents
-from components.common.pullpiri.places import to_log
+from components.common.pullpiri.places import ModelError, Place, Tell, documents, to_log
 from components.common.pullpiri.policy_files import cpu_thresholds, is_policy
 from schemas.kinds import Setting
 from schemas.labels import OwnPolicy

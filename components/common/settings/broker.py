@@ -8,7 +8,7 @@ from pydantic import Field, model_validator
 
 from broker.ejabberd import user_of
 from broker.options import BrokerOptions, Transport
-from components.common.settings.quantities import Section as Section  # noqa: PLC0414 - it was defined here
+from components.common.settings.quantities import Section
 from schemas.message import Wire
 from schemas.topics import RESERVED, reserved_text
 
