@@ -27,6 +27,10 @@ def test_a_file_from_windows_loads_or_says_how_to_save_it(tmp_path):
             load_settings(path)
 
 
+def test_a_missing_key_is_called_missing(tmp_path):
+    assert mistake(tmp_path, "[[source]]\ntopic = 'a'").endswith("source.0.workload is missing")
+
+
 @pytest.mark.parametrize(
     "text",
     ["mode = " + "[" * 1000 + "]" * 1000, "mode" + ".a" * 1000 + " = 1", "mode = " + "9" * 5000],

@@ -217,7 +217,7 @@ def _purpose(labels: OwnPolicy, thresholds: Mapping[str, Threshold]) -> str:
         wanted.remove(LATENCY)
     if name in thresholds:
         return name
-    if known_unit(name):
+    if known_unit(name) and (LATENCY in thresholds or not wanted):
         return own_name(name) if labels.probe and name.endswith(("_total", "_sum")) else LATENCY
     if FPS in wanted and re.search("fps|frame", name):
         return FPS

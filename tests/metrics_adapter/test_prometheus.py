@@ -248,6 +248,17 @@ def test_two_labels_find_the_duration_of_requests_by_themselves(registry):
     assert set(adapter.asked) == {URL}
 
 
+@pytest.mark.parametrize("name", ["tokens_per_seconds", "llamacpp:predicted_tokens_seconds"])
+def test_the_only_threshold_outranks_a_name_that_ends_like_a_duration(name):
+    adapter = AdapterDriver(container(prometheus=":9100", throughput_min=10, metric=name))
+    assert adapter.poll(f"{name} 12") == [{"throughput": 12}]
+
+
+def test_a_duration_is_the_latency_if_that_has_a_threshold_too():
+    adapter = AdapterDriver(container(prometheus=":9100", throughput_min=10, latency_ms=5, metric="lag_seconds"))
+    assert adapter.poll("lag_seconds 12") == [{"latency_ms": 12_000}]
+
+
 def test_a_choice_between_equals_is_left_to_a_person(registry):
     Histogram("decode_seconds", "", registry=registry)
     Histogram("render_seconds", "", registry=registry)

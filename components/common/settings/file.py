@@ -1,6 +1,5 @@
 """Reads a file that a person wrote, and explains the mistakes in a configuration."""
 
-import codecs
 import re
 import reprlib
 import tomllib
@@ -53,13 +52,10 @@ def read_text(path: Path, bytes_max: int) -> str:
         content = file.read(bytes_max + 1)
     if len(content) > bytes_max:
         raise OSError(f"more than {bytes_max} bytes")
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) or 0 in content[:4]:
-        raise UnicodeError("this is UTF-16 or no text; save as UTF-8")
-    content = content.removeprefix(codecs.BOM_UTF8)
     try:
-        return re.sub(r"\r\n?", "\n", content.decode())
+        return re.sub(r"\r\n?", "\n", content.decode("utf-8-sig"))
     except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
+        line = error.object.count(b"\n", 0, error.start) + 1
         raise UnicodeError(f"line {line} is in another encoding; save as UTF-8") from error
 
 
@@ -79,6 +75,8 @@ def read_toml(path: Path) -> dict[str, Any]:
         place = re.search(r"at line (\d+)", str(error))
         line = int(place[1]) if place else text.count("\n") + 1
         written = text.split("\n")[line - 1][:1000]
+        if "\0" in written:
+            raise ValueError(f"no TOML: line {line} has a NUL, as UTF-16 has; save as UTF-8") from error
         if NO_BREAK_SPACE in written:
             raise ValueError(f"no TOML: line {line} has a no-break space; write a plain one") from error
         unquoted = _UNQUOTED.search(written)
@@ -99,6 +97,8 @@ def _mistake(mistake: Any, whole: type[BaseModel]) -> str:
         allowed = _keys_beside(whole, mistake["loc"])
         near = nearest(mistake["loc"][-1], allowed)
         return f"{key}: no such key; allowed here: {', '.join(allowed)}" + (f". Is {near} meant?" if near else "")
+    if mistake["type"] == "missing":
+        return f"{key} is missing"
     if not key:  # an error of the whole configuration
         return str(why)
     if mistake["type"] == "tuple_type":

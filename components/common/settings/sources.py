@@ -88,7 +88,7 @@ def _check_metric(name: str) -> str:
 
 
 def _check_workload(workload: str) -> str:
-    if not is_name(re.sub(r"[*?]|\[[^]]+]", "_", workload)):
+    if not is_name(re.sub(r"[*?]|\[[^]]{1,128}+]", "_", workload)):
         raise ValueError('a name of letters, digits, ".", "_" and "-" is needed, or a pattern such as "nav-*"')
     return workload
 
