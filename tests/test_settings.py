@@ -249,7 +249,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
         ("[dashboard]\nhost = '0.0.0.0'", "unencrypted, so this needs scale_form = false"),
         (
             "[broker]\nurl = 'mqtts://a'\n[broker.tls]\nca_file = 'a'\n[dashboard]\nscale_form = true",
-            "toml: dashboard.scale_form = true with [broker.tls]: anyone who reaches the port could scale",
+            "toml: dashboard.scale_form = true with [broker.tls]: anyone with the page's link could scale",
         ),
         ("[metrics\nport = 1", "no TOML"),
         ("[metrics]\nport = 1\nport = 2", "no TOML"),

@@ -140,4 +140,5 @@ def test_both_configurations_are_valid_and_of_the_same_node() -> None:
     assert locked.broker.url == "mqtts://broker:8883"
     assert plain.node_agent == locked.node_agent
     assert plain.metrics == locked.metrics
-    assert plain.dashboard == locked.dashboard
+    assert plain.dashboard.model_copy(update={"scale_form": False}) == locked.dashboard
+    assert (plain.form_use, locked.form_use) == ("scale", "nothing")

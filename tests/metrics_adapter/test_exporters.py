@@ -3,7 +3,8 @@
 import pytest
 
 from components.metrics_adapter.offers import UNCHOSEN, offers_of
-from tests.metrics_adapter.driver import AdapterDriver, container
+from schemas.sources import SecretEndpoint, SourceSecrets
+from tests.metrics_adapter.driver import NODE, AdapterDriver, container
 from tests.metrics_adapter.exporters import recording
 from tests.metrics_adapter.exporters.record import EXPORTERS, REQUESTS
 
@@ -52,6 +53,8 @@ def test_scrapes_that_no_label_shows_do_not_hide_the_delay():
 def test_without_a_well_known_metric_the_candidates_are_listed(name, candidate):
     recorded = recording(name)
     adapter = AdapterDriver(container(latency_ms=300, prometheus=recorded["metrics"]))
+    label = SecretEndpoint(runtime_id="", kind="prometheus", endpoint=recorded["metrics"])
+    adapter.deliver(SourceSecrets(node=NODE, endpoints=[label]))  # Consul's URL has a query
     assert not any(replay(adapter, recorded))
     assert candidate in adapter.status.error
     assert suggested(recorded)["metric"] == UNCHOSEN

@@ -157,7 +157,7 @@ class Settings(Section):
         page = self.dashboard
         if self.broker.tls is not None and page.scale_form and page.socket is None:
             raise ValueError(
-                "dashboard.scale_form = true with [broker.tls]: anyone who reaches the port could scale without a "
+                "dashboard.scale_form = true with [broker.tls]: anyone with the page's link could scale without a "
                 "certificate, so this needs dashboard.socket. Under [dashboard] write "
                 'socket = "/run/piriscale/page.sock" '
                 "(who may open that file may scale), or scale_form = false (the page only shows)"
