@@ -10,6 +10,8 @@ from schemas.scaling import ScalingAction, ScalingStatus
 from tests.integration.status import needs
 from tests.integration.test_instant import SERVICE, Services
 
+AFTER_A_MISS = SERVICE | {"raise_on": "lateness"}
+
 
 def duet(priorities=(100, 50), loads=(0.7, 0.55), *, threshold=False, job=None):
     """Returns when both peaks have lasted for 6 s."""
@@ -18,7 +20,7 @@ def duet(priorities=(100, 50), loads=(0.7, 0.55), *, threshold=False, job=None):
     services = []
     for seed, (name, priority) in enumerate(zip("ab", priorities, strict=True)):
         how = {"threshold_ms": 150 if threshold else None, "load": 0.06, "cost_s": 0.008, "seed": seed}
-        services.append(car.serve(name, labels=SERVICE | {"priority": str(priority)}, **how))
+        services.append(car.serve(name, labels=AFTER_A_MISS | {"priority": str(priority)}, **how))
         if not threshold:
             services[-1].threshold_ms, services[-1].sample_s = 150, 1e9
     for service, load in zip(services, loads, strict=True):
@@ -107,7 +109,9 @@ def test_a_service_whose_bursts_are_throttled_gets_the_headroom_of_an_idle_neigh
 def test_only_the_bursts_of_a_higher_priority_get_the_slack_of_a_busy_neighbour(priority, gives):
     car = Services()
     busy = car.serve("a", labels=SERVICE, threshold_ms=None, threads=2, load=0.02)
-    bursts = car.serve("b", labels=SERVICE | {"priority": str(priority)}, threshold_ms=None, load=0.0, cost_s=0.03)
+    bursts = car.serve(
+        "b", labels=AFTER_A_MISS | {"priority": str(priority)}, threshold_ms=None, load=0.0, cost_s=0.03
+    )
     for load, seconds in ((0.02, 3), (1.5, 3), (0.95, 8)):
         busy.load = load
         car.wait(seconds)
@@ -163,7 +167,9 @@ def test_the_loan_of_a_background_job_stands_still_while_a_service_moves():
 def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkeypatch):
     car = Services()
     car.add_job()
-    first, second = (car.serve(name, labels=SERVICE, threshold_ms=150, load=0.06, cost_s=0.008) for name in "ab")
+    first, second = (
+        car.serve(name, labels=AFTER_A_MISS, threshold_ms=150, load=0.06, cost_s=0.008) for name in "ab"
+    )
     car.wait(3)
     first.load = 0.7
     car.wait(4)
@@ -181,7 +187,7 @@ def test_the_chain_makes_a_second_step_only_if_the_permit_does_not_arrive(monkey
 def test_an_event_right_after_the_first_raise_on_a_full_node_is_left_to_the_watcher(monkeypatch):
     car = Services()
     car.add_job()
-    service = car.serve("a", labels=SERVICE, threshold_ms=150, load=0.06, cost_s=0.008)
+    service = car.serve("a", labels=AFTER_A_MISS, threshold_ms=150, load=0.06, cost_s=0.008)
     car.wait(4)
     manager = car.components[2]
     handle = manager.handle

@@ -201,7 +201,7 @@ def test_the_first_raise_is_left_to_the_watcher_unless_a_lender_is_there(is_gone
             car.runtime.remove("lender")
             car.changed()
         car.wait(5)
-        media = serve(car, "media", 1000, threshold_ms=100)
+        media = serve(car, "media", 1000, threshold_ms=100, raise_on="lateness")
         car.wait(10)
         answers = []
 

@@ -135,7 +135,7 @@ def test_a_service_is_late_when_its_memory_runs_out():
 
 
 def test_a_fresh_metric_of_its_own_decides_and_the_kernel_when_that_is_stale():
-    monitor = labelled(**SERVICE, latency_ms=100)
+    monitor = labelled(**SERVICE, latency_ms=100, raise_on="lateness")
     for _ in range(130):
         assert monitor.latency(20) + run(monitor, 1, 300, 100, every_s=0.1) == []
     assert monitor.health.attention is None

@@ -120,7 +120,8 @@ def first(client, topic, name):
 
 
 def test_a_service_that_computes_at_its_start_does_not_stay_late(start):
-    box, client = start("starter", "latency_ms", SLOW_START, {"class": "service", "latency-ms": 150})
+    labels = {"class": "service", "latency-ms": 150, "raise-on": "lateness"}
+    box, client = start("starter", "latency_ms", SLOW_START, labels)
     began = first(client, "perf/degraded", "starter")
     Path(f"/proc/{box.pid}/root/tmp/noticed").touch()  # on a busy machine, two seconds can pass unnoticed
     assert first(client, "perf/recovered", "starter")["episode_id"] == began["episode_id"]
