@@ -18,6 +18,7 @@ from components.metrics_adapter.catalog import (
 from components.metrics_adapter.exclusion import Exclusion, Label
 from components.metrics_adapter.scrape import Labels, Scrape, Series, lines_about
 from components.metrics_adapter.source import LATENCY, NothingToChooseError, SourceError, Spec, some, unit_named
+from schemas.shell import command
 from schemas.suggestions import similar_names
 
 DISTRIBUTIONS: Final = ("histogram", "summary")
@@ -74,13 +75,13 @@ def select(body: bytes, name: str, settings: SourceSettings, *, as_latency: bool
     labels, known = settings.labels, look_up(name)
     divisor = known.counter if known and as_latency and known.name == name else None
     scrape = Scrape(lines_about(body, filter(None, (name, settings.per or divisor))))
-    name, kind = scrape.find(name) or _missing(name, body, settings.address)
+    name, kind = scrape.find(name) or _missing(name, body, settings.shown_address)
     if kind in DISTRIBUTIONS and "quantile" in labels:  # the application's own quantile of a summary
         kind = "gauge"
     summed = f"{name}_sum" if kind in DISTRIBUTIONS else name
     values, counts, buckets = scrape.series(summed, labels), Series(), Series()
     if per := settings.per or (divisor if kind == "counter" else None):
-        per, per_kind = scrape.find(per) or _missing(per, body, settings.address)
+        per, per_kind = scrape.find(per) or _missing(per, body, settings.shown_address)
         counts, kind = _divisor_series(scrape, per, per_kind, labels), "ratio"
     elif kind in DISTRIBUTIONS:
         counts, buckets = scrape.series(f"{name}_count", labels), scrape.series(f"{name}_bucket", labels)
@@ -135,4 +136,5 @@ def _missing(name: str, body: bytes, url: str) -> NoReturn:
     if not (metrics := Scrape(body).metrics()):
         raise SourceError(_NO_METRICS)
     near = similar_names(name, list(metrics)[:1000]) or own_first(metrics)
-    raise SourceError(f"there is no metric {name}, but {some(near)}; `piriscale sources {url}` lists all")
+    listing = command("piriscale", "sources", url)
+    raise SourceError(f"there is no metric {name}, but {some(near)}; `{listing}` lists all")

@@ -12,7 +12,7 @@ from components.metrics_adapter.source import SourceError
 from schemas.node import ContainerReport
 from schemas.sources import SecretEndpoint, SourceSecrets
 from tests.fixtures.broker import free_port
-from tests.metrics_adapter.driver import NODE, AdapterDriver
+from tests.metrics_adapter.driver import NODE, AdapterDriver, container
 from tests.metrics_adapter.endpoint import ok
 
 LABEL = ":80/ok?token=SECRET"
@@ -46,6 +46,17 @@ def test_a_label_is_asked_with_its_secret_and_shown_without(kind, label, asked, 
 
     assert (set(adapter.asked), adapter.status.address) == ({asked}, shown)
     assert shown in caplog.text and "SECRET" not in caplog.text + adapter.report.model_dump_json()
+
+
+def test_a_source_is_asked_with_its_secret_and_not_even_its_remedy_shows_it(caplog):
+    url = "http://me:SECRET@10.0.0.2/metrics?key=SECRET"
+    adapter = AdapterDriver(container(), prometheus=url, metric="missing")
+
+    adapter.poll("other 1\n")
+
+    assert adapter.asked == [url]
+    assert "`piriscale sources 'http://***@10.0.0.2/metrics?***'`" in adapter.status.error
+    assert "SECRET" not in caplog.text + adapter.report.model_dump_json()
 
 
 @pytest.mark.parametrize("other", [secrets(runtime_id="0"), secrets(":81/else?token=SECRET")])
