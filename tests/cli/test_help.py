@@ -67,13 +67,6 @@ def test_help_of_scale_knows_every_name_that_resource_manager_takes(nowhere: Con
     assert "Pullpiri" not in nowhere.cli("release", "--help").stdout, "which takes a name or an id"
 
 
-def test_a_schema_is_either_json_or_a_page(nowhere: Configuration) -> None:
-    result = nowhere.cli("schema", "--json", "--markdown")
-
-    assert (result.exit_code, result.stdout) == (2, "")
-    assert "--json" in result.stderr
-
-
 @pytest.mark.parametrize("position", ["before", "after"])
 def test_a_mistake_in_the_configuration_names_key_value_and_what_is_allowed(
     nowhere: Configuration, tmp_path: Path, position: str

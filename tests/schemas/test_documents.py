@@ -7,8 +7,9 @@ import pytest
 import yaml
 
 import schemas
-from schemas.documents import as_markdown, document
+from schemas.documents import document
 from schemas.topics import TOPICS
+from tests.schemas.page import as_markdown
 
 HERE = Path(str(schemas.__file__)).parent
 PAGE = Path(__file__).parents[2] / "components" / "docs" / "messages.md"
@@ -16,7 +17,7 @@ SHAPES: dict[str, Any] = document()["components"]["schemas"]
 
 
 def test_the_page_of_messages_is_current() -> None:
-    assert PAGE.read_text("utf-8") == as_markdown(), f"run: piriscale schema --markdown > {PAGE}"
+    assert PAGE.read_text("utf-8") == as_markdown(), f"run: python -m tests.schemas.page > {PAGE}"
 
 
 def test_the_page_of_messages_tells_every_topic() -> None:

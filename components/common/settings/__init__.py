@@ -11,29 +11,43 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
 from components.common.settings.broker import BrokerSettings
 from components.common.settings.file import explain, read_toml
-from components.common.settings.file import keys_of as keys_of
 from components.common.settings.fingerprint import fingerprint
 from components.common.settings.history import HistorySettings, doubts_about_keep
 from components.common.settings.http import DashboardSettings, FormUse, MetricsSettings
 from components.common.settings.lookup import Entry, first_match, in_force
-from components.common.settings.monitoring import MonitoringSettings as MonitoringSettings
-from components.common.settings.monitoring import ThresholdSettings as ThresholdSettings
-from components.common.settings.policy import PolicySettings as PolicySettings
-from components.common.settings.policy import StartupSettings as StartupSettings
-from components.common.settings.policy import WrittenPreallocate
-from components.common.settings.quantities import Measure as Measure
-from components.common.settings.quantities import Mode as Mode
-from components.common.settings.quantities import Pattern as Pattern
-from components.common.settings.quantities import Percent as Percent
-from components.common.settings.quantities import ReservedSettings, Section, WrittenLimits, warnings_in
-from components.common.settings.quantities import Seconds as Seconds
-from components.common.settings.quantities import Share as Share
+from components.common.settings.monitoring import MonitoringSettings, ThresholdSettings
+from components.common.settings.policy import PolicySettings, StartupSettings, WrittenPreallocate
+from components.common.settings.quantities import (
+    Mode,
+    ReservedSettings,
+    Seconds,
+    Section,
+    WrittenLimits,
+    warnings_in,
+)
 from components.common.settings.sources import SourceSettings
 from components.common.settings.unreachable import POLICIES, THRESHOLDS, unreachable
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from schemas.message import NAME_PATTERN
 from schemas.topics import RESERVED, Role, reserved_text
+
+__all__ = [
+    "ActionControllerSettings",
+    "MonitoringSettings",
+    "NodeAgentSettings",
+    "OvercommitSettings",
+    "PolicyManagerSettings",
+    "PolicySettings",
+    "PullpiriSettings",
+    "ResourceManagerSettings",
+    "Settings",
+    "SettingsError",
+    "StartupSettings",
+    "ThresholdSettings",
+    "load_settings",
+    "state_directory",
+]
 
 _DEFAULT_POLICY: Final = PolicySettings()
 

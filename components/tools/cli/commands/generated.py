@@ -9,9 +9,9 @@ from typing import Annotated, Any, Final
 import typer
 import yaml
 
-from components.tools.cli.errors import CliError, UsageError
+from components.tools.cli.errors import CliError
 from components.tools.cli.options import Json
-from schemas.documents import as_markdown, document
+from schemas.documents import document
 
 _WIDTH: Final = 115
 _HEAD: Final = "# Made by `piriscale schema` from the code in schemas/; not to be edited by hand.\n"
@@ -28,14 +28,9 @@ class _Dumper(yaml.SafeDumper):
         return super().represent_scalar(tag, value, "|" if "\n" in value else style)
 
 
-def schema(
-    as_json: Json = False,
-    as_page: Annotated[bool, typer.Option("--markdown", help="Print a page for reading instead.")] = False,
-) -> None:
+def schema(as_json: Json = False) -> None:
     """Print every topic and message, as AsyncAPI 3.0."""
-    if as_json and as_page:
-        raise UsageError("choose either --json or --markdown")
-    sys.stdout.write(as_markdown() if as_page else as_text(document(), as_json=as_json))
+    sys.stdout.write(as_text(document(), as_json=as_json))
 
 
 def as_text(made: dict[str, Any], *, as_json: bool) -> str:
