@@ -88,7 +88,7 @@ def start_command(url: str) -> str:
 
 def version_in(text: str) -> tuple[int, ...]:
     """The first dotted number in a text: "runc version 1.1.5+ds1" is (1, 1, 5); () when there is none."""
-    match = re.search(r"\d+(\.\d+)+", text)
+    match = re.search(r"(?<!\d)\d++(\.\d++)+", text)
     return tuple(int(part) for part in match.group().split(".")) if match else ()
 
 
