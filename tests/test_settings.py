@@ -159,12 +159,11 @@ def written(body: Any, prefix: str = "") -> set[str]:
     return {prefix.rstrip(".")}
 
 
-def test_a_policys_limits_may_be_written_as_on_the_wire(tmp_path: Path) -> None:
+def test_the_name_of_a_limit_on_the_wire_is_refused_with_the_right_key(tmp_path: Path) -> None:
     path = tmp_path / "piriscale.toml"
-    path.write_text("[[policy]]\nmax = {cpu_limit = 2000, memory_limit = '2Gi'}\nmin = {cpu = '500m'}\n")
-    policy = load_settings(path).policy[0]
-    assert policy.max == Limits(cpu_limit=2000, memory_limit=2048)
-    assert policy.min == Limits(cpu_limit=500)
+    path.write_text("[[policy]]\nmax = {cpu_limit = 2000}\n")
+    with pytest.raises(SettingsError, match=r"max.cpu_limit.*\bcpu\b"):
+        load_settings(path)
 
 
 def test_an_empty_file_runs(tmp_path: Path) -> None:

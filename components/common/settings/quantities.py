@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Annotated, Any, Final, get_args
 
 from pydantic import (
-    AliasChoices,
     BaseModel,
     BeforeValidator,
     ConfigDict,
@@ -92,7 +91,7 @@ def _expanded(path: Any) -> Any:
     return folder + slash + rest
 
 
-_KIND_OF: Final = {key: KINDS[name] for name, setting in SETTINGS.items() for key in (name, setting.key)}
+_KIND_OF: Final = {setting.key: KINDS[name] for name, setting in SETTINGS.items()}
 
 
 def minutes_warning(written: object) -> str | None:
@@ -118,16 +117,16 @@ def warnings_in(body: Any, place: str = "") -> Iterator[str]:
             yield from warnings_in(value, f"{place}{key}.")
 
 
-def _field(name: str, setting: Setting) -> Any:
-    """The field of one limit. People may write its key, or its name on the wire."""
+def _field(setting: Setting) -> Any:
+    """The field of one limit."""
     value = Annotated[int, BeforeValidator(setting.read), Field(gt=0, strict=True)]
-    return value | None, Field(None, validation_alias=AliasChoices(setting.key, name))
+    return value | None, Field(None, validation_alias=setting.key)
 
 
 _Written: Final = create_model(
     "LimitSettings",
     __config__=ConfigDict(extra="forbid"),
-    **{name: _field(name, setting) for name, setting in SETTINGS.items()},
+    **{name: _field(setting) for name, setting in SETTINGS.items()},
 )
 
 
