@@ -197,7 +197,7 @@ class Recording:
         while self.processes:
             self.processes.popitem()[1].wait(WITHIN_S)
 
-    def collect(self, questions=QUESTIONS):
+    def collect(self):
         """Add the watcher's state, the retained messages, and what the release itself reads from its files."""
         for file in self.folder.glob("run/*/*/instant.json"):
             (self.data / "watcher").mkdir()
@@ -217,7 +217,7 @@ class Recording:
             name: json.loads(
                 subprocess.run(self.command(*words, "--json"), stdout=subprocess.PIPE, check=False).stdout
             )
-            for name, words in questions.items()
+            for name, words in QUESTIONS.items()
         }
         answers["ended_s"] = time.time()
         answers["containers"] = self.containers()
@@ -235,11 +235,11 @@ def pack(data, archive):
             packed.add(file, file.relative_to(data))
 
 
-def record(name, kind=Recording):
+def record(name):
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ps-record-", dir="/tmp")))
         podman = stack.enter_context(FaultyPodman(folder / "podman"))
-        recording = kind(folder, podman, stack.enter_context(running_broker()))
+        recording = Recording(folder, podman, stack.enter_context(running_broker()))
         stack.enter_context(recording.client)
         try:
             recording.play()
