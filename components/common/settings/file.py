@@ -42,6 +42,9 @@ class _Brief(reprlib.Repr):
         super().__init__()
         self.maxstring, self.maxdict, self.maxlevel = 200, 8, 3
 
+    def repr_int(self, x: int, level: int) -> str:
+        return super().repr_int(x, level) if x.bit_length() <= 128 else "a huge number"  # str() may refuse it
+
     def repr_str(self, x: str, level: int) -> str:
         return super().repr_str(redacted_text(x), level)
 
