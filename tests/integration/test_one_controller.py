@@ -123,8 +123,12 @@ def test_an_owners_update_is_not_taken_while_the_control_plane_is_away():
     assert car.memory("a") == 200
 
 
-@pytest.mark.parametrize("is_away", [True, False], ids=["control plane away", "control plane there"])
-def test_an_owners_increase_of_raised_cpu_is_not_given_to_a_neighbour(queues, is_away):
+@pytest.mark.parametrize(
+    ("away", "floor"),
+    [(slice(0), 1300), (slice(2, 3), 1300), (slice(3), 200)],
+    ids=["all are there", "PolicyManager is away", "the control plane is away"],
+)
+def test_an_owners_increase_of_raised_cpu_is_not_given_to_a_neighbour(queues, away, floor):
     car = queues()
     own, other = (car.serve(name, 200, {"class": "service"}, threshold_ms=None, load=0.02) for name in "ab")
     car.wait(4)
@@ -132,13 +136,13 @@ def test_an_owners_increase_of_raised_cpu_is_not_given_to_a_neighbour(queues, is
     car.until(lambda: car.cpu("a") > 200, 3)
     own.load = 0.02
     car.wait(1)
-    if is_away:
-        del car.components[:3]
+    del car.components[away]
     car.runtime.set_limits("a", Limits(cpu_limit=1300))
     car.changed()
     other.load = 0.9
     car.wait(4)
     assert (car.cpu("a"), car.cpu("b")) == (1300, 500)
+    assert {one.workload_id: one.least_cpu for one in car.all(Permit)[-1].workloads}["a"] == floor
 
 
 @pytest.mark.thorough
