@@ -107,6 +107,7 @@ def test_an_agent_needs_the_topics_of_its_own_node_only(real_processes: None) ->
         "user node_agent_hpc-1\n"
         "topic readwrite node/hpc-1/#\n"
         "topic write metrics/hpc-1/#\n"
+        "topic write secrets/hpc-1/sources\n"
         "topic readwrite component/node_agent/hpc-1\n"
         "topic write deadletter/node_agent\n"
     )
