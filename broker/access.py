@@ -183,6 +183,9 @@ def rights_of(principal: Principal, applications: ApplicationTopics = UNCONFIGUR
     publish = [_own(topic, principal) for topic in TOPICS if kind in topic.writers]
     if kind is Role.APPLICATION:
         return Rights(_of_application(principal, applications), (), applications.sources_of(principal))
+    if kind is Role.RESOURCE_MANAGER:  # it deletes what a forgotten node has retained
+        deleted = [topic for topic in TOPICS if kind in topic.deleters]
+        publish += dict.fromkeys(topic.filter(component=role) for topic in deleted for role in PER_NODE)
     if kind is Person.ADMIN:
         publish = [_own(topic, principal) for topic in TOPICS if Role.CLI in topic.writers]
         publish += [topic.filter() for topic in TOPICS if Role.CLI in topic.deleters]
@@ -190,6 +193,7 @@ def rights_of(principal: Principal, applications: ApplicationTopics = UNCONFIGUR
     subscribe = [_of_node(topic, principal) for topic in read]
     if kind is Role.DEBUG_TAP:
         publish.append(EVERYTHING_OF_DEBUG)
+        subscribe.append(EVERYTHING_OF_DEBUG)
     elif kind in (Role.CLI, Person.ADMIN):
         subscribe += [EVERYTHING_OF_DEBUG, BROKER_STATISTICS]
     elif kind is Role.MONITORING_SERVER:

@@ -178,23 +178,27 @@ TOPICS: Final[tuple[Topic, ...]] = (
     # With QoS 0, the broker queues no outdated requests, and older access rules drop them without an error.
     Topic("resources/permit/{node}", PermitRequest, {_PM}, {_RM}, qos=0),
     Topic("node/{node}/permit", Permit, {_RM}, {_NA}),
-    Topic("node/{node}/permit/status", PermitStatus, {_NA}, {_PM, _CLI, _ANY}, retained=True, deleters={_CLI}),
+    Topic(
+        "node/{node}/permit/status", PermitStatus, {_NA}, {_PM, _CLI, _ANY}, retained=True, deleters={_CLI, _RM}
+    ),
     Topic("node/{node}/instant", InstantChange, {_NA}, {_CLI, _ANY}),
     Topic("node/{node}/update", UpdateRequest, {_AC, _ANY}, {_NA}),
     Topic("node/{node}/update/reply", UpdateReply, {_NA}, {_AC, _ANY}),
     Topic("node/{node}/status/get", StatusRequest, {_RM, _PM, _CLI, _ANY}, {_NA}),
     Topic("node/{node}/status/reply", StatusReply, {_NA}, {_RM, _PM, _CLI, _ANY}),
-    Topic("node/{node}/actual", NodeSnapshot, {_NA}, {_MS, _PM, _AC, _RM, _MA}, retained=True, deleters={_CLI}),
-    Topic("node/{node}/info", NodeInfo, {_NA}, {_AC, _RM, _MS, _CLI, _ANY}, retained=True, deleters={_CLI}),
-    Topic("node/{node}/sources", NodeSources, {_MA}, {_CLI, _ANY}, retained=True, deleters={_CLI}),
-    Topic("secrets/{node}/sources", SourceSecrets, {_NA}, {_MA}, retained=True, deleters={_CLI}),
+    Topic(
+        "node/{node}/actual", NodeSnapshot, {_NA}, {_MS, _PM, _AC, _RM, _MA}, retained=True, deleters={_CLI, _RM}
+    ),
+    Topic("node/{node}/info", NodeInfo, {_NA}, {_AC, _RM, _MS, _CLI, _ANY}, retained=True, deleters={_CLI, _RM}),
+    Topic("node/{node}/sources", NodeSources, {_MA}, {_CLI, _ANY}, retained=True, deleters={_CLI, _RM}),
+    Topic("secrets/{node}/sources", SourceSecrets, {_NA}, {_MA}, retained=True, deleters={_CLI, _RM}),
     Topic(
         "component/{component}/{instance}",
         ComponentStatus,
         _EACH,
         {*_EACH, _CLI, _ANY},
         retained=True,
-        deleters={_CLI},
+        deleters={_CLI, _RM},
     ),
     Topic("control/scaling", ScalingControl, {_CLI, _PM}, {_PM}, retained=True),
     Topic("control/mode", VehicleMode, {_CLI, _PM}, {_PM}, retained=True),

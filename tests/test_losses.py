@@ -21,6 +21,8 @@ FILES = {
     "action_controller.sqlite3": "action_controller",
     "resource_manager.sqlite3": "resource_manager",
     "history.sqlite3": "dashboard",
+    "agent/boot": "node_agent",
+    "agent/intents": "node_agent",
     "agent/kills.json": "node_agent",
 }
 

@@ -84,6 +84,7 @@ class NodeAgent(Component):
         release: Callable[[], None] = lambda: None,
         store_boot: Callable[[int], bool] = lambda _boot_id: False,
         machine: str | None = None,
+        former_names: tuple[str, ...] = (),
         kill_store: KillStore | None = None,
         check_store: Callable[[], str | None] = lambda: None,
         pool: SharedPool | None = None,
@@ -132,7 +133,7 @@ class NodeAgent(Component):
         self._reporter.is_watched = self._is_watched
         here = {"node": mine.node, "boot_id": boot_id, "machine": machine}
         self._snapshots = Snapshots(
-            here,
+            {**here, "former_names": former_names or None},
             observer,
             self._reporter,
             mine.sync_interval_s,

@@ -63,6 +63,7 @@ def build(settings: Settings, post: Callable[[object], None]) -> Component:
         kill_store=kills,
         check_store=store.check,
         machine=machine,
+        former_names=tuple(name for name in names if name != mine.node),
         pool=pool,
         permit_store=PermitStore(state_dir),
     )

@@ -29,16 +29,21 @@ def until(condition: Callable[[], bool], what: str) -> None:
         time.sleep(0.01)
 
 
+@contextmanager
+def tap_on(broker: RunningBroker) -> Iterator[None]:
+    process = Process(partial(MqttBus, BrokerOptions(port=broker.port)))
+    process.add(partial(build, Settings()))
+    process.start()
+    until(lambda: process.shells[0].up, "connected")
+    yield
+    assert process.stop()
+
+
 @pytest.fixture(scope="module")
 def tapped(real_processes: None) -> Iterator[RunningBroker]:
     """A broker with a tap on it."""
-    with running_broker() as broker:
-        process = Process(partial(MqttBus, BrokerOptions(port=broker.port)))
-        process.add(partial(build, Settings()))
-        process.start()
-        until(lambda: process.shells[0].up, "connected")
+    with running_broker() as broker, tap_on(broker):
         yield broker
-        assert process.stop()
 
 
 class Explorer:
@@ -72,6 +77,21 @@ def test_a_message_is_shown_once_as_json_and_not_again_and_again(tapped: Running
     assert [json.loads(payload) for payload in seen.of("debug/scaling/action")] == [{"action_id": "a"}]
     assert json.loads(seen.of("debug/perf/outcome")[0])["unreadable"]
     assert not [topic for topic, _, _ in seen.heard if topic.startswith("debug/debug")]
+
+
+def test_the_copy_of_a_topic_that_was_deleted_while_the_tap_was_away_is_deleted(real_processes: None) -> None:
+    kept = "resources/state/hpc-1/kept"
+    with running_broker() as broker:
+        with tap_on(broker), explorer(broker, "before") as (seen, client):
+            for topic in (kept, STATE):
+                client.publish(topic, b"{}", 1, retain=True)
+            until(lambda: bool(seen.of(f"debug/{STATE}")), "shown")
+        with explorer(broker, "meanwhile") as (seen, client):
+            client.publish(STATE, b"", 1, retain=True)
+            until(lambda: seen.of(STATE)[-1:] == [b""], "the original is deleted")
+            with tap_on(broker):
+                until(lambda: seen.of(f"debug/{STATE}")[-1:] == [b""], "its copy is deleted")
+                until(lambda: seen.of(f"debug/{kept}")[1:][-1:] == [b"{}"], "the other is copied again")
 
 
 def test_what_is_retained_is_shown_to_who_comes_later_until_it_is_deleted(tapped: RunningBroker) -> None:

@@ -64,7 +64,7 @@ def test_no_change_of_a_retained_topic_is_lost_on_the_way_to_it() -> None:
 
 
 def test_it_hears_the_whole_registry_but_neither_itself_nor_secrets() -> None:
-    filters = [one.filter for one in DebugTap().subscriptions()]
+    filters = [one.filter for one in DebugTap().subscriptions() if not one.no_local]
 
     assert set(filters) == {one.filter() for one in TOPICS} - {"secrets/+/sources"}
     assert not any(text.startswith(("debug", "#", "+")) for text in filters)

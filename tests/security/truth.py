@@ -65,8 +65,8 @@ resources/capacity/a                RM,ADM      AC,PM
 resources/permit/a                  PM          RM
 node/a/permit                       RM          A
 node/b/permit                       RM          B
-node/a/permit/status                A,ADM       PM
-node/b/permit/status                B,ADM       PM
+node/a/permit/status                RM,A,ADM    PM
+node/b/permit/status                RM,B,ADM    PM
 node/a/instant                      A           -
 node/b/instant                      B           -
 node/a/update                       AC          A
@@ -77,14 +77,14 @@ node/a/status/get                   RM,PM,CLI,ADM  A
 node/b/status/get                   RM,PM,CLI,ADM  B
 node/a/status/reply                 A           RM,PM
 node/b/status/reply                 B           RM,PM
-node/a/actual                       A,ADM       RM,MS,PM,AC,MA
-node/b/actual                       B,ADM       RM,MS,PM,AC
-node/a/info                         A,ADM       RM,MS,AC
-node/b/info                         B,ADM       RM,MS,AC
-node/a/sources                      MA,ADM      -
-node/b/sources                      ADM         -
-component/metrics_adapter/a         MA,ADM      MS,PM,AC,RM,A,B,MA
-component/metrics_adapter/b         ADM         MS,PM,AC,RM,A,B,MA
+node/a/actual                       RM,A,ADM    RM,MS,PM,AC,MA
+node/b/actual                       RM,B,ADM    RM,MS,PM,AC
+node/a/info                         RM,A,ADM    RM,MS,AC
+node/b/info                         RM,B,ADM    RM,MS,AC
+node/a/sources                      RM,MA,ADM   -
+node/b/sources                      RM,ADM      -
+component/metrics_adapter/a         RM,MA,ADM   MS,PM,AC,RM,A,B,MA
+component/metrics_adapter/b         RM,ADM      MS,PM,AC,RM,A,B,MA
 component/monitoring_server/main    MS,ADM      MS,PM,AC,RM,A,B,MA
 component/monitoring_server/1-of-2  MS,ADM      MS,PM,AC,RM,A,B,MA
 component/monitoring_server/2-of-2  MS,ADM      MS,PM,AC,RM,A,B,MA
@@ -94,9 +94,9 @@ component/action_controller/main    AC,ADM      MS,PM,AC,RM,A,B,MA
 component/resource_manager/main     RM,ADM      MS,PM,AC,RM,A,B,MA
 component/debug_tap/main            TAP,ADM     MS,PM,AC,RM,A,B,MA
 component/dashboard/main            WEB,ADM     MS,PM,AC,RM,A,B,MA
-component/node_agent/a              A,ADM       MS,PM,AC,RM,A,B,MA
-component/node_agent/b              B,ADM       MS,PM,AC,RM,A,B,MA
-component/node_agent/main           ADM         MS,PM,AC,RM,A,B,MA
+component/node_agent/a              RM,A,ADM    MS,PM,AC,RM,A,B,MA
+component/node_agent/b              RM,B,ADM    MS,PM,AC,RM,A,B,MA
+component/node_agent/main           RM,ADM      MS,PM,AC,RM,A,B,MA
 control/scaling                     PM,CLI,ADM  PM
 control/mode                        PM,CLI,ADM  PM
 control/state                       PM          MS,PM,RM
@@ -114,14 +114,14 @@ OBSERVERS: Final = frozenset({"TAP", "WEB", "CLI", "ADM"})
 """People, the web page and the debug tap hear all of the above."""
 
 SECRETS: Final = """
-secrets/a/sources                   A,ADM       MA
-secrets/b/sources                   B,ADM       -
+secrets/a/sources                   RM,A,ADM    MA
+secrets/b/sources                   RM,B,ADM    -
 """
 """No observer hears these."""
 
 BESIDES: Final = """
-debug/scaling/action                TAP         CLI,ADM
-debug/resources/state/a/nav         TAP         CLI,ADM
+debug/scaling/action                TAP         TAP,CLI,ADM
+debug/resources/state/a/nav         TAP         TAP,CLI,ADM
 node/ghost/status/get               RM,PM,ADM   TAP,WEB,CLI,ADM
 car-7/node/a/update                 CAR         CAR
 car-8/node/a/update                 -           -

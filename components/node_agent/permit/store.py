@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal
 
 from pydantic import AfterValidator, Field, ValidationError
 
+from components.common.set_aside import set_aside
 from components.node_agent.state_files import replace_file, sync_directory
 from schemas.instant import PERMITTED_MAX, InstantBounds, Permit
 from schemas.labels import OwnPolicy
@@ -93,7 +94,7 @@ class PermitStore:
         except ValidationError as error:
             first = error.errors()[0]
             why = f"{'.'.join(map(str, first['loc']))[:200]} {first['msg']}".strip()
-        _log.warning("%s is unreadable (%s); instant raises begin with the next permit", self._path, why)
+        set_aside(self._path, why)
         return None
 
     def save(self, stored: StoredPermit | None, *, revokes: bool = False) -> bool:

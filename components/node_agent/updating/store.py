@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 from broker.disk import REFUSALS
+from components.common.set_aside import set_aside, set_aside_part
 from components.node_agent.state_files import PRIVATE_FILE, make_private, replace_file, sync_directory
 
 _log = logging.getLogger(__name__)
@@ -66,6 +67,8 @@ class FileStore:
         self._lock = threading.Lock()
         self._slots: dict[str, _Slot] = {}
         """By container id."""
+        self._damaged: list[int] = []
+        """The unreadable slots that have not been emptied yet."""
         self._file = -1
         self._problem: str | None = None
         self._retry_at = 0.0
@@ -89,6 +92,8 @@ class FileStore:
         while (size := os.fstat(self._file).st_size) < SLOTS * SLOT_BYTES:  # a full disk takes only a part
             os.pwrite(self._file, (_EMPTY * SLOTS)[size:], size)
         os.pwrite(self._file, os.pread(self._file, SLOT_BYTES, size - SLOT_BYTES), size - SLOT_BYTES)
+        while self._damaged:
+            os.pwrite(self._file, _EMPTY, self._damaged.pop() * SLOT_BYTES)
         os.fsync(self._file)
         sync_directory(self._directory)
         # The kernel may have cached the file as one large folio, which each slot's write would dirty whole.
@@ -119,6 +124,9 @@ class FileStore:
                     self._slots[str(record["container"])] = _Slot(number, str(record.get("origin", "")))
             except (ValueError, KeyError, TypeError, AttributeError):
                 _log.warning("%s/intents: slot %d is unreadable, ignored", self._directory, number)
+                self._damaged.append(number)
+        if self._damaged:
+            set_aside_part(self._directory / "intents", body)
 
     def begin(self, container_id: str, origin: str) -> None:
         """Fill a slot, and sync it."""
@@ -167,7 +175,7 @@ class FileStore:
         try:
             last = int(path.read_text(encoding="ascii")) if path.exists() else 0
         except (OSError, ValueError) as error:
-            _log.error("%s: %s; counting from the clock", path, error)
+            set_aside(path, error)
             last = 0
         boot = boot_after(last, epoch_s)
         self._unstored_boot = boot

@@ -11,7 +11,7 @@ from schemas.codec import Cleared
 from schemas.instant import PermitStatus
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
-from schemas.sources import NodeSources
+from schemas.sources import NodeSources, SourceSecrets
 from schemas.topics import Role
 
 FORGOTTEN_MAX: Final = 1_000
@@ -58,7 +58,10 @@ def _last_boot(work: UnitOfWork, name: str) -> int:
 def _deletions(name: str) -> list[Cleared]:
     """What the node itself has retained. The other components then delete what they have about it."""
     return [
-        *(Cleared(kind, {"node": name}) for kind in (NodeInfo, NodeSnapshot, PermitStatus, NodeSources)),
+        *(
+            Cleared(kind, {"node": name})
+            for kind in (NodeInfo, NodeSnapshot, PermitStatus, NodeSources, SourceSecrets)
+        ),
         *(
             Cleared(ComponentStatus, {"component": role, "instance": name})
             for role in (Role.NODE_AGENT, Role.METRICS_ADAPTER)

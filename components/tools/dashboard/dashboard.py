@@ -85,6 +85,7 @@ class Dashboard(Component):
         self._form_use = form_use
         self._signs = signs
         self._recorder = recorder or in_memory(signs=signs)
+        self.stored_files = self._recorder.stored_files
         self._episodes = EpisodeRows(self._recorder)
         self._overview = self._recorder.overview
         self._timelines = Timelines()

@@ -38,16 +38,31 @@ class DebugTap(Component):
         self._second_ends_at = -math.inf
         self._withheld: dict[str, bytes] = {}
         """The newest payloads of retained topics, to be shown when their second is over."""
+        self._originals: set[str] = set()
+        """The retained topics that the present connection has brought."""
         self._limited = counter(
             "piriscale_debug_limited", "Messages not repeated under debug/: too many on one topic"
         )
 
     def subscriptions(self) -> Sequence[Subscription]:
-        """All topics but the secret. Retained ones need QoS 1, because a lost value would stay wrong."""
-        return [
+        """All topics but the secret. Retained ones need QoS 1, because a lost value would stay wrong.
+
+        Its retained copies come too, so that it can delete those whose topic was deleted while it was away.
+        """
+        copies = [
+            Subscription(DEBUG_PREFIX + one.filter(), 0, optional=True, no_local=True)
+            for one in OBSERVABLE
+            if one.retained
+        ]
+        originals = [
             Subscription(one.filter(), 1 if one.retained else 0, optional=one.message in OF_INSTANT)
             for one in OBSERVABLE
         ]
+        return [*originals, *copies]
+
+    def disconnected(self, now: Instant) -> None:
+        """Topics may be deleted unseen."""
+        self._originals.clear()
 
     def failed(self, item: Any, error: Exception, now: Instant) -> list[Output] | None:
         """Send no dead letter about a message that was only to be copied."""
@@ -71,7 +86,11 @@ class DebugTap(Component):
         """Repeat a delivery, unless its topic had its share of this second."""
         topic = delivery.topic
         if topic.startswith(DEBUG_PREFIX):
-            return []
+            original = topic.removeprefix(DEBUG_PREFIX)
+            is_orphan = delivery.retained and delivery.payload and original not in self._originals
+            return _repeat(original, b"") if is_orphan else []
+        if _retained(topic):
+            (self._originals.add if delivery.payload else self._originals.discard)(topic)
         if self._has_room(topic, now):
             self._withheld.pop(topic, None)
             return _repeat(topic, delivery.payload)

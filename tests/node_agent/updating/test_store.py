@@ -22,7 +22,7 @@ def test_an_unreadable_boot_file_is_logged_and_the_clock_counts(
 ) -> None:
     (tmp_path / "boot").write_bytes(b"\xff\x00garbage")
     assert FileStore(tmp_path).next_boot(NOW) == NOW
-    assert "counting from the clock" in caplog.text
+    assert "boot is unreadable, and is set aside" in caplog.text
     assert FileStore(tmp_path).next_boot(NOW) == NOW + 1, "and the file is whole again"
 
 

@@ -51,6 +51,7 @@ def _control(settings: Settings, wanted: ScalingControl) -> None:
     named = (NodeInfo, NodeCapacity, ResourceState) if wanted.node or wanted.workload else ()
     with Session(settings.broker, subscriptions_to(*FOR_PAUSING, *named)) as session:
         overview = session.overview()
+        wanted = wanted.model_copy(update={"node": wanted.node and overview.names.present(wanted.node)})
         unconfirmed = switch(session, overview, wanted)
     print(joined("automatic scaling is", "paused" if wanted.paused else "resumed", scope_of(wanted)))
     if not policy_manager_ready(overview):
