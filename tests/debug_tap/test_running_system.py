@@ -68,8 +68,8 @@ def explorer(port: int) -> Iterator[Explorer]:
 
 @pytest.fixture(scope="module")
 def system(tmp_path_factory: pytest.TempPathFactory, real_processes: None) -> Iterator[Configuration]:
-    """`piriscale up`, with many containers."""
-    settings = configuration(tmp_path_factory.mktemp("tapped"), containers=CONTAINERS)
+    """`piriscale up` on a test bench, with many containers."""
+    settings = configuration(tmp_path_factory.mktemp("tapped"), broker="open = true", containers=CONTAINERS)
     with settings.child("up", "--log-level", "warning") as child:
         until(lambda: not child.running or get(settings.metrics_port, "/healthz") == (200, "ok\n"), "healthy")
         yield settings
