@@ -175,7 +175,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic(
         "resources/capacity/{node}", NodeCapacity, {_RM}, {_PM, _AC, _CLI, _ANY}, retained=True, deleters={_CLI}
     ),
-    # With QoS 0, the broker queues no outdated requests, and older access rules drop them without an error.
+    # With QoS 0, the broker queues no outdated requests.
     Topic("resources/permit/{node}", PermitRequest, {_PM}, {_RM}, qos=0),
     Topic("node/{node}/permit", Permit, {_RM}, {_NA}),
     Topic(

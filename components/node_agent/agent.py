@@ -180,11 +180,11 @@ class NodeAgent(Component):
             self.handlers[WatcherHealth] = self._permits.on_health
 
     def subscriptions(self) -> Sequence[Subscription]:
-        """What the permit needs is optional, because the access rules of earlier releases may deny it."""
+        """Its own node's requests. With a watcher, also the permit and the statuses of those that renew it."""
         required = [topic_of(kind).filter(**self.only) for kind in (UpdateRequest, StatusRequest)]
         statuses = (topic_of(ComponentStatus).filter(component=role) for role in RENEWERS)
-        optional = [topic_of(Permit).filter(**self.only), *statuses] if self._permits else []
-        return [Subscription(one, 1, optional=one in optional) for one in required + optional]
+        for_permit = [topic_of(Permit).filter(**self.only), *statuses] if self._permits else []
+        return [Subscription(one, 1) for one in required + for_permit]
 
     @property
     def problem(self) -> str | None:

@@ -18,7 +18,6 @@ from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
 from components.tools.episodes.recorder import Recorder, in_memory
-from components.tools.overview.instant import OF_INSTANT
 from components.tools.overview.overview import SUBSCRIBED
 from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
@@ -104,7 +103,7 @@ class Dashboard(Component):
     def subscriptions(self) -> Sequence[Subscription]:
         """Every topic that the picture or a time line is made of."""
         topics = (topic for topic in TOPICS if topic.message in _SUBSCRIBED)
-        return [Subscription(one.filter(), one.qos, optional=one.message in OF_INSTANT) for one in topics]
+        return [Subscription(one.filter(), one.qos) for one in topics]
 
     def start(self, now: Instant) -> list[Output]:
         """Open the page."""

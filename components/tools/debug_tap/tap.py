@@ -11,7 +11,6 @@ from broker.bus import Delivery, Subscription
 from components.common.component import Component, Instant, Output
 from components.common.metrics import counter
 from components.tools.debug_tap.rendering import render
-from components.tools.overview.instant import OF_INSTANT
 from schemas.codec import Frame
 from schemas.topics import DEBUG_PREFIX, OBSERVABLE, Role, lookup
 
@@ -54,10 +53,7 @@ class DebugTap(Component):
             for one in OBSERVABLE
             if one.retained
         ]
-        originals = [
-            Subscription(one.filter(), 1 if one.retained else 0, optional=one.message in OF_INSTANT)
-            for one in OBSERVABLE
-        ]
+        originals = [Subscription(one.filter(), 1 if one.retained else 0) for one in OBSERVABLE]
         return [*originals, *copies]
 
     def disconnected(self, now: Instant) -> None:

@@ -7,13 +7,10 @@ from typing import Final
 from components.tools.overview.decisions import changed, for_whom
 from components.tools.overview.words import listed
 from schemas.enums import ActionOutcome, CauseType, Phase, Reason, TaskState
-from schemas.instant import InstantChange, Permit, PermitRequest, PermitStatus
+from schemas.instant import InstantChange
 from schemas.limits import CPU, MEMORY, Limits
-from schemas.message import Message
 from schemas.scaling import Cause, ScalingStatus
 
-OF_INSTANT: Final[tuple[type[Message], ...]] = (PermitRequest, Permit, PermitStatus, InstantChange)
-"""Access rules of releases up to 0.5.0 deny these topics, so a subscription to them must be optional."""
 RECORDED_WITHIN_MS: Final = 120_000
 """A reconcile records an instant change within this time, also after a short absence of the control plane."""
 _ID: Final = "instant:"
