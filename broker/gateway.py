@@ -29,6 +29,7 @@ from schemas.codec import Frame, encode
 from schemas.enums import ConnectionState
 from schemas.message import Message
 from schemas.operations import ComponentStatus
+from schemas.topics import GATEWAY
 
 _log = logging.getLogger(__name__)
 
@@ -119,7 +120,7 @@ class Gateway:
         self._prefix = TopicPrefix(private.topic_prefix)
         self._remedy = guests.remedy(private.host)
         status = partial(
-            ComponentStatus, component=guests.GATEWAY, instance=MAIN, boot_id=int(time.time()), version=version
+            ComponentStatus, component=GATEWAY, instance=MAIN, boot_id=int(time.time()), version=version
         )
         self._ready = self._frame_of(status(state=ConnectionState.READY))
         self._lost = self._frame_of(status(state=ConnectionState.LOST))
@@ -134,7 +135,7 @@ class Gateway:
         outwards = tuple(Subscription(each, 1, no_local=True, retain_as_published=True) for each in ours)
         inwards = tuple(Subscription(each, 0, no_local=True) for each in ours)
         foreign = tuple(Subscription(each, 0) for each in sorted(set(sources)))
-        name = f"piriscale-{guests.GATEWAY}"
+        name = f"piriscale-{GATEWAY}"
         copying = Identity(name, outwards, read_after_s=COPY_AFTER_S)
         self._private = _Client(private, copying, self._on_private, Thinned())
         self._public = _Client(public, Identity(name, inwards, will=self._lost), self._on_public, self.thinned)
@@ -253,5 +254,5 @@ class Gateway:
             self._second, self._bytes, self._answers = second, 0, 0
 
     def _frame_of(self, message: Message) -> Frame:
-        stamp = {"id": secrets.token_hex(16), "ts": time.time_ns() // 1_000_000, "source": guests.GATEWAY}
+        stamp = {"id": secrets.token_hex(16), "ts": time.time_ns() // 1_000_000, "source": GATEWAY}
         return self._prefix.add_to(encode(message, stamp=stamp))

@@ -42,6 +42,8 @@ from schemas.scaling import (
 from schemas.sizing import Recommendation
 from schemas.sources import NodeSources, SourceSecrets
 
+GATEWAY: Final = "gateway"
+"""The name under which the gateway to the public broker publishes its status and its refusals."""
 DEBUG_PREFIX: Final = "debug/"
 """debug_tap republishes every message as JSON under this prefix, for people. No other client publishes there."""
 SECRETS_PREFIX: Final = "secrets/"

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
 COMMANDS: Final = {
-    "up": ("commands.up", "Run all components, and a broker if none is configured."),
+    "up": ("commands.up", "Run all components, and the brokers if none is configured."),
     "run": ("commands.up", "Run one or several components on the configured broker."),
     "check": ("commands.check", "Check a configuration, and show what applies to each container."),
     "reload": ("commands.reload", "Bring a changed configuration into force."),

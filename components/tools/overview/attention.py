@@ -29,6 +29,7 @@ from schemas.capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import ConnectionState
 from schemas.instant import PERMITTED_MAX
 from schemas.limits import MEMORY, ROOMS, Amount
+from schemas.topics import GATEWAY
 from schemas.topics import GATEWAY, Role
 from schemas.wording import overcommit_remedy
 
@@ -157,6 +158,9 @@ def grouped(needs: Iterable[Need]) -> list[Need]:
 
 
 def _components(overview: Overview) -> Iterable[Need]:
+    if any(away(status) for status in overview.instances(GATEWAY).values()):  # only guests have its status
+        text = "the gateway is lost, so the public broker shows only how things were; see whether piriscale runs"
+        yield Need(text, Level.BAD, f"component {GATEWAY}")
     if any(away(status) for status in overview.instances(GATEWAY).values()):  # only guests have its status
         text = "the gateway is lost, so the public broker shows only how things were; see whether piriscale runs"
         yield Need(text, Level.BAD, f"component {GATEWAY}")

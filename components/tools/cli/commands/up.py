@@ -31,6 +31,7 @@ from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import configured_options, connector_for, options_of
 from components.tools.cli.options import Configured, load
+from components.tools.cli.private_socket import SOCKET_VARIABLE
 from components.tools.cli.skipping import Tell, run_skippable
 from components.tools.overview.events import Event, Level
 from components.tools.overview.steps import event_of
@@ -118,7 +119,7 @@ def run(
     private_socket: Annotated[
         Path | None,
         typer.Option(
-            envvar="PIRISCALE_PRIVATE_SOCKET",
+            envvar=SOCKET_VARIABLE,
             help="The default of broker.private_socket, unless the broker has a login or is open.",
         ),
     ] = None,
@@ -184,7 +185,7 @@ def _serve(
             wire=settings.broker.wire,
             metrics_port=metrics_port or None,
             metrics_host=settings.metrics.host,
-            collectors=(CertificateCollector(certificates), *filter(None, (statistics, gateway))),
+            collectors=(CertificateCollector(certificates), *(one for one in (statistics, gateway) if one)),
             configuration=settings.fingerprint,
             warnings=settings.warnings,
             new_log=EventLog,
