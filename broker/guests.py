@@ -14,7 +14,22 @@ from schemas.operations import DeadLetter, RejectReason
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.topics import DEBUG_PREFIX, GATEWAY, OBSERVABLE, SECRETS_PREFIX, TOPICS, Role
 
-SECRETS_PREFIX}#"))
+READABLE: Final = (
+    *(topic.filter() for topic in OBSERVABLE),
+    f"{DEBUG_PREFIX}#",
+)
+"""The filters of all topics that guests can read. No two of them overlap, so each message arrives once."""
+
+
+def _any_of(filters: Iterable[str]) -> re.Pattern[str]:
+    """A pattern for the topics of these filters. It runs on every sample, where matching each filter is slow."""
+    return re.compile(
+        "|".join(each.replace("+", "[^/]*").replace("/#", "(?:/.*)?") for each in filters), re.DOTALL
+    )
+
+
+_METRICS: Final = _any_of(topic.filter() for topic in TOPICS if Role.APPLICATION in topic.writers)
+_OURS: Final = _any_of((*READABLE, f"{SECRETS_PREFIX}#"))
 
 
 def is_metric(topic: str) -> bool:

@@ -29,7 +29,6 @@ from schemas.capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import ConnectionState
 from schemas.instant import PERMITTED_MAX
 from schemas.limits import MEMORY, ROOMS, Amount
-from schemas.topics import GATEWAY
 from schemas.topics import GATEWAY, Role
 from schemas.wording import overcommit_remedy
 
