@@ -25,6 +25,7 @@ topic_prefix = "fleet/car-7"
 wire = "json"
 tls = { ca_file = "/ca.pem", cert_file = "/cert.pem", key_file = "/key.pem", alpn = "mqtt" }
 keepalive_s = 30
+open = true
 
 [node_agent]
 node = "hpc-1"
@@ -173,10 +174,18 @@ def test_an_empty_file_runs(tmp_path: Path) -> None:
     assert settings.broker.addresses == [("127.0.0.1", 1883)]
 
 
+@pytest.mark.parametrize("beside", ["open = true", 'url = "mqtts://car"', 'url = "mqtt://car"\nusername = "me"'])
+def test_a_private_socket_that_would_have_no_effect_is_refused(tmp_path: Path, beside: str) -> None:
+    text = '[broker]\nprivate_socket = "/run/own.sock"\n'
+    assert load(tmp_path, f'{text}url = "mqtt://car"').broker.needs_private
+    assert "private_socket has no effect" in mistake(tmp_path, text + beside)
+
+
 def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
     settings, defaults = load(tmp_path, EVERY_KEY), Settings()
     given = written(tomllib.loads(EVERY_KEY))
     left_out = {key for key in keys(Settings) if not any(f"{one}.".startswith(f"{key}.") for one in given)}
+    left_out.remove("broker.private_socket")  # it has no effect beside TLS
     assert all(key.startswith("source.") for key in left_out), "the kinds of sources have tests of their own"
     for section, value in settings:
         assert value != getattr(defaults, section), section
@@ -191,7 +200,7 @@ def test_every_key_can_be_set_and_arrives(tmp_path: Path) -> None:
     ("text", "told"),
     [
         ("blah = 1", "blah: no such key; allowed here: broker, node_agent, monitoring"),
-        ("[broker]\nhost = 'x'", "broker.host: no such key; allowed here: url, port, data_dir, tls"),
+        ("[broker]\nhost = 'x'", "broker.host: no such key; allowed here: url, port, open, private_socket"),
         ("[broker.tls]\nca_file = '/a'\nca = 1", "broker.tls.ca: no such key; allowed here: ca_file, cert_file"),
         ("[[policy]]\nmaxx = 1", "policy.0.maxx: no such key; allowed here: workload, cpu_percent"),
         ("[[policy]]\nmax = {gpu = 1}", "policy.0.max.gpu: no such key; allowed here: cpu, memory"),

@@ -74,6 +74,8 @@ topic write node/+/status/get
 topic write scaling/loans/+
 topic write scaling/demand/+/+
 topic write scaling/recommendation/+/+
+topic write resources/permit/+
+topic write control/#
 """
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 from cachetools import FIFOCache
+from prometheus_client.registry import Collector
 from pydantic import ValidationError
 
 from broker.access import component_identity
@@ -178,6 +179,7 @@ def _serve(
         statistics = _statistics(settings) if Role.MONITORING_SERVER in roles else None
     certificates: dict[str, Path] = {}
     connect, gateway = _with_gateway(connector_for(settings.broker, certificates), settings, roles)
+    collectors: list[Collector] = [one for one in (statistics, gateway) if one is not None]
     with CliError.instead_of(PortTakenError):
         process = Process(
             connect,
@@ -185,7 +187,7 @@ def _serve(
             wire=settings.broker.wire,
             metrics_port=metrics_port or None,
             metrics_host=settings.metrics.host,
-            collectors=(CertificateCollector(certificates), *(one for one in (statistics, gateway) if one)),
+            collectors=(CertificateCollector(certificates), *collectors),
             configuration=settings.fingerprint,
             warnings=settings.warnings,
             new_log=EventLog,
