@@ -404,3 +404,9 @@ def test_a_kill_that_is_only_likely_makes_no_crash_of_an_unwatched_containers_er
     snapshot = NodeSnapshot(node="hpc-1", boot_id=1, seq=1, trigger=SnapshotTrigger.PERIODIC, containers=(report,))
     kinds = {need.key.split()[0] for need in attention(seen(killed, snapshot))}
     assert kinds == (set() if likely else {"kills", "crash"})
+
+
+def test_a_guest_is_told_when_the_gateway_no_longer_updates_its_copy() -> None:
+    assert attention(seen(component("gateway")), 0) == attention(seen(), 0)
+    (need,) = attention(seen(component("gateway"), component("gateway", state="lost")), 0)
+    assert "the gateway is lost" in str(need)

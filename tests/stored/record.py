@@ -196,6 +196,7 @@ class Recording:
                 os.killpg(process.pid, signal.SIGKILL if name == "node_agent" else signal.SIGTERM)
         while self.processes:
             self.processes.popitem()[1].wait(WITHIN_S)
+        self.podman.thaw()  # or its locks would keep the containers from being removed
 
     def collect(self):
         """Add the watcher's state, the retained messages, and what the release itself reads from its files."""

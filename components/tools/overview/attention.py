@@ -160,9 +160,6 @@ def _components(overview: Overview) -> Iterable[Need]:
     if any(away(status) for status in overview.instances(GATEWAY).values()):  # only guests have its status
         text = "the gateway is lost, so the public broker shows only how things were; see whether piriscale runs"
         yield Need(text, Level.BAD, f"component {GATEWAY}")
-    if any(away(status) for status in overview.instances(GATEWAY).values()):  # only guests have its status
-        text = "the gateway is lost, so the public broker shows only how things were; see whether piriscale runs"
-        yield Need(text, Level.BAD, f"component {GATEWAY}")
     for role in CONTROL_PLANE:
         states = [status.state for status in overview.instances(role).values()]
         if not states:

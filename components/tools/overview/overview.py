@@ -243,7 +243,7 @@ class Overview:
                 self.record.resume(known, state)
                 break
 
-    def instances(self, role: Role) -> dict[str, ComponentStatus]:
+    def instances(self, role: str) -> dict[str, ComponentStatus]:
         """The status of each instance of a component. An agent's instance is its node."""
         return {instance: status for (component, instance), status in self.components.items() if component == role}
 
