@@ -19,7 +19,8 @@ from tests.resource_manager.bench import ResourceManagerDriver, container
 def notes(policy, labels, names=("nav",)):
     manager = ResourceManagerDriver(rules=Settings.model_validate({"policy": [policy]}))
     manager.info()
-    manager.snapshot(*(container(name, policy=OwnPolicy(**labels)) for name in names))
+    created = Limits(cpu_limit=2000, memory_limit=1024)
+    manager.snapshot(*(container(name, policy=OwnPolicy(**labels), created_with=created) for name in names))
     found = manager.component.notes(manager.now)
     manager.close()
     return found
