@@ -13,10 +13,10 @@ BORROWER = {"cpu": 5000, "cpu_shares": 2, "cpu_limit": 5500}
     ("own", "other", "late"),
     [
         pytest.param({}, BORROWER, True, id="beside a job that borrows"),
-        pytest.param({"busy_threads": None, "waits": 19}, BORROWER, True, id="with an older agent"),
+        pytest.param({"busy_threads": None, "waits": 19}, BORROWER, True, id="without a count"),
         pytest.param({"shares": 4096}, {"cpu": 5000}, True, id="with a raised weight"),
         pytest.param({"busy_threads": 0}, BORROWER, False, id="its threads sleep between their frames"),
-        pytest.param({"busy_threads": None, "waits": 15}, BORROWER, False, id="a little, with an older agent"),
+        pytest.param({"busy_threads": None, "waits": 15}, BORROWER, False, id="a little, without a count"),
         pytest.param({"waits": 13}, BORROWER, False, id="a little"),
         pytest.param({"waits": 4}, BORROWER, False, id="hardly"),
         pytest.param({"cpu": 800, "busy_threads": 1}, BORROWER, False, id="with one thread"),
