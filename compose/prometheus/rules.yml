@@ -239,7 +239,6 @@ groups:
   - name: piriscale-system
     rules:
       # Everything that `piriscale status` asks attention for, unless a more specific alert reports it already.
-      # After a restart the dashboard may suspect a pause, but PolicyManager knows whether there is one.
       - alert: PiriscaleNeedsAttention
         expr: >-
           sum by (vehicle, node, workload) (
@@ -249,7 +248,6 @@ groups:
               and on (vehicle, node, workload) ALERTS{alertstate="firing",alertname=~"Piriscale(OomKills|Workload.*|LeakNearsMaximum|LatenessLasting|DriftLasting|WatcherFailed)"}
             )
             unless on (vehicle, node) ALERTS{alertstate="firing",alertname="PiriscaleNodeLost"}
-            unless (piriscale_attention{kind="paused"} and on (vehicle) piriscale_policy_pauses == 0)
           )
         for: 2m
         labels:

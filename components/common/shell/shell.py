@@ -219,9 +219,9 @@ class Shell:
             match event:
                 case _ if self._stopping:
                     pass  # what is not acknowledged comes again
-                case Delivery(qos=0) if (self._metrics or time.monotonic() >= until) and not is_control(
-                    event.topic
-                ):
+                case Delivery(topic=topic) if is_control(topic):
+                    self._take(event, arrived_at)
+                case Delivery(qos=0) if self._metrics or time.monotonic() >= until:
                     self._metrics.put(event)
                 case Delivery():
                     self._take(event, arrived_at)

@@ -72,7 +72,7 @@ class Sizing:
         self._just_withdrawn: set[Key] = set()
         """The echo of our own deletion must not reset a profile."""
         self._strays: set[Key] = set()
-        """Retained recommendations without a profile, as from the old store of a broker."""
+        """Retained recommendations that this process has not published, as from the old store of a broker."""
         self._withdraw_at = -math.inf
         self._outdated: set[Key] = set()
         self._unsaved: set[Key] = set()
@@ -356,7 +356,7 @@ class Sizing:
     def note_retained(self, recommendation: Recommendation) -> list[Output]:
         """Remember a recommendation that is not ours, so that it is deleted with its node."""
         key = (recommendation.node, recommendation.workload_id)
-        if key not in self._records and len(self._strays) < WORKLOADS_MAX:
+        if key not in self._published and len(self._strays) < WORKLOADS_MAX:
             self._strays.add(key)
         return []
 

@@ -356,10 +356,6 @@ tests:
         values: 1x5
       - series: 'piriscale_attention{kind="configurations"}'
         values: 1x5
-      - series: 'piriscale_attention{workload="map",kind="paused"}'
-        values: 1x5
-      - series: piriscale_policy_pauses
-        values: 0x5
     alert_rule_test:
       - alertname: PiriscaleNeedsAttention
         eval_time: 1m

@@ -1,6 +1,8 @@
 """The newest mode, pause and resume hold, whatever a real broker had saved when it was killed."""
 
 import json
+import os
+import signal
 import uuid
 from functools import partial
 
@@ -17,6 +19,7 @@ from components.common.shell.status import OwnStatus, identity_of
 from components.policy_manager.manager import PolicyManager
 from components.policy_manager.storage.journal import Journal
 from schemas.codec import Frame, decode
+from tests.cli.system import until
 from tests.fixtures.broker import running_broker
 
 pytestmark = pytest.mark.usefixtures("real_processes")
@@ -104,7 +107,9 @@ class Car:
             self.settle()
 
     def save(self):
-        self.interrupt(self.broker.stop)
+        """Have the broker write its first store, as it does now and then."""
+        os.kill(self.broker.pid, signal.SIGUSR1)
+        until(lambda: any(self.broker.directory.rglob("mosquitto.db")), "the broker has saved")
 
     @property
     def in_force(self):
