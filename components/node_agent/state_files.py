@@ -8,8 +8,8 @@ from typing import Final
 
 PRIVATE_FILE: Final = 0o600
 PRIVATE_FOLDER: Final = 0o700
-_NAMES: Final = ("boot", "intents", "kills.json", "permit.json", "pods.json")
-"""The files that releases up to 0.11.0 have left."""
+_NAMES: Final = ("boot", "host-names.json", "intents", "kills.json", "permit.json", "pods.json")
+"""The files of an agent."""
 
 
 def make_private(directory: Path) -> None:

@@ -2,6 +2,7 @@
 
 import stat
 
+from components.node_agent.host_names import remember
 from components.node_agent.runtime import ContainersChanged
 from components.node_agent.state_files import replace_file
 from components.node_agent.updating.store import FileStore
@@ -56,10 +57,11 @@ def modes(folder):
 
 
 def test_a_new_state_folder_is_private(tmp_path):
-    FileStore(folder := tmp_path / "agent").close()
+    remember(folder := tmp_path / "agent", "hpc-1", None)  # this comes first, since it may choose the folder
+    FileStore(folder).close()
     replace_file(folder / "permit.json", "{}")
 
-    assert modes(folder) == {"agent": 0o700, "intents": 0o600, "permit.json": 0o600}
+    assert modes(folder) == {"agent": 0o700, "host-names.json": 0o600, "intents": 0o600, "permit.json": 0o600}
 
 
 def test_the_state_of_an_earlier_release_becomes_private_but_a_shared_folder_stays_open(tmp_path):
