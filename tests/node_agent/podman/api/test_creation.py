@@ -49,3 +49,12 @@ def test_a_container_that_was_never_updated_has_its_stored_limits(command, store
 @pytest.mark.parametrize("command", ["", "podman kube play a.yaml", "podman system service", "podman run -m x i"])
 def test_without_a_readable_command_the_creation_is_not_known(command):
     assert created(command) is None
+
+
+def test_the_command_that_podman_has_stored_is_read(podman):
+    podman.run("created", "sh", "-c", "sleep 1000", cpus=0.2, memory_mib=64)
+    try:
+        found = created_by_command(RAISED, podman.inspect("created")["Config"])
+    finally:
+        podman.command("rm", "--force", "--time", "0", "created")
+    assert found == Limits(cpu_limit=200, memory_limit=64, cpuset_cpus="0")
