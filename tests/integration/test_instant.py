@@ -155,8 +155,13 @@ def test_preallocation_is_taken_by_a_neighbours_peak():
     [
         ({}, {}, {"cpu_limit": 2000, "memory_limit": 256}),
         ({"cpu_max": "0.5", "memory_max": "100Mi"}, {}, {"cpu_limit": 500, "memory_limit": 100}),
-        ({"latency_ms": "100"}, {}, {"memory_limit": 256}),
-        ({"latency_ms": "100", "preallocate": "cpu"}, {}, {"cpu_limit": 2000, "memory_limit": 256}),
+        ({"latency_ms": "100"}, {}, {"cpu_limit": 2000, "memory_limit": 256}),
+        ({"latency_ms": "100", "raise_on": "lateness"}, {}, {"memory_limit": 256}),
+        (
+            {"latency_ms": "100", "raise_on": "lateness", "preallocate": "cpu"},
+            {},
+            {"cpu_limit": 2000, "memory_limit": 256},
+        ),
         ({"class": "background"}, {}, {"memory_limit": 256}),
         ({"memory_max": "64Mi"}, {}, {"cpu_limit": 2000}),
         ({}, {"monitoring": {"thresholds": [{"workload": "*", "memory_percent": "off"}]}}, {"cpu_limit": 2000}),

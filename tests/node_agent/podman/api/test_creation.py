@@ -51,10 +51,7 @@ def test_without_a_readable_command_the_creation_is_not_known(command):
     assert created(command) is None
 
 
-def test_the_command_that_podman_has_stored_is_read(podman):
-    podman.run("created", "sh", "-c", "sleep 1000", cpus=0.2, memory_mib=64)
-    try:
-        found = created_by_command(RAISED, podman.inspect("created")["Config"])
-    finally:
-        podman.command("rm", "--force", "--time", "0", "created")
+def test_the_command_that_podman_has_stored_is_read(own_podman):
+    own_podman.run("created", "sh", "-c", "sleep 1000", cpus=0.2, memory_mib=64)
+    found = created_by_command(RAISED, own_podman.inspect("created")["Config"])
     assert found == Limits(cpu_limit=200, memory_limit=64, cpuset_cpus="0")
