@@ -6,11 +6,9 @@ from itertools import pairwise
 import pytest
 
 from components.common.component import Refusal
-from components.resource_manager.reports import containers
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import OnShortage, Reason
-from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.node import CpuPlace
 from schemas.performance import PerfDegraded, PerfOutcome
@@ -184,8 +182,7 @@ def test_a_loan_ends_during_a_pause_too(lent):
     lent.until(lambda: lent.cpu("xz") == 200, 1)
 
 
-def test_nothing_is_borrowed_from_a_resource_manager_that_does_not_answer(car, monkeypatch):
-    monkeypatch.setattr(containers, "labels_of", lambda *_: OwnPolicy())  # it does not know the label either
+def test_nothing_is_borrowed_from_a_resource_manager_that_does_not_answer(car):
     car.components[0].handlers[WorkloadDemand] = lambda *_: []
     add_job(car)
     car.wait(10)
