@@ -33,6 +33,8 @@ def test_an_ending_outlasts_the_snapshots_for_which_the_runtime_did_not_answer()
 class Restarting:
     """Stands for Podman's API. Its container aborts, and runs again within the same second."""
 
+    numbers = (4, 3, 1)
+
     def __init__(self, policy, answers_about_run):
         self.policy, self.answers_about_run, self.run = policy, answers_about_run, 0
         self.second = int(time.time()) - 5
