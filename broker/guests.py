@@ -14,10 +14,7 @@ from schemas.operations import DeadLetter, RejectReason
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.topics import DEBUG_PREFIX, GATEWAY, OBSERVABLE, SECRETS_PREFIX, TOPICS, Role
 
-READABLE: Final = (
-    *(topic.filter() for topic in OBSERVABLE),
-    f"{DEBUG_PREFIX}#",
-)
+READABLE: Final = tuple(f"{prefix}{topic.filter()}" for prefix in ("", DEBUG_PREFIX) for topic in OBSERVABLE)
 """The filters of all topics that guests can read. No two of them overlap, so each message arrives once."""
 
 

@@ -1,6 +1,7 @@
 """Who asked for an action: known where the broker lets each say actions below its own name only."""
 
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -146,7 +147,7 @@ def test_names_are_proved_where_each_connects_under_its_own(
         {"broker": broker, "action_controller": {"database": tmp_path / "journal.sqlite3"}}
     )
     assert settings.broker.names_identities is proves
-    made: dict[str, Any] = {}
-    monkeypatch.setattr("components.action_controller.ActionController", lambda *_, **keys: made.update(keys))
-    build(settings, lambda _: None)
-    assert made == {"names_proved": proves}
+    monkeypatch.setattr(
+        "components.action_controller.ActionController", lambda *_, **keys: SimpleNamespace(**keys)
+    )
+    assert build(settings, lambda _: None).names_proved is proves

@@ -33,7 +33,7 @@ class Sides:
         """Each direction keeps its order, so whatever was sent before has come, or never will."""
         for sender, receiver, topic in (
             (self.guest, self.owner, f"{self.prefix}metrics/marker/app/in"),
-            (self.owner, self.guest, f"{self.prefix}debug/marker"),
+            (self.owner, self.guest, f"{self.prefix}debug/metrics/marker/node"),
         ):
             since = receiver.mark()
             eventually(lambda: sender.say(topic, b"marker") or receiver.payloads(topic, since), topic)  # noqa: B023
@@ -90,11 +90,11 @@ def test_of_all_topics_only_the_metrics_of_applications_get_in(make, prefix):
 
 def test_a_topic_that_no_source_names_stays_outside_and_is_left_alone(make):
     sides = make(sources=["frigate/stats"])
-    for topic in ("node/of/another/program", "frigate/snapshot", "frigate/stats"):
+    for topic in ("node/of/another/program", "debug/ecu/last_crash", "frigate/snapshot", "frigate/stats"):
         sides.guest.publish(topic, b"1", 1, retain=True)
     eventually(lambda: sides.owner.payloads("frigate/stats"), "the source's message")
     assert sides.entered() == {"frigate/stats"}
-    assert len(retained(sides.public)) == 3
+    assert len(retained(sides.public)) == 4
 
 
 def test_a_guest_reads_states_and_events_but_no_secret(make):

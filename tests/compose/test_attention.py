@@ -61,6 +61,8 @@ SCENES = [
     (OF_ALL, "component", [gone(Role.POLICY_MANAGER)]),
     (OF_ALL, "component", [component(Role.POLICY_MANAGER, state="lost")]),
     (OF_ALL, "component", [gone(Role.MONITORING_SERVER), component(Role.MONITORING_SERVER, "1-of-2")]),
+    (OF_ALL, "component", [component("gateway", state="lost")]),
+    (OF_ALL, "releases", [saying(role, version=role[:3]) for role in MAIN]),
     (OF_ALL, "agent", [gone(Role.NODE_AGENT, NODE)]),
     (OF_ALL, "unwell", [saying(Role.POLICY_MANAGER, problem="its disk is full")]),
     (OF_ALL, "data_loss", [saying(Role.POLICY_MANAGER, losses=("its journal was damaged",))]),
@@ -145,7 +147,7 @@ def test_each_need_makes_an_alert_fire(tmp_path):
     assert "SUCCESS" in promtool("test", "rules", file)
 
 
-NOTES = ("notes", "grouped", "beyond_real_memory")
+NOTES = ("notes", "grouped", "other_release", "beyond_real_memory")
 """These functions make needs that do not change the exit code."""
 
 

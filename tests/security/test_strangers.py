@@ -1,19 +1,22 @@
 """`piriscale up` with its defaults: the owner may do everything, and another user of the machine may only look."""
 
+import contextlib
 import json
 import os
 import subprocess
 import sys
 import tempfile
+from pathlib import Path
 
 import psutil
 import pytest
 
 from broker import mosquitto
 from components.common.settings import load_settings
-from components.tools.cli.private_socket import own_socket, socket_for
+from components.common.settings.broker import BrokerSettings
+from components.tools.cli.private_socket import own_socket, socket_for, stands_behind
 from tests.cli.system import NODE, configuration, get, running_system, status, workload
-from tests.fixtures.broker import running_broker
+from tests.fixtures.broker import free_port, running_broker
 from tests.fixtures.plain import PlainClient
 from tests.fixtures.waiting import eventually
 from tests.requirements import require
@@ -137,6 +140,41 @@ def test_a_component_never_falls_back_to_the_port_but_a_command_does(tmp_path):
     broker = load_settings(configuration(tmp_path).path).broker
     assert socket_for(broker, is_component=True) == own_socket(broker)
     assert socket_for(broker, is_component=False) is None
+
+
+@pytest.mark.parametrize(
+    ("broker", "is_used"),
+    [
+        ({}, True),
+        ({"url": "mqtt://localhost:1883"}, True),
+        ({"url": "mqtt://localhost:1884"}, False),
+        ({"url": "mqtt://other-node:1883"}, False),
+        ({"url": "unix:///run/mosquitto/mqtt.sock"}, False),
+        ({"url": "mqtt://localhost:1883", "username": "me"}, False),
+        ({"open": True}, False),
+    ],
+)
+def test_the_private_broker_of_the_units_is_used_only_where_commands_find_it(broker, is_used):
+    assert stands_behind(Path("/run/piriscale-broker/1883/mqtt.sock"), BrokerSettings(**broker)) is is_used
+
+
+def test_root_finds_the_private_broker_of_an_ordinary_user_wherever_it_is(real_processes):
+    require(os.geteuid() == 0, "root, to act as another user")
+    port = free_port()
+    with tempfile.TemporaryDirectory() as home, contextlib.ExitStack() as stack:
+        Path(home).chmod(0o755)
+        sockets = {user: Path(home, str(user), "piriscale-broker", str(port), "mqtt.sock") for user in (1, NOBODY)}
+        for user, path in sockets.items():  # the first is a decoy of a user who does not have the port
+            path.parent.mkdir(parents=True)
+            os.chown(path.parent, user, user)
+            text = f"listener 0 {path}\n" + f"listener {port} 127.0.0.1\n" * (user == NOBODY)
+            (file := path.with_name("mosquitto.conf")).write_text(text)
+            broker = stack.enter_context(subprocess.Popen([mosquitto.find_mosquitto(), "-c", file], user=user))
+            stack.callback(broker.kill)
+            eventually(path.exists, "it listens")
+        settings = BrokerSettings(port=port)
+        assert eventually(lambda: socket_for(settings, is_component=False), "a socket") == sockets[NOBODY]
+        assert socket_for(settings, is_component=True) == own_socket(settings)
 
 
 def test_a_broker_of_ones_own_becomes_the_public_one(tmp_path, real_processes):

@@ -3,6 +3,7 @@
 import os
 import socket
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
 from typing import Final
@@ -14,7 +15,7 @@ from components.common.settings.broker import BrokerSettings
 SOCKET_VARIABLE: Final = "PIRISCALE_PRIVATE_SOCKET"
 """The supplied units and containers name the socket in it."""
 _RUN: Final = Path("/run")
-_RUN_OF_USERS: Final = _RUN / "user"
+_FOLDER: Final = "piriscale-broker"
 
 
 class Access(Enum):
@@ -46,7 +47,7 @@ def own_socket(settings: BrokerSettings) -> Path:
         return settings.private_socket
     if os.geteuid() == 0:
         return _below(_RUN, settings)
-    runtime = _RUN_OF_USERS / str(os.geteuid())
+    runtime = _RUN / "user" / str(os.geteuid())
     return _below(runtime if runtime.is_dir() else state_directory(), settings)
 
 
@@ -65,19 +66,46 @@ def denied_socket(settings: BrokerSettings) -> Path | None:
     return next((path for path in _places(settings, is_component=False) if access_to(path) is Access.DENIED), None)
 
 
+def stands_behind(socket: Path, settings: BrokerSettings) -> bool:
+    """Whether the private broker that a unit or a container names is the one for the configured address.
+
+    That of the units is only for the port in its path, because commands would not find it for any other address.
+    """
+    if not settings.may_be_private:
+        return False
+    return socket.parent.parent != _RUN / _FOLDER or (_is_local(settings) and socket == _below(_RUN, settings))
+
+
 def _places(settings: BrokerSettings, *, is_component: bool) -> Iterator[Path]:
     """Where the private broker behind the configured address may be."""
-    if not settings.may_be_private:
-        return
+    named = os.environ.get(SOCKET_VARIABLE)
     if settings.private_socket is not None:
         yield settings.private_socket
-    elif named := os.environ.get(SOCKET_VARIABLE):
+    elif named and stands_behind(Path(named), settings):
         yield Path(named)
-    elif settings.transport == "tcp" and is_loopback(settings.address[0]):
+    elif settings.may_be_private and _is_local(settings):
         yield from dict.fromkeys((_below(_RUN, settings), own_socket(settings)))
-        if os.geteuid() == 0 and settings.url is None and not is_component:  # an ordinary user may run `up`
-            yield from (_below(runtime, settings) for runtime in sorted(_RUN_OF_USERS.glob("*")))
+        if os.geteuid() == 0 and settings.url is None and not is_component:
+            yield from _of_ordinary_user(settings)
+
+
+def _of_ordinary_user(settings: BrokerSettings) -> Iterator[Path]:
+    """The socket of an `up` that an ordinary user runs: that of the user whose broker has the port."""
+    import psutil  # most commands do without it
+
+    from broker.mosquitto import listeners
+
+    ending = str(_below(Path("/"), settings))
+    with suppress(psutil.Error, OSError):
+        users = {process.uids().real for process in listeners(settings.port)}
+        for one in psutil.net_connections("unix") if users else ():
+            if str(one.laddr).endswith(ending) and one.pid and psutil.Process(one.pid).uids().real in users:
+                yield Path(str(one.laddr))
+
+
+def _is_local(settings: BrokerSettings) -> bool:
+    return settings.transport == "tcp" and is_loopback(settings.address[0])
 
 
 def _below(runtime: Path, settings: BrokerSettings) -> Path:
-    return runtime / "piriscale-broker" / str(settings.address[1]) / "mqtt.sock"
+    return runtime / _FOLDER / str(settings.address[1]) / "mqtt.sock"

@@ -32,7 +32,7 @@ from components.tools.cli.assembly import OPTIONAL, ROLES, builder_of, places_of
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, RESTART, CliError, UsageError
 from components.tools.cli.identity import configured_options, connector_for, options_of
 from components.tools.cli.options import Configured, load
-from components.tools.cli.private_socket import SOCKET_VARIABLE
+from components.tools.cli.private_socket import SOCKET_VARIABLE, stands_behind
 from components.tools.cli.skipping import Tell, run_skippable
 from components.tools.overview.events import Event, Level
 from components.tools.overview.steps import event_of
@@ -134,7 +134,11 @@ def run(
         settings = _with(settings, "metrics", host=metrics_host)
     if broker_url:
         settings = _with(settings, "broker", url=broker_url)
-    if private_socket and settings.broker.may_be_private and settings.broker.private_socket is None:
+    if (
+        private_socket
+        and settings.broker.private_socket is None
+        and stands_behind(private_socket, settings.broker)
+    ):
         settings = _with(settings, "broker", private_socket=private_socket)
     _start_logging(log_level, log_json)
     return _serve(context, settings, roles, metrics_port, None, announce=not log_json, keep=len(roles) > 1)
