@@ -1,11 +1,15 @@
 """A host gets a new name. Pauses and metrics under the old one still apply, unless another machine has it."""
 
+import socket
 from pathlib import Path
 
 import pytest
 
+from broker.frames import matches
 from components.common.messaging.node_names import NodeNames
 from components.common.messaging.pauses import Pause
+from components.common.settings import Settings
+from components.metrics_adapter.adapter import MetricsAdapter
 from components.node_agent.host_names import remember
 from components.tools.overview.overview import Overview
 from schemas.enums import SnapshotTrigger
@@ -13,6 +17,7 @@ from schemas.limits import Limits
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
 from schemas.node import FORMER_NAMES_MAX, NodeSnapshot
 from schemas.scaling import ControlState
+from tests.metrics_adapter.driver import URL, AdapterDriver
 from tests.monitoring_server.driver import MonitorDriver
 from tests.monitoring_server.test_modes import ALWAYS
 from tests.policy_manager.driver import BUSY, LIMITS, PolicyDriver
@@ -106,6 +111,31 @@ def test_an_ecu_is_heard_under_the_old_name() -> None:
     monitor.hear(RENAMED)
     (event,) = monitor.latency(450, 450, 450, node="hpc-1")
     assert event.node == "van-7"
+
+
+@pytest.mark.parametrize(
+    ("snapshots", "is_read"),
+    [([RENAMED], True), ([RENAMED, OLD], True), ([RENAMED, STRANGER], False), ([snapshot("van-7")], False)],
+)
+def test_a_source_of_the_old_name_is_read_unless_it_is_another_machines(monkeypatch, snapshots, is_read) -> None:
+    monkeypatch.setattr(socket, "gethostname", lambda: "van-7")
+    adapter = AdapterDriver(sections={"node_agent": {}}, topic="ecu/latency", as_="latency_ms", node="hpc-1")
+    for one in snapshots:
+        adapter.deliver(one)
+    assert adapter.receive("ecu/latency", "450") == ([{"latency_ms": 450}] if is_read else [])
+    for topic in ("ecu/latency", "node/hpc-1/actual"):
+        assert any(matches(one.filter, topic) for one in adapter.component.subscriptions())
+
+
+def test_the_containers_of_another_node_give_no_sources(monkeypatch) -> None:
+    monkeypatch.setattr(socket, "gethostname", lambda: "van-7")
+    assert AdapterDriver(sections={"node_agent": {}}, probe=URL).poll("") == []  # nav runs on hpc-1
+
+
+def test_an_adapter_with_a_fixed_name_hears_nothing_of_other_nodes() -> None:
+    source = {"workload": "nav", "topic": "ecu/latency", "as": "latency_ms", "node": "hpc-1"}
+    adapter = MetricsAdapter(Settings.model_validate({"node_agent": {"node": "van-7"}, "source": [source]}), print)
+    assert all("/van-7" in one.filter for one in adapter.subscriptions())
 
 
 def test_status_shows_its_samples_under_the_new_name() -> None:

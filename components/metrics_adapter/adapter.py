@@ -14,6 +14,7 @@ from broker.frames import matches
 from components.common.component import Call, Component, Instant, Output
 from components.common.measurement.merged_metric import MergedMetric
 from components.common.messaging.aliases import Aliases
+from components.common.messaging.node_names import NodeNames
 from components.common.metrics import gauges
 from components.common.settings import Settings
 from components.common.settings.sources import SourceKind
@@ -77,6 +78,7 @@ class MetricsAdapter(Component):
         self._containers: dict[str, ContainerReport] = {}
         self._secrets: Secrets = {}
         self._aliases = Aliases()
+        self._names = NodeNames()
         self._sources: dict[str, Source] = {}
         """By the text of their specs."""
         self._topics: list[Topic] = []
@@ -95,11 +97,21 @@ class MetricsAdapter(Component):
         """Its node's containers and their use, and the topics of all sources that could be on this node."""
         # The retained secrets then come before the snapshot that needs them.
         own = [topic_of(SourceSecrets), topic_of(NodeSnapshot), topic_of(ContainerMetrics)]
-        foreign = {one.topic for one in self._settings.source if one.topic and one.node in (None, self.instance)}
+        nodes = {None, self.instance, *(former := self._possible_former_names())}
+        foreign = {one.topic for one in self._settings.source if one.topic and one.node in nodes}
+        # Only the other nodes' snapshots tell whether a former name is also that of another machine.
+        others = [Subscription(topic_of(NodeSnapshot).filter(), optional=True)] if former else []
         return [
             *(Subscription(topic.filter(**self.only), topic.qos) for topic in own),
+            *others,
             *(Subscription(topic, 0, foreign=True) for topic in sorted(foreign)),
         ]
+
+    def _possible_former_names(self) -> set[str]:
+        """The other nodes that sources name. Subscriptions are made before a snapshot says which were this one."""
+        if "node" in self._settings.node_agent.model_fields_set or self._settings.broker.names_identities:
+            return set()  # the name does not follow the host's, or the broker would refuse
+        return {one.node for one in self._settings.source if one.node} - {self.instance}
 
     def connected(self, now: Instant) -> list[Output]:
         """Publish the status, and begin to ask."""
@@ -143,10 +155,12 @@ class MetricsAdapter(Component):
         return [gauges("piriscale_sources", "Sources of application metrics", ("node", "state"), values)]
 
     def _on_snapshot(self, snapshot: NodeSnapshot, now: Instant) -> list[Output]:
-        self._aliases.learn(snapshot)
-        known = self._containers if snapshot.truncated else {}
-        known = known | {container.workload_id: container for container in snapshot.containers}
-        self._containers = {name: container for name, container in known.items() if container.running}
+        self._names.take(snapshot)
+        if snapshot.node == self.instance:
+            self._aliases.learn(snapshot)
+            known = self._containers if snapshot.truncated else {}
+            known = known | {container.workload_id: container for container in snapshot.containers}
+            self._containers = {name: container for name, container in known.items() if container.running}
         self._discover()
         return []
 
@@ -161,7 +175,7 @@ class MetricsAdapter(Component):
     def _discover(self) -> None:
         """Keep the sources that are still wanted as they were, and make the others."""
         before, self._sources, refused = self._sources, {}, []
-        for found in discover(self._settings, self._containers, self._aliases, self._secrets):
+        for found in discover(self._settings, self._containers, self._aliases, self._secrets, self._names):
             if isinstance(found, SourceStatus):
                 refused.append(found)
                 continue

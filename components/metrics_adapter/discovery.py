@@ -10,6 +10,7 @@ from pydantic import ValidationError
 
 from components.common.labels.merging import thresholds_for
 from components.common.messaging.aliases import Aliases
+from components.common.messaging.node_names import NodeNames
 from components.common.settings import Settings
 from components.common.settings.lookup import names_workload
 from components.common.settings.sources import USER_PATTERN, SourceKind, SourceSettings
@@ -40,7 +41,11 @@ Secrets = Mapping[tuple[str, str], str]
 
 
 def discover(
-    settings: Settings, containers: Mapping[str, ContainerReport], aliases: Aliases, secrets: Secrets
+    settings: Settings,
+    containers: Mapping[str, ContainerReport],
+    aliases: Aliases,
+    secrets: Secrets,
+    names: NodeNames,
 ) -> Iterator[Spec | SourceStatus]:
     """The sources of this node with these running containers. A label that gives none yields its error.
 
@@ -48,7 +53,7 @@ def discover(
     """
     entries: dict[str, list[SourceSettings]] = {}
     for entry in sorted(settings.source, key=lambda entry: entry.is_pattern):
-        for name in workloads_of(entry, settings.node_agent.node, containers, aliases):
+        for name in workloads_of(entry, settings.node_agent.node, containers, aliases, names):
             entries.setdefault(name, []).append(entry)
     found: list[Spec | SourceStatus] = []
     for name in dict.fromkeys((*entries, *containers)):
@@ -131,10 +136,10 @@ def _intent_of_label(labels: OwnPolicy, kind: SourceKind, metric: str) -> Intent
 
 
 def workloads_of(
-    entry: SourceSettings, node: str, containers: Mapping[str, ContainerReport], aliases: Aliases
+    entry: SourceSettings, node: str, containers: Mapping[str, ContainerReport], aliases: Aliases, names: NodeNames
 ) -> list[str]:
     """The workloads of a node that a `[[source]]` is for. One that names its node needs no container."""
-    if entry.node not in (None, node):
+    if not names.selects(entry.node, node):
         return []
     if entry.is_pattern:
         return [name for name, one in containers.items() if names_workload(entry.workload, name, one.stable_name)]

@@ -80,12 +80,12 @@ class MonitoringServer(Component):
         self.fleet = Fleet(settings)
         self._new_id = new_id
         self._agents: dict[str, ComponentStatus] = {}
-        self._unmatched = Unmatched(settings)
+        self._names = NodeNames()
+        self._unmatched = Unmatched(settings, self._names)
         self._repeater = Repeater()
         self._events: dict[str, Workload] = {}
         """The workload of each event that has no outcome yet, by event id."""
         self._control = NewestControl()
-        self._names = NodeNames()
         self._open = OpenEpisodes()
         self._health = Health(self.fleet, self._unmatched)
         self._follow_ups: list[tuple[float, int, Workload, Episode]] = []

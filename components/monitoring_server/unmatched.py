@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from cachetools import FIFOCache
 
 from components.common.labels.merging import stable_name, thresholds_for
+from components.common.messaging.node_names import NodeNames
 from components.common.metrics import counter
 from components.common.pullpiri.labels import labels_of
 from components.common.settings import Settings
@@ -50,7 +51,8 @@ class _Fault(NamedTuple):
 class Unmatched:
     """Senders whose metrics match nothing known, and settings that match no container."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, names: NodeNames | None = None) -> None:
+        self._names = names or NodeNames()
         text = "Messages of applications that were not understood whole, or of unknown nodes"
         self.total = counter("piriscale_samples_unread", text)
         self._senders: dict[str, _Fault] = {}
@@ -134,7 +136,7 @@ class Unmatched:
     ) -> Iterator[str]:
         """Describe the probes whose latency is judged in no mode of the vehicle."""
         probes = [one for one in self._settings.source if one.probe and one.as_ in (None, "latency_ms")]
-        patterns = [one.workload for one in probes if one.node in (None, snapshot.node)]
+        patterns = [one.workload for one in probes if self._names.selects(one.node, snapshot.node)]
         for name in (one.workload_id for one in snapshot.containers if one.running):
             own = labels[name]
             probed = (own and own.probe) or any(names_workload(one, name, stable_name(own)) for one in patterns)

@@ -28,6 +28,10 @@ class NodeNames:
         """The present name of the node that has or had this name."""
         return self._present.get(name, name)
 
+    def selects(self, name: str | None, node: str) -> bool:
+        """Whether a name in the configuration stands for this node. None stands for every node."""
+        return name is None or node in (name, self.present(name))
+
     def take(self, snapshot: NodeSnapshot) -> None:
         """Note the names in a snapshot."""
         report = _Report(snapshot.boot_id, snapshot.node, snapshot.machine, snapshot.former_names or ())

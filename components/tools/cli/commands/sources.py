@@ -144,7 +144,7 @@ class _Nodes:
     def _containers(self, entry: SourceSettings) -> Iterator[tuple[str, ContainerReport]]:
         for node, reported in self._snapshots.items():
             running = {name: one for name, one in reported.reports.items() if one.running}
-            names = workloads_of(entry, node, running, reported.aliases)
+            names = workloads_of(entry, node, running, reported.aliases, self._overview.names)
             yield from ((name, running[name]) for name in names if name in running)
 
 
