@@ -6,15 +6,23 @@ from pathlib import Path
 
 import pytest
 
-from components import policy_manager
+from components import action_controller, policy_manager, resource_manager
 from components.common.database.storage import Database
 from components.common.set_aside import losses
 from components.common.settings import Settings
+from components.tools.episodes import recorder
+from components.tools.episodes.store import Filter
 from tests.cli.system import configuration, get, status, until
 from tests.fixtures.driver import Driver
 
 JUNK = b"neither a database nor JSON, but long enough to look like either\n" * 50
 TABLE = ("CREATE TABLE t (x)",)
+BUILDS = {
+    "action_controller.sqlite3": action_controller.build,
+    "resource_manager.sqlite3": resource_manager.build,
+    "history.sqlite3": recorder.build,
+}
+NOT_UTF_8 = "CAST(x'22ff22' AS TEXT)"
 FILES = {
     "policy_manager.sqlite3": "policy_manager",
     "policy_manager-sizing.sqlite3": "policy_manager",
@@ -79,12 +87,26 @@ def test_an_empty_database_is_a_loss_unless_it_never_had_content(tmp_path: Path,
         ("policy_manager.sqlite3", "record VALUES ('hpc-1', 'nav', '{')"),
         ("policy_manager.sqlite3", "open_action VALUES ('a-1', 'e-1', '{')"),
         ("policy_manager-sizing.sqlite3", "records VALUES ('hpc-1', 'nav', '{')"),
+        ("resource_manager.sqlite3", "meta VALUES ('generation_floor', 'x')"),
+        ("resource_manager.sqlite3", "nodes VALUES ('hpc-1', '{')"),
+        ("resource_manager.sqlite3", f"workloads VALUES ('hpc-1', 'nav', {NOT_UTF_8})"),
+        ("resource_manager.sqlite3", "generations VALUES ('hpc-1', 'nav', 'x')"),
+        ("resource_manager.sqlite3", "forgotten VALUES ('hpc-1', 'x')"),
+        ("resource_manager.sqlite3", "actions VALUES ('a-1', 0, '{}')"),
+        ("action_controller.sqlite3", "actions VALUES (1, 'a-1', '7', NULL, 1, NULL, NULL, 0)"),
+        ("action_controller.sqlite3", "actions VALUES (1, 'a-1', '{}', NULL, 1, '{}', 9e12, 0)"),
+        ("action_controller.sqlite3", "actions VALUES (1, 'a-1', '{}', NULL, 1, '{', 9e12, 1)"),
+        ("history.sqlite3", "entry VALUES (1, 'scaling', 'a-1', 1, 'hpc-1', 'nav', '{', NULL)"),
+        ("history.sqlite3", f"entry VALUES (1, 'kill', 'k-1', 1, 'hpc-1', 'nav', {NOT_UTF_8}, NULL)"),
+        ("history.sqlite3", "entry VALUES (1, 'episode', 'e-1', 1, 'hpc-1', 'nav', '{}', NULL)"),
     ],
 )
 def test_a_damaged_row_is_set_aside_once(tmp_path: Path, file: str, row: str) -> None:
     def start() -> tuple[str, ...]:
         driver = Driver()
-        driver.start(manager := policy_manager.build(Settings().kept_in(tmp_path), print))
+        driver.start(manager := BUILDS.get(file, policy_manager.build)(Settings().kept_in(tmp_path), print))
+        if isinstance(manager, recorder.Recorder):
+            assert manager.episodes(Filter(limit=10)) == []
         driver.close()
         return losses(manager.stored_files)
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from components.common.database.bodies import filling_a_block
+from components.common.database.rows import Rows
 from components.common.database.storage import Database, read_rows
 from schemas.message import Wire
 from schemas.scaling import ScalingAction, ScalingStatus, read_action
@@ -48,6 +49,8 @@ class Journal:
 
     def __init__(self, path: Path | None) -> None:
         self.database = Database(path, _MIGRATIONS)
+        # `history` reads the endings too, and cannot set one aside.
+        _ENDED.read(self.database, "final IS NOT NULL AND NOT (json_valid(final) AND json_valid(action))")
 
     def accept(self, action: ScalingAction, now_ms: int) -> None:
         """Keep an action; it will be carried to its end whatever happens."""
@@ -82,24 +85,15 @@ class Journal:
 
     def final_of(self, action_id: str) -> ScalingStatus | None:
         """The final status of an action, if it ended in the last day."""
-        rows = self.database.query(
-            "SELECT final, wire FROM actions WHERE action_id = ? AND final IS NOT NULL", action_id
-        )
-        return _final(*rows[0]) if rows else None
+        return next(iter(_FINALS.read(self.database, "action_id = ? AND final IS NOT NULL", action_id)), None)
 
     def open_actions(self) -> list[tuple[ScalingAction, int]]:
         """Actions that were accepted and have not ended, oldest first, each with its time of acceptance (ms)."""
-        rows = self.database.query(
-            "SELECT action, wire, accepted_ms FROM actions WHERE final IS NULL ORDER BY seq"
-        )
-        return [(_action(body, wire), int(str(accepted))) for body, wire, accepted in rows]
+        return _OPEN.read(self.database, "final IS NULL ORDER BY seq")
 
     def unpublished(self) -> list[ScalingStatus]:
         """Final statuses that are not known to have been published."""
-        rows = self.database.query(
-            "SELECT final, wire FROM actions WHERE final IS NOT NULL AND said = 0 ORDER BY seq"
-        )
-        return [_final(body, wire) for body, wire in rows]
+        return _FINALS.read(self.database, "final IS NOT NULL AND said = 0 ORDER BY seq")
 
     def mark_published(self, action_ids: Iterable[str]) -> None:
         """Note that these final statuses were published. If a power cut undoes that, they are published again."""
@@ -146,3 +140,12 @@ def _action(body: object, wire: object) -> ScalingAction:
 
 def _final(body: object, wire: object) -> ScalingStatus:
     return ScalingStatus.model_validate_json(str(body)).model_copy(update={"wire": _wire(wire)})
+
+
+_OPEN: Final = Rows(
+    "actions", ("action", "wire", "accepted_ms"), lambda body, wire, at_ms: (_action(body, wire), int(at_ms))
+)
+_FINALS: Final = Rows("actions", ("final", "wire"), _final)
+_ENDED: Final = Rows(
+    "actions", ("final", "action"), lambda final, action: (_final(final, None), _action(action, None))
+)

@@ -53,7 +53,7 @@ def old_history(path, body):
 
 def migrated(path):
     with closing(Store(path, 2**22)) as store:
-        return store.episode("e1")
+        return store.episode("e1", str)
 
 
 @pytest.mark.parametrize(("part", "codes"), CASES)
@@ -71,4 +71,6 @@ def test_a_reader_sees_the_codes_before_the_recorder_has_run_and_changes_no_byte
 
 
 def test_a_damaged_entry_does_not_stop_the_migration(tmp_path):
-    assert migrated(old_history(tmp_path / "history", '{"reason":"PAUSED')) == '{"reason":"PAUSED'
+    assert migrated(old_history(tmp_path / "history", '{"reason":"PAUSED')) is None
+    (copy,) = tmp_path.glob("history.set-aside-*")
+    assert copy.read_text() == 'entry (b\'{"reason":"PAUSED\',)\n'

@@ -1,6 +1,8 @@
 """A ledger in place of a lost one takes over what others remember, and is careful at first."""
 
 import shutil
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -52,6 +54,39 @@ def test_a_new_ledgers_generations_are_above_the_lost_ones(bench: ResourceManage
     bench.reopen()
 
     assert bench.recorded("a-2", cpu_limit=2600).generation == EPOCH_S + 1001 > lost
+
+
+@pytest.mark.parametrize("is_open", [False, True])
+@pytest.mark.parametrize("table", ["nodes", "workloads", "actions"])
+def test_a_damaged_row_costs_no_desired_limit(bench: ResourceManagerDriver, table: str, is_open: bool) -> None:
+    (bench.recorded if is_open else bench.scaled)("a-1", cpu_limit=2500)
+    bench.component.close()
+    assert bench.path is not None
+    with closing(sqlite3.connect(bench.path)) as connection, connection:
+        connection.execute(f"UPDATE {table} SET body = '{{'")  # noqa: S608
+
+    bench.reopen()
+    bench.snapshot(container("cam", 2500), NAV)
+
+    assert bench.component.ledger.workloads[NODE, "cam"].desired == Limits(cpu_limit=2500)
+    bench.advance(120)
+    assert bench.component.problem is None
+    assert bench.component.ledger.open_row((NODE, "cam")) is None
+    assert not bench.component.ledger.replaces_lost
+
+
+def test_an_open_action_ends_although_its_workload_is_lost_for_good(bench: ResourceManagerDriver) -> None:
+    bench.recorded("a-1", cpu_limit=2500)
+    bench.component.close()
+    assert bench.path is not None
+    with closing(sqlite3.connect(bench.path)) as connection, connection:
+        connection.execute("UPDATE workloads SET body = '{'")
+    bench.retained = {}
+
+    bench.reopen()
+    bench.advance(120)
+
+    assert not bench.component.ledger.active
 
 
 def test_retained_state_gives_the_desired_limits_back(bench: ResourceManagerDriver) -> None:

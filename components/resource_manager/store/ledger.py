@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 from pydantic import TypeAdapter
 
 from components.common.database.bodies import body_of, filling_a_block
+from components.common.database.rows import Row, Rows
 from components.common.database.storage import Database
 from components.common.messaging.repeater import request_id
 from components.common.ranking import Rank
@@ -88,6 +89,41 @@ class _Flag(StrEnum):
 
     REPLACES_LOST = "replaces_lost"
     TAKES_OVER = "takes_over"
+
+
+def _begin_recovery(connection: sqlite3.Connection, _row: Row) -> None:
+    """A ledger that has lost a row is as careful as one that replaces a lost file."""
+    connection.executemany("INSERT OR REPLACE INTO meta VALUES (?, 'yes')", [(flag.value,) for flag in _Flag])
+
+
+def _forget_workload(connection: sqlite3.Connection, row: Row) -> None:
+    """Drop a lost workload's open actions, and its generation, which would keep out its retained state."""
+    _begin_recovery(connection, row)
+    key = "CAST(? AS TEXT), CAST(? AS TEXT)"
+    connection.execute(f"UPDATE generations SET generation = 0 WHERE (node, name) = ({key})", row[:2])  # noqa: S608
+    its_key = "json_extract(body, '$.node'), json_extract(body, '$.workload')"
+    connection.execute(
+        f"DELETE FROM actions WHERE closed_ms = 0 AND json_valid(body) AND ({its_key}) = ({key})",  # noqa: S608
+        row[:2],
+    )
+
+
+_META: Final = Rows(
+    "meta", ("key", "value"), lambda key, value: (key, int(value) if key.startswith("generation_") else value)
+)
+_GENERATIONS: Final = Rows(
+    "generations", ("node", "name", "generation"), lambda node, name, number: ((node, name), int(number))
+)
+_FORGOTTEN: Final = Rows("forgotten", ("node", "boot_id"), lambda node, boot_id: (node, int(boot_id)))
+_NODES: Final = Rows("nodes", ("body",), _NODE.validate_json, _begin_recovery)
+_WORKLOADS: Final = Rows(
+    "workloads",
+    ("node", "name", "body"),
+    lambda _node, _name, body: _WORKLOAD.validate_json(body),
+    _forget_workload,
+)
+_ACTIVE_ACTIONS: Final = Rows("actions", ("body",), _ACTION.validate_json, _begin_recovery)
+_CLOSED_ACTIONS: Final = Rows("actions", ("body",), _ACTION.validate_json)
 
 
 class Notice(NamedTuple):
@@ -171,33 +207,25 @@ class Ledger:
         """The workloads in which more than a measurement has changed since the commit, in order of change."""
         self.tables = tables_of(self)
         """The tables that change all together or not at all. The owner adds others that are not stored."""
-        meta = {str(key): str(value) for key, value in self.database.query("SELECT key, value FROM meta")}
+        self._load()
+        meta = dict(_META.read(self.database))  # after the other rows, whose loss sets the flags
         self._generation_base = int(meta.get("generation_base", epoch_s))
         self._generation_floor = int(meta.get("generation_floor", 0))
         """The highest generation of all names that were pruned from `generations`."""
         self._flags.update({flag: meta.get(flag) == "yes" for flag in _Flag})
-        self._load()
+        self._clear_changes()
         if "generation_base" not in meta:
             self._flags.update({_Flag.TAKES_OVER: True, _Flag.REPLACES_LOST: self.database.set_aside is not None})
             self.commit()
 
     def _load(self) -> None:
-        query = self.database.query
-        for node, name, generation in query("SELECT node, name, generation FROM generations"):
-            self.generations[str(node), str(name)] = int(str(generation))
-        for node, boot_id in query("SELECT node, boot_id FROM forgotten"):
-            self.forgotten[str(node)] = int(str(boot_id))
-        self.nodes.update((one.node, one) for one in self._read(_NODE, "nodes"))
-        self.workloads.update((one.key, one) for one in self._read(_WORKLOAD, "workloads"))
-        self._active_rows.update(
-            (one.action_id, one) for one in self._read(_ACTION, "actions WHERE closed_ms = 0")
-        )
-        self._clear_changes()
+        database = self.database
+        self.nodes.update((one.node, one) for one in _NODES.read(database))
+        self.workloads.update((one.key, one) for one in _WORKLOADS.read(database))
+        self.generations.update(_GENERATIONS.read(database))
+        self.forgotten.update(_FORGOTTEN.read(database))
+        self._active_rows.update((one.action_id, one) for one in _ACTIVE_ACTIONS.read(database, "closed_ms = 0"))
         self._rebuild_indexes()
-
-    def _read(self, kind: TypeAdapter[V], rows: str, *values: object) -> list[V]:
-        found = self.database.query(f"SELECT body FROM {rows}", *values)  # noqa: S608 - `rows` is a constant
-        return [kind.validate_json(str(body)) for (body,) in found]
 
     def _clear_changes(self) -> None:
         for table in self.tables:
@@ -238,7 +266,7 @@ class Ledger:
         """The row of an action. Closed rows are only on disk, because a day of them would take too much memory."""
         if action_id in self._active_rows:
             return self._active_rows[action_id]
-        return next(iter(self._read(_ACTION, "actions WHERE action_id = ?", action_id)), None)
+        return next(iter(_CLOSED_ACTIONS.read(self.database, "action_id = ?", action_id)), None)
 
     def active_rows(self, key: Key) -> list[ActionRow]:
         """Rows of a workload that are open or rolling back."""

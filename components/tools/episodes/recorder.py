@@ -7,7 +7,6 @@ from contextlib import suppress
 from typing import Any, Final
 
 from prometheus_client import Metric
-from pydantic import ValidationError
 from pydantic_core import to_json
 
 from broker.bus import Delivery, Subscription
@@ -159,15 +158,11 @@ class Recorder(Component):
 
     def episodes(self, wanted: Filter) -> list[Episode]:
         """The newest stored episodes, the open ones as they are now. Raises StorageError."""
-        return [episode for episode in map(self._restored, self._store.bodies(Kind.EPISODE, wanted)) if episode]
+        return [*map(self._restored, self._store.bodies(Kind.EPISODE, wanted, Episode.model_validate_json))]
 
     def peaks(self, wanted: Filter) -> list[MemoryPeak]:
         """The newest stored memory peaks, without damaged ones. Raises StorageError."""
-        found = []
-        for body in self._store.bodies(Kind.PEAK, wanted):
-            with suppress(ValidationError):
-                found.append(MemoryPeak.model_validate_json(body))
-        return found
+        return self._store.bodies(Kind.PEAK, wanted, MemoryPeak.model_validate_json)
 
     def _interrupt(self) -> None:
         self.overview.disconnected(self._now.epoch_ms)
@@ -275,16 +270,11 @@ class Recorder(Component):
     def _find(self, episode_id: str) -> Episode | None:
         if isinstance(changed := self._changed.get((Kind.EPISODE, episode_id)), Episode):
             return changed
-        body = self._store.episode(episode_id) if self._store.is_open else None
-        return self._restored(body) if body else None
+        stored = self._store.episode(episode_id, Episode.model_validate_json) if self._store.is_open else None
+        return self._restored(stored) if stored else None
 
-    def _restored(self, body: str) -> Episode | None:
+    def _restored(self, episode: Episode) -> Episode:
         """A stored episode. One that is stored as open, but is not tracked, was cut off by a loss of power."""
-        try:
-            episode = Episode.model_validate_json(body)
-        except ValidationError:
-            _log.warning("an episode of the history is damaged, and left out")
-            return None
         tracked = self.overview.record.episode_of((episode.node, episode.workload_id))
         if tracked is not None and tracked.episode_id == episode.episode_id:
             return tracked

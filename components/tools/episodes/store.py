@@ -3,16 +3,19 @@
 import json
 import math
 import sqlite3
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
+
+from pydantic_core import from_json
 
 from components.common.clock_steps import corrected
 from components.common.database.readonly import open_readonly
+from components.common.database.rows import Rows
 from components.common.database.sentence_migration import add_codes
 from components.common.database.storage import (
     LOG_PAGES,
@@ -46,8 +49,8 @@ _MIGRATIONS: Final[tuple[Migration, ...]] = (
     "SELECT 1",  # there is the kind `silence`; an episode may hang, begin in time, or be lowered for others
     partial(add_codes, table="entry", column="body"),
 )
-_SELECT: Final = (
-    "SELECT at_ms, body FROM entry WHERE kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
+_SELECTION: Final = (
+    "kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
     " AND ifnull(node = ?, 1) AND at_ms >= ?"
     " AND (at_ms < ? OR kind IN ('episode', 'peak') AND json_extract(body, '$.since') < ?)"
     " AND ({}) ORDER BY seq DESC LIMIT ?"
@@ -59,6 +62,9 @@ BATCH_BYTES: Final = 256 * 1024
 """Kept free for one transaction, which is written before old entries are dropped."""
 DROPPED_SHARE: Final = 100
 """This fraction of a kind's entries is dropped at once."""
+
+
+T = TypeVar("T")
 
 
 class Kind(StrEnum):
@@ -137,9 +143,9 @@ class Filter:
         """Whether a moment is within the wanted time."""
         return self.since_ms <= at_ms < self.before_ms
 
-    def query(self, kind: Kind) -> tuple[str, tuple[object, ...]]:
-        """The statement and its parameters."""
-        statement = _SELECT.format(_MAY_NEED_ATTENTION[kind] if self.needs else 1)
+    def selection(self, kind: Kind) -> tuple[str, tuple[object, ...]]:
+        """What follows the WHERE of a statement, and its parameters."""
+        statement = _SELECTION.format(_MAY_NEED_ATTENTION[kind] if self.needs else 1)
         period = (self.since_ms, self.before_ms, self.before_ms)
         return statement, (kind, self.workload, self.node, *period, self.limit)
 
@@ -185,6 +191,9 @@ class Store:
                 connection.execute("INSERT OR IGNORE INTO writer VALUES (1)")
                 connection.execute(_INTERRUPT)
                 connection.execute(_INTERRUPT_PEAKS)
+                connection.create_function("is_json", 1, _is_json)
+            # To check every entry against its model would delay the start by seconds.
+            Rows("entry", ("body",), from_json).read(self.database, "NOT is_json(CAST(body AS BLOB))")
             self.database.query("PRAGMA wal_checkpoint(TRUNCATE)")
         return self._database
 
@@ -244,18 +253,29 @@ class Store:
             connection.execute("DELETE FROM dropped WHERE until_ms < ?", (before_ms,))
         self._earlier_seq = min(self._earlier_seq, self._number(_LAST_SEQ))  # SQLite uses the last numbers again
 
-    def episode(self, episode_id: str) -> str | None:
-        """The body of one episode."""
-        rows = self.database.query("SELECT body FROM entry WHERE kind = ? AND id = ?", Kind.EPISODE, episode_id)
-        return str(rows[0][0]) if rows else None
+    def episode(self, episode_id: str, parse: Callable[[str], T]) -> T | None:
+        """One episode. If `parse` raises ValueError, it is set aside."""
+        found = Rows("entry", ("body",), parse).read(
+            self.database, "kind = ? AND id = ?", Kind.EPISODE, episode_id
+        )
+        return found[0] if found else None
 
-    def bodies(self, kind: Kind, wanted: Filter) -> list[str]:
-        """The bodies of the newest entries of a kind."""
-        statement, values = wanted.query(kind)
-        return [str(body) for _, body in self.database.query(statement, *values)]
+    def bodies(self, kind: Kind, wanted: Filter, parse: Callable[[str], T]) -> list[T]:
+        """The newest entries of a kind. Those for which `parse` raises ValueError are set aside."""
+        selection, values = wanted.selection(kind)
+        return Rows("entry", ("body",), parse).read(self.database, selection, *values)
 
     def _number(self, pragma: str) -> int:
         return int(str(self.database.query(pragma)[0][0]))
+
+
+def _is_json(body: bytes) -> bool:
+    """Unlike SQLite's `json_valid`, this also checks the encoding."""
+    try:
+        from_json(body)
+    except ValueError:
+        return False
+    return True
 
 
 def _drop_oldest(connection: sqlite3.Connection) -> bool:
@@ -277,7 +297,8 @@ def _drop_oldest(connection: sqlite3.Connection) -> bool:
 
 def read_entries(path: Path, kind: Kind, wanted: Filter) -> list[tuple[int, str]]:
     """Time and body of the newest entries. The recorder may be running. Raises StorageError."""
-    return _read(path, *wanted.query(kind))
+    selection, values = wanted.selection(kind)
+    return _read(path, f"SELECT at_ms, body FROM entry WHERE {selection}", values)  # noqa: S608
 
 
 def read_bodies(path: Path, kind: Kind, ids: Iterable[str]) -> list[str]:
