@@ -11,7 +11,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -75,8 +75,19 @@ class ManagedBroker:
     the directory. A private broker stays with our user, so that whoever breaks into the public one cannot use it.
     """
 
-    def __init__(self, directory: Path, configuration: MosquittoConfiguration, home: Path | None = None) -> None:
-        """Unless the configuration names a socket, it is below `home`, which is by default the directory."""
+    def __init__(
+        self,
+        directory: Path,
+        configuration: MosquittoConfiguration,
+        home: Path | None = None,
+        *,
+        aside_name: Callable[[Path], Path] = lambda store: store.with_suffix(".unusable"),
+    ) -> None:
+        """Unless the configuration names a socket, it is below `home`, which is by default the directory.
+
+        `aside_name` gives the new name of a store that Mosquitto cannot read.
+        """
+        self._aside_name = aside_name
         self.host = configuration.bind
         self.port = configuration.port
         self.problem: str | None = "not started"
@@ -101,6 +112,11 @@ class ManagedBroker:
     def log_file(self) -> Path:
         """The path of Mosquitto's log."""
         return self._directory / "mosquitto.log"
+
+    @property
+    def store(self) -> Path:
+        """The file in which Mosquitto saves its messages."""
+        return self._directory / "data" / "mosquitto.db"
 
     def start(self) -> None:
         """Start it, and wait until it answers. Raises BrokerError."""
@@ -192,7 +208,7 @@ class ManagedBroker:
 
     def _run_once(self) -> None:
         """Run Mosquitto once, until it ends. `problem` then says why. Raises OSError. Leaves no process."""
-        saved = self._directory / "data" / "mosquitto.db"
+        saved = self.store
         spare = _spare_of(saved)
         process = self._spawn()
         if process is None:
@@ -211,7 +227,7 @@ class ManagedBroker:
         if spare.exists() and _UNREAD in self._logged():
             # The database may be too large for the memory limit. Our components republish what matters.
             _log.error("mosquitto starts without its saved messages; their file is set aside: %s", self.problem)
-            spare.replace(saved.with_suffix(".unusable"))
+            spare.replace(self._aside_name(saved))
             saved.unlink(missing_ok=True)
             self._run_once()
 

@@ -29,6 +29,7 @@ FILES = {
     "action_controller.sqlite3": "action_controller",
     "resource_manager.sqlite3": "resource_manager",
     "history.sqlite3": "dashboard",
+    "broker/data/mosquitto.db": "monitoring_server",
     "agent/boot": "node_agent",
     "agent/intents": "node_agent",
     "agent/kills.json": "node_agent",
@@ -51,8 +52,8 @@ def reported(settings) -> dict[str, str] | None:
 @pytest.mark.usefixtures("real_processes")
 def test_each_damaged_file_is_reported_also_after_a_restart(tmp_path: Path) -> None:
     settings = configuration(tmp_path)
-    (tmp_path / "agent").mkdir()
     for name in FILES:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_bytes(JUNK)
     with settings.child("up") as child:
         until(lambda: reported(settings) == FILES, "all losses are reported")

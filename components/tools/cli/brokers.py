@@ -7,6 +7,7 @@ from pathlib import Path
 
 from broker.configuration import MosquittoConfiguration
 from broker.mosquitto import SOCKET_BYTES_MAX, BrokerError, ManagedBroker, check_port
+from components.common.set_aside import new_name
 from components.common.settings import Settings, state_directory
 from components.tools.cli.errors import CliError
 from components.tools.cli.private_socket import Access, access_to, own_socket
@@ -25,6 +26,12 @@ class Brokers:
         """Why one of them does not run, or None."""
         return next((f"broker: {one.problem}" for one in (self.private, self.public) if one and one.problem), None)
 
+    @property
+    def stored_files(self) -> dict[Path, str]:
+        """Their stores, and what those hold."""
+        held = "the broker's retained messages, and what it had queued for absent clients"
+        return {one.store: held for one in (self.private, self.public) if one}
+
 
 @contextlib.contextmanager
 def running_brokers(settings: Settings) -> Iterator[Brokers]:
@@ -39,9 +46,11 @@ def running_brokers(settings: Settings) -> Iterator[Brokers]:
                 check_port(*broker.addresses[0])  # before anything of an `up` that runs already is touched
             if broker.needs_private:
                 path = cleanup.enter_context(_room_for(own_socket(broker)))
-                private = ManagedBroker(directory, MosquittoConfiguration(port=0, socket=path))
+                private = ManagedBroker(
+                    directory, MosquittoConfiguration(port=0, socket=path), aside_name=new_name
+                )
             if broker.url is None and broker.open:
-                public = ManagedBroker(directory, MosquittoConfiguration(broker.port))
+                public = ManagedBroker(directory, MosquittoConfiguration(broker.port), aside_name=new_name)
             elif broker.url is None:
                 configuration = MosquittoConfiguration(broker.port, disposable=True)
                 public = ManagedBroker(directory / "public", configuration, home=directory)

@@ -198,6 +198,8 @@ def _serve(
             also=lambda: (managed.problem if managed else None) or (gateway.problem if gateway else None),
         )
     (_keep_components if keep else _add_components)(process, roles, settings)
+    if managed is not None:
+        _report_losses(managed, process)
     with _signals_handled(process, context) as ends, contextlib.ExitStack() as listening:
         listening.enter_context(statistics or contextlib.nullcontext())
         listening.enter_context(gateway or contextlib.nullcontext())
@@ -218,6 +220,13 @@ def _serve(
     if why is not None and why != _RELOAD:
         raise CliError(why)
     return EXIT_OK if clean else EXIT_FAILURE
+
+
+def _report_losses(brokers: "Brokers", process: Process) -> None:
+    """A broker has no status of its own, so MonitoringServer reports a store that was set aside."""
+    for shell in process.shells:
+        if shell.role is Role.MONITORING_SERVER:
+            shell.component.stored_files = {**shell.component.stored_files, **brokers.stored_files}
 
 
 def _with_gateway(connect: Connect, settings: Settings, roles: Sequence[Role]) -> tuple[Connect, "Gateway | None"]:
