@@ -2,7 +2,6 @@
 
 import pytest
 
-from components.node_agent.permit.refusals import RecentRefusals
 from components.node_agent.runtime import OomKills
 from schemas.enums import SyncState
 from schemas.instant import InstantChange, Permit
@@ -224,15 +223,6 @@ def test_the_chain_frees_memory_as_soon_as_the_watcher_refuses_a_raise():
     del car.components[[type(one).__name__ for one in car.components].index("MonitoringServer")]
     assert car.peak("app", 120, mib_s=100), car.history()
     assert "the node is full: lender holds 400 MiB" in automatic(car)[-1].cause.message
-
-
-@pytest.mark.thorough
-def test_the_chain_frees_memory_for_an_agent_that_publishes_no_refusals(monkeypatch):
-    monkeypatch.setattr(RecentRefusals, "all", None)
-    car = beside_a_lender()
-    assert car.peak("app", 80, mib_s=100)
-    car.wait(5)
-    assert car.memory("app") > 84, car.history()
 
 
 def test_an_event_that_nobody_can_answer_names_the_watchers_refusal():

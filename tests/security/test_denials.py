@@ -195,7 +195,7 @@ class TestCommands:
             CliError, match=r"not let this identity publish on resources/state/a/nav: .*admin/NAME"
         ):
             release(settings, "nav", "a")
-        with pytest.raises(CliError, match=r"not let this identity publish on node/a/info"):
+        with pytest.raises(CliError, match=r"not let this identity publish on secrets/a/sources: .*admin/NAME"):
             forget_node(settings, "a", force=True)
 
     def test_an_admin_may(

@@ -1,6 +1,5 @@
 """PolicyManager's SQLite journal. Each decision is stored here before it is published."""
 
-import logging
 import sqlite3
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -9,22 +8,20 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
 
-from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic import BaseModel, TypeAdapter
 
 from components.common.component import Instant
 from components.common.database.bodies import body_of
+from components.common.database.rows import Row, Rows
 from components.common.database.sentence_migration import add_codes
 from components.common.database.storage import Database, Migration
 from components.common.messaging.pauses import Pause
-from components.common.set_aside import set_aside_part
 from components.policy_manager.inputs.record import Record
 from components.policy_manager.storage.control import Control, Receipt
 from components.policy_manager.storage.migrations import LegacyRecord
 from schemas.message import Wire
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
 from schemas.scaling import ScalingAction
-
-_log = logging.getLogger(__name__)
 
 Key = tuple[str, str]
 """Node and workload."""
@@ -154,6 +151,23 @@ class Change:
     """Whether to store the clock even if nothing else changes."""
 
 
+def _reopen_event(connection: sqlite3.Connection, action: Row) -> None:
+    connection.execute("DELETE FROM event WHERE event_id = CAST(? AS TEXT) AND outcome IS NULL", (action[1],))
+
+
+_OPEN_ACTIONS: Final = Rows(
+    "open_action",
+    ("action_id", "event_id", "body"),
+    lambda _action_id, _event_id, body: ScalingAction.model_validate_json(body),
+    _reopen_event,
+)
+_RECORDS: Final = Rows(
+    "record",
+    ("node", "workload", "body"),
+    lambda node, workload, body: ((node, workload), _RECORD.validate_json(body)),
+)
+
+
 class Journal:
     """The journal's database.
 
@@ -193,31 +207,11 @@ class Journal:
 
     def open_actions(self) -> list[ScalingAction]:
         """The actions that have not ended. An unreadable action is deleted, and its event is decided again."""
-        found = []
-        rows = self._texts("SELECT action_id, event_id, body FROM open_action ORDER BY rowid")
-        for action_id, event_id, body in rows:
-            try:
-                found.append(ScalingAction.model_validate_json(body))
-            except ValidationError:
-                _log.exception("an open action of the journal cannot be read", extra={"action_id": action_id})
-                set_aside_part(self.database.path, str(body).encode())
-                with self.database.transaction() as connection:
-                    connection.execute("DELETE FROM open_action WHERE action_id = ?", (action_id,))
-                    connection.execute("DELETE FROM event WHERE event_id = ? AND outcome IS NULL", (event_id,))
-        return found
+        return _OPEN_ACTIONS.read(self.database, "1 ORDER BY rowid")
 
     def records(self) -> Iterator[tuple[Key, Record]]:
         """The records of all workloads. An unreadable one is set aside."""
-        for node, workload, body in self._texts("SELECT node, workload, body FROM record"):
-            try:
-                yield (node, workload), _RECORD.validate_json(body)
-            except ValidationError:
-                _log.exception(
-                    "the record of %s on %s cannot be read; its limits count as its own", workload, node
-                )
-                set_aside_part(self.database.path, str(body).encode())
-                with self.database.transaction() as connection:
-                    connection.execute("DELETE FROM record WHERE node = ? AND workload = ?", (node, workload))
+        yield from _RECORDS.read(self.database)
 
     def earlier(self) -> dict[Key, LegacyRecord]:
         """What a journal up to version 7 stored about the workloads that have no record yet."""

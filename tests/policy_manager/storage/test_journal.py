@@ -207,11 +207,12 @@ def test_a_corrupt_journal_is_set_aside_and_work_goes_on(driver):
     assert list(driver.path.parent.glob("*.set-aside-*"))
 
 
-def test_an_open_action_that_cannot_be_read_does_not_stop_the_start(driver):
+@pytest.mark.parametrize("body", [b"{}", b"not UTF-8: \xff"])
+def test_an_open_action_that_cannot_be_read_does_not_stop_the_start(driver, body):
     driver.action(degraded("e-1"))
     driver.close()
     with sqlite3.connect(driver.path) as connection:
-        connection.execute("UPDATE open_action SET body = '{}'")
+        connection.execute("UPDATE open_action SET body = CAST(? AS TEXT)", (body,))
     connection.close()
     assert driver.restart() == []
     driver.deliver(state())
