@@ -130,7 +130,11 @@ def test_prometheus_would_reach_every_target_by_its_name(stack: Stack) -> None:
     configuration = yaml.safe_load((COMPOSE / "prometheus" / "prometheus.yml").read_text(encoding="utf-8"))
     (job,) = [job for job in configuration["scrape_configs"] if job["job_name"] == "piriscale"]
     targets = job["static_configs"][0]["targets"]
-    assert {target.partition(":")[0] for target in targets} == set(stack.services) - {"broker", "metrics-adapter"}
+    assert {target.partition(":")[0] for target in targets} == set(stack.services) - {
+        "broker",
+        "private-broker",
+        "metrics-adapter",
+    }
     for target in targets:
         component = target.partition(":")[0].replace("-", "_")
         page = stack.get("monitoring-server", f"http://{target}/metrics")

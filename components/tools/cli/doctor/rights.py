@@ -43,7 +43,9 @@ class Account:
     """Whether it publishes actions on a topic with its own name."""
 
     def __str__(self) -> str:
-        return f"user {self.name}" if self.name else "an anonymous client"
+        if self.name:
+            return f"user {self.name}"
+        return "a client of this socket" if self.options.transport == "unix" else "an anonymous client"
 
     def publish_topics(self, principal: Principal) -> list[str]:
         """A topic for each right to publish."""
