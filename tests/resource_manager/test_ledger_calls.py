@@ -1,4 +1,4 @@
-"""`Ledger.shares` and `Ledger.taken` take priorities or ranks, in each way that a release took them."""
+"""`Ledger.shares` and `Ledger.taken` count by the ranks that they are given."""
 
 from contextlib import closing
 
@@ -12,11 +12,8 @@ TRIAL = {"limited": Share((500, 64)), "unlimited": Share((700, 32), unlimited=Tr
 
 
 @pytest.mark.parametrize(("priority", "cpu"), [(0, 1200), (50, 500)])
-@pytest.mark.parametrize("by_name", [False, True])
-@pytest.mark.parametrize(("argument", "kind"), [("priority_of", int), ("rank_of", Rank)])
-def test_the_usage_of_an_outranked_container_does_not_count(argument, kind, by_name, priority, cpu):
-    given = {"limited": kind(priority), "unlimited": kind(0)}.get
-    places, names = ((), {argument: given}) if by_name else ((given,), {})
+def test_the_usage_of_an_outranked_container_does_not_count(priority, cpu):
+    rank_of = {"limited": Rank(priority), "unlimited": Rank(0)}.get
     with closing((ledger := Ledger(None, 0)).database):
-        assert ledger.taken("n", TRIAL, *places, **names) == (Amount(cpu=cpu, memory=96), ("unlimited",))
-        assert together(ledger.shares("n", TRIAL, *places, **names).values()).cpu == cpu
+        assert ledger.taken("n", TRIAL, rank_of) == (Amount(cpu=cpu, memory=96), ("unlimited",))
+        assert together(ledger.shares("n", TRIAL, rank_of).values()).cpu == cpu

@@ -280,32 +280,23 @@ class Ledger:
         self,
         node: str,
         trial: Mapping[str, Share] = NO_TRIAL,
-        priority_of: Callable[[str], int | Rank] = lambda _: 0,
-        *,
-        rank_of: Callable[[str], Rank] | None = None,
+        rank_of: Callable[[str], Rank] = lambda _: Rank(0),
     ) -> tuple[Amount, tuple[str, ...]]:
         """The capacity that a node's workloads take, and the names of unlimited ones. `trial` overrides shares."""
-        shares = self.shares(node, trial, rank_of or priority_of)
+        shares = self.shares(node, trial, rank_of)
         return together(shares.values()), tuple(sorted(name for name, one in shares.items() if one.unlimited))
 
     def shares(
         self,
         node: str,
         trial: Mapping[str, Share],
-        priority_of: Callable[[str], int | Rank] = lambda _: 0,
-        *,
-        rank_of: Callable[[str], Rank] | None = None,
+        rank_of: Callable[[str], Rank] = lambda _: Rank(0),
     ) -> Mapping[str, Share]:
-        """What each workload of a node takes. Both names of the last argument are released, so both work."""
-
-        def rank(name: str) -> Rank:
-            found = (rank_of or priority_of)(name)
-            return found if isinstance(found, Rank) else Rank(found)
-
+        """What each workload of a node takes."""
         for key in self._uncounted:
             self.by_node[key[0]][key[1]] = share(self.workloads[key], self.active_rows(key))
         self._uncounted.clear()
-        return without_outranked_use({**self.by_node.get(node, {}), **trial}, rank)
+        return without_outranked_use({**self.by_node.get(node, {}), **trial}, rank_of)
 
     def reconcile_id(self, record: WorkloadRecord) -> str:
         """The next reconcile's id. It includes the start time, as counts repeat in a rebuilt or old ledger."""
