@@ -27,6 +27,11 @@ def allocatable(total: Amount, reserved: Amount, factors: Mapping[str, float]) -
     return Amount(**scaled).less(reserved)
 
 
+def is_whole_node(limit: int, total: int, reserved: int) -> bool:
+    """Whether a limit stands for "unlimited": no grant reaches a node's total, and a higher one has no effect."""
+    return limit > total or (limit == total and reserved > 0)
+
+
 def usable(node: NodeCapacity) -> Amount:
     """What the containers of a node can really use. Overcommit does not add to that."""
     return node.total.less(node.reserved)

@@ -22,7 +22,7 @@ from components.resource_manager.records import (
 )
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import Agent, Heartbeat, Live, Query
-from schemas.capacity import holds_capacity
+from schemas.capacity import holds_capacity, is_whole_node
 from schemas.codec import Cleared
 from schemas.enums import Reason, ReconcileCause, SnapshotTrigger, SyncState
 from schemas.limits import ROOMS, Limits
@@ -140,7 +140,7 @@ def note_boot(work: UnitOfWork, node: NodeRecord, boot_id: int) -> NodeRecord:
 
 
 def recognize_unlimited(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:
-    """Mark the limits that mean "unlimited": no grant reaches a node's total, and a higher limit has no effect."""
+    """Mark the limits that mean "unlimited". They count by usage."""
     node = work.node(record.node)
     if node.total is None:
         return record
@@ -150,7 +150,7 @@ def recognize_unlimited(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRec
         total, share = kind.room(node.total), kind.room(kept)
         desired = record.desired_limits.number(name)
         value = record.in_force.number(name) if desired is None else desired
-        whole = value is not None and (value > total or (value == total and share > 0))
+        whole = value is not None and is_whole_node(value, total, share)
         # A limit that was only too high while processors were offline is a limit again when they return.
         binds = desired is not None and desired < total and record.in_force.number(name) is not None
         if whole or (desired is not None and name in record.unlimited and not binds):

@@ -14,9 +14,9 @@ from components.node_agent.identity import scales_unit
 from components.node_agent.runtime import NO_LIMITS, Container, Enforced
 from components.node_agent.simulated import populated
 from components.node_agent.watcher.budget import is_worth
-from schemas.capacity import allocatable, limits_above
+from schemas.capacity import allocatable, is_whole_node, limits_above
 from schemas.instant import InstantRefusal
-from schemas.limits import MEMORY, ROOMS, Amount, Limits, amount_of
+from schemas.limits import CPU, MEMORY, ROOMS, Amount, Limits, amount_of
 from schemas.room import Capacity, Holding
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU
 
@@ -44,61 +44,55 @@ def beyond_node(container: Container, policy: PolicySettings, total: Amount) -> 
                 yield f"its {what} of {kind.words(value)} is more than the node's {kind.words(kind.room(total))}"
 
 
-def beyond_capacity(
-    containers: Sequence[Container], policies: Mapping[str, PolicySettings], settings: Settings, total: Amount
-) -> Iterator[str]:
-    """The resources of which the running containers were created with more than may be allocated.
-
-    The CPU of background jobs is left out, because Podman may report a borrowed limit as the initial one.
-    """
-    rules = settings.resource_manager
-    most = allocatable(total, rules.reserved.of(total), vars(rules.overcommit))
-    limits = [
-        one.created_with.only({"memory_limit"}) if policies[one.name].background else one.created_with
-        for one in containers
-        if one.alive and one.created_with
-    ]
-    for name, kind in ROOMS.items():
-        if (together := sum(one.number(name) or 0 for one in limits)) > kind.room(most):
-            yield (
-                f"the limits of the running containers add up to {kind.words(together)}, but only "
-                f"{kind.words(kind.room(most))} may be allocated on this node. Unless their pods allow less, "
-                "nothing can be raised: lower some, or set `overcommit` in [resource_manager]"
-            )
-
-
 def without_room(
     containers: Sequence[Container],
     watched: Mapping[str, Collection[str]],
     settings: Settings,
     total: Amount,
+    jobs: Collection[str] = (),
 ) -> Iterator[str]:
-    """The `watched` limits that could not be raised at all, even if no other container were raised.
+    """What the baselines overfill, and the `watched` limits that could not be raised even if no other were.
 
-    A limit of the whole node counts as none, as it does for ResourceManager.
+    The containers count as they do for ResourceManager. `jobs` names those of the class background.
     """
     rules, readings = settings.resource_manager, _readings(containers, settings)
-    most = allocatable(total, rules.reserved.of(total), vars(rules.overcommit))
-    created = {one.name: one.created_with or NO_LIMITS for one in containers if one.name in readings}
-    blocked = []
+    reserved = rules.reserved.of(total)
+    most = allocatable(total, reserved, vars(rules.overcommit))
+    created = {one.name: one.created_with or NO_LIMITS for one in containers}
+    # Podman may report a borrowed limit as the initial one.
+    may_borrow = {one.name for one in containers if one.name in jobs and one.created_with_assumed}
+    blocked: list[InstantRefusal] = []
     for name, kind in ROOMS.items():
         used = {key: one.memory_peak if kind is MEMORY else 0 for key, one in readings.items()}
-        limits = {key: one.limits.at_most(created[key]).number(name) for key, one in readings.items()}
-        limits = {key: one if one and one < kind.room(total) else None for key, one in limits.items()}
+        limits = {
+            key: limit
+            for key, one in readings.items()
+            if (limit := one.limits.at_most(created[key]).number(name))
+            and not is_whole_node(limit, kind.room(total), kind.room(reserved))
+            and not (kind is CPU and key in may_borrow)
+        }
         holdings = {
-            key: Holding(limits[key] or used[key], limits_above(one.groups, name)) for key, one in readings.items()
+            key: Holding(limits.get(key, used[key]), limits_above(one.groups, name))
+            for key, one in readings.items()
         }
         capacity = Capacity(holdings, kind.room(most), usage=used.get)
-        for key, limit in limits.items():
-            if (
-                limit
-                and name in watched.get(key, ())
-                and not is_worth(name, limit, (room := capacity.room(key)).limit)
-            ):
-                fields = {"workload_id": key, "runtime_id": "", "limit": name, "attainable": limit}
-                fields |= {"bound": room.bound, "size": room.size, "parent": room.parent}
-                blocked.append(InstantRefusal.model_validate(fields | {"holders": capacity.holders(key, room)}))
-    return (f"{text}. To mend it, {remedy}" for text, remedy in by_bound(blocked))
+        if capacity.free < 0:
+            yield (
+                f"the running containers add up to {kind.words(capacity.total)}, but only "
+                f"{kind.words(capacity.node)} may be allocated on this node, so nothing can be raised: "
+                "lower some limits, or set `overcommit` in [resource_manager]"
+            )
+        blocked += _blocked(capacity, name, [key for key in limits if name in watched.get(key, ())])
+    yield from (f"{text}. To mend it, {remedy}" for text, remedy in by_bound(blocked))
+
+
+def _blocked(capacity: Capacity, name: str, takers: Sequence[str]) -> Iterator[InstantRefusal]:
+    for key in takers:
+        limit, room = capacity.holdings[key].limit, capacity.room(key)
+        if not is_worth(name, limit, room.limit):
+            fields = {"workload_id": key, "runtime_id": "", "limit": name, "attainable": limit}
+            fields |= {"bound": room.bound, "size": room.size, "parent": room.parent}
+            yield InstantRefusal.model_validate(fields | {"holders": capacity.holders(key, room)})
 
 
 def _readings(containers: Sequence[Container], settings: Settings) -> dict[str, Enforced]:

@@ -178,7 +178,7 @@ def test_check_names_mistaken_labels_thresholds_of_labels_and_limits_beyond_the_
         "note: typo: its limit of 1.5 CPU is more than the node's 1 CPU",
         "note: web: its minimum of 2 GiB is more than the node's 1 GiB",
     } <= set(result.stdout.splitlines())
-    assert "add up to 2.45 CPU, but only 0.9 CPU may be allocated" in result.stdout
+    assert "add up to 0.95 CPU, but only 0.9 CPU may be allocated" in result.stdout
     assert result.stdout.endswith("is valid, but the labels of job, typo have mistakes\n")
 
 
@@ -213,12 +213,28 @@ def test_a_near_name_is_suggested_and_the_exit_code_stays(tmp_path, section, pat
     assert (result.exit_code, "did you mean 'sim-1'?" in result.stdout) == (0, is_near)
 
 
-@pytest.mark.parametrize(("cpu", "blocks"), [(1790, True), (2000, False)])
-def test_a_limit_of_the_whole_node_leaves_room_for_raises(cpu, blocks):
+@pytest.mark.parametrize(
+    ("cpu", "is_job", "assumed", "blocks"),
+    [
+        (1790, False, False, True),
+        (2000, False, False, False),
+        (3000, False, False, False),
+        (1790, True, False, True),
+        (1790, True, True, False),
+    ],
+    ids=["a large limit", "the whole node", "more than the node", "a job's own limit", "what a job may borrow"],
+)
+def test_the_node_is_full_only_of_what_resource_manager_would_count(cpu, is_job, assumed, blocks):
+    running = {"state": ContainerState.RUNNING, "pid": 1, "created_with_assumed": assumed}
     containers = [
-        Container(name, name, ContainerState.RUNNING, pid=1, created_with=Limits(cpu_limit=limit))
+        Container(name, name, created_with=Limits(cpu_limit=limit), **running)
         for name, limit in (("big", cpu), ("nav", 100))
     ]
-    settings = Settings.model_validate({"node_agent": {"runtime": "simulated"}})
-    notes = without_room(containers, {"nav": ["cpu_limit"]}, settings, Amount(cpu=2000, memory=1024))
-    assert ("the node is full: big holds" in "".join(notes)) == blocks
+    settings, node = (
+        Settings.model_validate({"node_agent": {"runtime": "simulated"}}),
+        Amount(cpu=2000, memory=1024),
+    )
+
+    notes = "".join(without_room(containers, {"nav": ["cpu_limit"]}, settings, node, ["big"] * is_job))
+
+    assert ("the node is full: big holds" in notes, "nothing can be raised" in notes) == (blocks, blocks)

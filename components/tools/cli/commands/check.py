@@ -29,7 +29,7 @@ from components.node_agent.runtime import Container
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
 from components.tools.cli.options import Json, load
-from components.tools.cli.oversized import beyond_capacity, beyond_node, size_of_node, without_room
+from components.tools.cli.oversized import beyond_node, size_of_node, without_room
 from components.tools.cli.screen import console, printable, show_table
 from components.tools.episodes.deployed import describe_switch
 from components.tools.overview.diagnoses import some_of
@@ -119,10 +119,9 @@ def check(
         ]
         notes += _near_names(written, labels)
         notes += _not_raised(settings, found, labels)
-        policies = {name: policy_for(settings, name, own) for name, own in labels.items()}
-        notes += beyond_capacity(found, policies, settings, total)
+        jobs = {name for name, own in labels.items() if policy_for(settings, name, own).background}
         raisable = {one.workload_id: _raisable(settings, one, labels[one.workload_id]) for one in applied}
-        notes += without_room(with_infra, raisable, settings, total)
+        notes += without_room(with_infra, raisable, settings, total, jobs)
     except (ContainerRuntimeError, ValueError) as error:
         applied = None
         notes.append(f"the containers are not shown, because Podman did not list them: {error}")
