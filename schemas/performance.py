@@ -217,6 +217,10 @@ class Watched(Frozen):
         Annotated[tuple[Annotated[float, Field(allow_inf_nan=False)], ...], Field(max_length=MISSES_LISTED)] | None
     ) = Field(None, description="its newest bad samples, if the last one is bad and no episode has begun")
     misses_awaited: Count | None = Field(None, description="with misses: so many more would begin an episode")
+    missed_percent: Count | None = Field(
+        None, description="about this share of its samples has kept missing it for a minute or more, %"
+    )
+    missed_throttled: bool | None = Field(None, description="true: most of those misses came after throttling")
 
 
 class WatchedBy(StrEnum):

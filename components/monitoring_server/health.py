@@ -12,6 +12,7 @@ from components.common.kill_wording import earlier_limits
 from components.monitoring_server.episodes import TAKE_OVER_S, Key
 from components.monitoring_server.fleet import WORKLOADS_MAX, WORKLOADS_OF_NODE_MAX, Fleet
 from components.monitoring_server.lasting import GREEDY_S
+from components.monitoring_server.miss_rate import Missed
 from components.monitoring_server.pace import NEVER
 from components.monitoring_server.unmatched import Unmatched
 from components.monitoring_server.window import Window
@@ -69,6 +70,8 @@ class _Facts(NamedTuple):
     """For each metric, the bad samples that have not begun an episode yet; empty: there are none at all."""
     silence: str = ""
     """Why a metric gets no samples. Unusable messages are a reason before the metric counts as `silent`."""
+    missed: tuple[Missed | None, ...] = ()
+    """For each metric, the share of its samples that keep missing the threshold."""
 
 
 class _Published(NamedTuple):
@@ -218,6 +221,7 @@ class Health:
             if workload.episode or not any(one.bad for one in app_windows)
             else tuple(one.misses if one.bad else () for one in app_windows),
             silence=self._why_silent(workload, silent, now),
+            missed=tuple(workload.missed(one, now) for one in app_windows),
         )
 
     def _why_silent(self, workload: Workload, silent: tuple[str, ...], now: float) -> str:
@@ -268,7 +272,10 @@ def _message(
     return WorkloadHealth(
         node=key[0],
         workload_id=key[1],
-        watched=tuple(_watched(window, misses, now) for window, misses in zip_longest(app_windows, facts.misses)),
+        watched=tuple(
+            _watched(window, misses, missed, now)
+            for window, misses, missed in zip_longest(app_windows, facts.misses, facts.missed)
+        ),
         oom_kills=kills.number if kills else 0,
         killed_at=kills.each[-1].at if kills else None,
         oom_cause=kills.each[-1].cause if kills else None,
@@ -284,7 +291,7 @@ def _message(
     )
 
 
-def _watched(window: Window, misses: tuple[float, ...] | None, now: float) -> Watched:
+def _watched(window: Window, misses: tuple[float, ...] | None, missed: Missed | None, now: float) -> Watched:
     interval_s = None if window.interval_s is None else round(window.interval_s, 3)
     return Watched(
         metric=window.threshold.metric,
@@ -296,6 +303,8 @@ def _watched(window: Window, misses: tuple[float, ...] | None, now: float) -> Wa
         keeps_missing=window.keeps_missing(now) or None,
         misses=misses[-MISSES_LISTED:] if misses else None,
         misses_awaited=max(0, window.needed - len(misses)) if misses else None,
+        missed_percent=missed.percent if missed else None,
+        missed_throttled=(missed.throttled or None) if missed else None,
     )
 
 
@@ -320,7 +329,8 @@ def _of_kills(kills: _Kills, workload: Workload | None) -> str:
 def _of_silence(workload: Workload, metrics: tuple[str, ...], topic: str) -> str:
     names = ", ".join(metrics)
     if any(window.threshold.metric in metrics and window.arrived_at != NEVER for window in workload.app_windows):
-        return f"its samples of {names} have stopped: unless it is idle, check what publishes on {topic}"
+        hangs = ", and its runs keep being ended, so they may hang" * workload.runs_are_cut_off
+        return f"its samples of {names} have stopped{hangs}: unless it is idle, check what publishes on {topic}"
     others = ", ".join(ascii(name[:48])[1:-1] for name in workload.app if name not in metrics)
     if others:
         return (

@@ -11,6 +11,7 @@ from components.monitoring_server.evidence import Recent
 from components.monitoring_server.held_back import HeldBack
 from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, starves, takes_all
 from components.monitoring_server.memory import Growth, fills
+from components.monitoring_server.miss_rate import Missed, MissRate
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
 from components.monitoring_server.recurrence import Recurrence
 from components.monitoring_server.rivals import Rivals, kept_waiting_percent
@@ -79,6 +80,8 @@ class Workload:
         """Whether the workload's container runs, as far as is known."""
         self.started_at = 0
         self._last_run_was_silent = False
+        self.runs_are_cut_off = False
+        """Whether it is in a restart loop whose runs do not end with success, as when a watchdog ends them."""
         self.began_at = self._long_run_ended_at = now
         """When the workload's run began, or when it was first seen, monotonic seconds."""
         self.awaits_first_good_sample = self.rules.startup
@@ -115,6 +118,7 @@ class Workload:
         self._paces = {one.metric: self._paces.get(one.metric) or Pace() for one in of_app}
         self.app_windows = tuple(Window(one, rules.settings, self._paces[one.metric]) for one in of_app)
         self.meters = {window: TrendMeter(window.threshold) for window in self.app_windows}
+        self._miss_rates: dict[Window, MissRate] = {}
         uses = {one.metric: Window(one, rules.settings) for one in rules.thresholds if one not in of_app}
         self._cpu, self._throttled, self.memory_window = uses.get(CPU), uses.get(THROTTLED), uses.get(MEMORY)
         self._usage_windows = tuple(uses.values())
@@ -254,12 +258,28 @@ class Workload:
                 window.add(
                     measures[name], now, already_reported=burst_at is not None and burst_at <= self.acted_at
                 )
+                if window.bad or self._miss_rates:
+                    self._count_misses(window, now)
                 if self._confirmation is not None:
                     reported_value = self.episode.reported_values.get(name) if self.episode else None
                     suspect = window.bad and window.worsened(reported_value, measures[name])
                     self._confirmation.add_app(window, now, suspect=suspect, in_episode=self.episode is not None)
                 if self._recurrence is not None and window.turned_bad:
                     self._show_burst(self._recurrence.add_bad(window, measures[name], now), now)
+
+    def _count_misses(self, window: Window, now: float) -> None:
+        cpu_limit = (self.use and self.use.limits.cpu_limit) or 0
+        rate = self._miss_rates.get(window)
+        if rate is not None and rate.is_over(window, now, cpu_limit):
+            del self._miss_rates[window]
+        elif rate is not None:
+            rate.add(window, now, self.throttled_ms)
+        elif window.turned_bad:
+            self._miss_rates[window] = MissRate(now, cpu_limit, self.throttled_ms)
+
+    def missed(self, window: Window, now: float) -> Missed | None:
+        """How often one of its own metrics misses the threshold, if that has gone on for a while."""
+        return self._miss_rates[window].missed if window in self._miss_rates and window.arrives(now) else None
 
     def _show_burst(self, burst: ContainerUse | None, now: float) -> bool:
         """Make a recurring burst the only evidence, because calm samples would dilute it. False: there is none."""
@@ -302,6 +322,7 @@ class Workload:
             self.started_at = report.started_at
         loop = report.restarts  # runs that give samples are judged by those, however they end
         self._waited_s = loop.number * loop.run_ms / 1000 if loop and self._last_run_was_silent else 0.0
+        self.runs_are_cut_off = bool(loop and loop.exit_code)
         if not report.running:
             self.app = {}
 
@@ -339,11 +360,12 @@ class Workload:
         return now - self.began_at + self._waited_s < FIRST_SAMPLE_S
 
     def is_silent(self, window: Window, now: float) -> bool:
-        """Whether samples are overdue. Short runs may find no requests, so one sample in any of them is enough."""
+        """Whether samples are overdue. Short runs that succeed may have found no requests."""
         if self.may_await_first_sample(now) or window.arrives(now) or now - window.arrived_at < FIRST_SAMPLE_S:
             return False
         has_long_run = window.arrived_at < self._long_run_ended_at or now - self.began_at >= FIRST_SAMPLE_S
-        return has_long_run or window.threshold.metric == "fps"  # a pipeline without frames has stalled
+        is_pipeline = window.threshold.metric == "fps"  # without frames it has stalled
+        return has_long_run or self.runs_are_cut_off or is_pipeline
 
     def _lacks_metric(self, now: float) -> bool:
         return self.starting(now) or (

@@ -18,7 +18,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.node import ContainerReport, Restarts, UnitReport
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
-from schemas.performance import PerfState, WorkloadHealth
+from schemas.performance import PerfState, Watched, WorkloadHealth
 from schemas.scaling import ScalingControl
 from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
@@ -36,6 +36,7 @@ WELL = [*map(component, MAIN), component(Role.NODE_AGENT, NODE), capacity(), cam
 OVERRIDE = UnitReport(name="cam.service", scaled=True, overrides={"/run/50-CPUQuota.conf": "cpu_limit"})
 PROBE = SourceStatus(workload_id="cam", kind="probe", address="http://cam/", metric="latency_ms", error="503")
 SOURCES = NodeSources(node=NODE, sources=(PROBE,))
+MISSES = Watched(metric="latency_ms", threshold=40, fresh=True, missed_percent=8, missed_throttled=True)
 DEMAND = WorkloadDemand(
     **CAM, priority=0, baseline=Limits(), demand=Limits(), given=Limits(), extra=Amount(), attention="it leaks"
 )
@@ -82,6 +83,7 @@ SCENES = [
     (OF_CAM, "paused", [ScalingControl(paused=True, node=NODE, workload="cam")]),
     (OF_CAM, "source", [SOURCES]),
     (OF_CAM, "samples", [WorkloadHealth(**CAM, attention="its samples have stopped")]),
+    (OF_CAM, "misses", [WorkloadHealth(**CAM, watched=(MISSES,))]),
     (OF_CAM, "cpu", [WorkloadHealth(**CAM, attention="it takes all", takes_all=True)]),
     (OF_CAM, "kills", [WorkloadHealth(**CAM, oom_kills=1)]),
     (OF_CAM, "demand", [DEMAND]),

@@ -106,3 +106,31 @@ def test_the_usage_between_two_misses_proves_a_shortage_and_that_just_after_one_
     monitor.answer(*events)
     monitor.use(1000, after_s=0.2, **throttled)
     assert [one.sporadic for one in monitor.states.values()] == [sporadic]
+
+
+def missed(is_slow, seconds, throttled_ms=160):
+    """What the health says at the end."""
+    monitor = MonitorDriver(ThresholdSettings(workload="nav", latency_ms=100))
+    throttled = {"cpu_throttled_ms": throttled_ms, "cpu_throttled_percent": 20 * bool(throttled_ms)}
+    for second in range(seconds):
+        monitor.hear(AppMetrics(node="hpc-1", workload_id="nav", latency_ms=400 if is_slow(second) else 10))
+        monitor.use(300, after_s=0, **throttled)
+        monitor.wait(1)
+    (watched,) = monitor.health.watched
+    return watched.missed_percent, watched.missed_throttled
+
+
+@pytest.mark.parametrize(
+    ("is_slow", "seconds", "throttled_ms", "told"),
+    [
+        pytest.param(one_in(12), 90, 160, (8, True), id="throttled"),
+        pytest.param(one_in(12), 600, 160, (8, True), id="for ever"),
+        pytest.param(one_in(12), 90, 0, (8, None), id="not throttled"),
+        pytest.param(one_in(12), 60, 160, (None, None), id="not for long"),
+        pytest.param(one_in(50), 400, 160, (None, None), id="seldom"),
+        pytest.param(lambda second: second < 100 and one_in(12)(second), 170, 160, (None, None), id="over"),
+        pytest.param(lambda second: 30 < second < 80, 90, 160, (None, None), id="one episode"),
+    ],
+)
+def test_the_share_of_misses_is_told_once_they_have_recurred_for_a_minute(is_slow, seconds, throttled_ms, told):
+    assert missed(is_slow, seconds, throttled_ms) == told

@@ -27,11 +27,15 @@ def test_a_loop_without_samples_is_judged_by_its_usage(exit_code):
     assert play(exit_code) == (True, True)
 
 
-@pytest.mark.parametrize("exit_code", [0, 143])
 @pytest.mark.parametrize(
-    ("metric", "first_run_s", "is_missed"),
-    [("latency_ms", 7, False), ("latency_ms", 60, True), ("fps", 7, True)],
-    ids=["it finds no more work", "it hangs after a long run", "its camera is unplugged"],
+    ("exit_code", "metric", "first_run_s", "is_missed"),
+    [
+        pytest.param(0, "latency_ms", 7, False, id="it finds no more work"),
+        pytest.param(143, "latency_ms", 7, True, id="its watchdog ends each run"),
+        pytest.param(124, "latency_ms", 7, True, id="each run times out"),
+        pytest.param(0, "latency_ms", 60, True, id="it hangs after a long run"),
+        pytest.param(0, "fps", 7, True, id="its camera is unplugged"),
+    ],
 )
 def test_only_a_loop_that_may_lack_requests_may_fall_silent(exit_code, metric, first_run_s, is_missed):
     threshold = {"fps_min": 7} if metric == "fps" else {"latency_ms": 500}

@@ -2,6 +2,7 @@
 
 import pytest
 
+from components.tools.cli.commands.why import answer
 from components.tools.cli.watch.texts import cells, problems
 from components.tools.overview.attention import attention, notes
 from components.tools.overview.rows import workload_row
@@ -11,7 +12,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Limits
 from schemas.metrics import AppMetrics, AppValue
 from schemas.node import ContainerReport, NodeSnapshot
-from schemas.performance import Indicator, PerfState, WorkloadHealth
+from schemas.performance import Indicator, PerfState, Watched, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import ScalingControl, VehicleMode
 from schemas.sources import NodeSources, SourceStatus
@@ -96,6 +97,18 @@ def test_single_late_samples_get_a_note_with_both_causes(sporadic, needs, noted)
     assert len(attention(seen, NOW_MS)) == needs
     assert any("bursts" in one.text and "outliers" in one.text for one in notes(seen)) is noted
     assert workload_row(seen, (NODE, "camera"), NOW_MS).plain_state == "late"
+
+
+@pytest.mark.parametrize(("throttled", "state"), [(True, "needs attention"), (None, "may be late")])
+def test_misses_that_keep_recurring_end_all_is_well_and_need_attention_under_throttling(throttled, state):
+    watched = Watched(metric="latency_ms", threshold=40, fresh=True, missed_percent=8, missed_throttled=throttled)
+    seen = picture([*shared(), WorkloadHealth(watched=(watched,), **about("camera"))])
+
+    (told,) = [one for one in (*attention(seen, NOW_MS), *notes(seen)) if one.workload == "camera"]
+    assert "about 8 % of its samples keep missing its threshold of 40 ms" in told.text
+    assert (bool(attention(seen, NOW_MS)), "piriscale.cpu-max" in told.text) == (bool(throttled), bool(throttled))
+    assert workload_row(seen, (NODE, "camera"), NOW_MS).plain_state == state
+    assert answer((NODE, "camera"), seen, None).headline.endswith("is late again and again")
 
 
 def test_all_is_well_again_when_the_kills_are_over():

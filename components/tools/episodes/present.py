@@ -15,11 +15,11 @@ from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.episode import BY_HAND, Change, Episode
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import on_limits, unsupported
+from components.tools.overview.notes import on_limits, recurring_misses, unsupported
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.silence import MAY_HANG
-from components.tools.overview.words import describe_misses, describe_threshold, listed
+from components.tools.overview.words import describe_miss_rate, describe_misses, describe_threshold, listed
 from schemas.allocation import WorkloadDemand
 from schemas.limits import CPU, ROOMS, Limits
 from schemas.metrics import ContainerUse
@@ -148,6 +148,8 @@ def present_answer(overview: Overview, key: Key, now_ms: int) -> Answer:
             cause, remedy = ("cause", MAY_HANG), against_hang(key[1])
         lines = [thresholds, cause, *notes, *advise(remedy)]
         return Answer(key, f"{who} has no samples of {some_of(silent)}", lines, "NO_SAMPLES", remedy)
+    if rates := [("metric", describe_miss_rate(one)) for one in recurring_misses(overview, key)]:
+        return Answer(key, f"{who} is late again and again", [*rates, *notes])
     if misses := [("metric", text) for text in map(describe_misses, watched) if text]:
         return Answer(key, f"{who} may be late", [*misses, *notes])
     but = ", except in its bursts" * bool(crowded_bursts(overview, key))

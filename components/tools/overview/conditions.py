@@ -12,13 +12,14 @@ from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottle
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
 from components.tools.overview.heaps import heap_crash_of
 from components.tools.overview.newest import Key
-from components.tools.overview.notes import ON_PURPOSE, TIMED_OUT, describe_restarts, notes_on
+from components.tools.overview.notes import ON_PURPOSE, TIMED_OUT, describe_restarts, notes_on, recurring_misses
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM, LARGER_SHM
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import is_preallocating
 from components.tools.overview.silence import MAY_HANG
 from components.tools.overview.words import (
     describe_indicators,
+    describe_miss_rate,
     describe_unreadable,
     dotted,
     joined,
@@ -28,7 +29,7 @@ from components.tools.overview.words import (
 from schemas.capacity import holds_capacity
 from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, Amount, Limits, mismatches
+from schemas.limits import CPU, KINDS, Amount, Limits, mismatches
 from schemas.operations import ComponentStatus
 from schemas.performance import PerfState
 from schemas.resources import ResourceState
@@ -146,6 +147,7 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     if key in overview.health:
         yield from _on_health(overview, key, now_ms, has_broken_source=bool(broken))
     yield from _on_restarts(overview, key)
+    yield from _on_misses(overview, key)
     if demand is not None and demand.attention:
         yield Remark("demand", for_people(demand.attention), "its limits need attention")
     for source in broken:
@@ -198,6 +200,18 @@ def _on_restarts(overview: Overview, key: Key) -> Iterator[Remark]:
         yield Remark("crash", text + _crash_hint(overview, key, code), "crashed")
     elif loop and loop.exit_code not in ON_PURPOSE and not overview.has_oom_kills(key, proven=True):
         yield Remark(RESTARTS, f"{describe_restarts(loop)}: see its log", "keeps restarting")
+
+
+def _on_misses(overview: Overview, key: Key) -> Iterator[Remark]:
+    """Misses that no raise has ended. Without throttling they are only a note."""
+    if missing := next((one for one in recurring_misses(overview, key) if one.missed_throttled), None):
+        cpu = (state := overview.workloads.get(key)) and state.actual and state.actual.cpu_limit
+        limit = f" of {CPU.words(cpu)}" if cpu else ""
+        text = (
+            f"{describe_miss_rate(missing)}, and its limit{limit} throttles it. Give it a higher CPU limit, or a "
+            "higher piriscale.cpu-max if it has reached that. If the misses stay, they are outliers: see its log"
+        )
+        yield Remark("misses", text, "keeps missing its threshold while it is throttled")
 
 
 def _crash_hint(overview: Overview, key: Key, code: int | None) -> str:

@@ -10,10 +10,11 @@ from components.tools.overview.newest import Key
 from components.tools.overview.other_limits import reached_limits
 from components.tools.overview.overview import Overview
 from components.tools.overview.pullpiri import describe_risk
-from components.tools.overview.words import Note, lasting
+from components.tools.overview.words import Note, describe_miss_rate, lasting
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, MEMORY, ROOMS
 from schemas.node import Restarts
+from schemas.performance import Watched
 from schemas.wording import for_people
 
 THROTTLED: Final = "throttled and unwatched"
@@ -31,7 +32,7 @@ _NO_EFFECT_ALONE: Final = (
 
 def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     """All notes on a workload. Its container may be gone."""
-    state, health, episode = overview.workloads.get(key), overview.health.get(key), overview.degraded.get(key)
+    state, health = overview.workloads.get(key), overview.health.get(key)
     if health is not None and health.oom_likely and health.attention:
         yield Note(f"{for_people(health.attention)}. Or the victim was another program", "a likely OOM kill")
     if state is None or overview.measures.absence_of(key):
@@ -43,11 +44,7 @@ def notes_on(overview: Overview, key: Key) -> Iterator[Note]:
     loop = overview.measures.report_of(key).restarts
     if loop and loop.exit_code in ON_PURPOSE and (loop.exit_code or overview.is_service(key)):
         yield Note(describe_restarts(loop), "it keeps ending without an error")
-    if crowded := crowded_bursts(overview, key):
-        yield Note(str(crowded), "the limits that their bursts need do not fit together")
-    elif health and health.watched and not health.oom_likely and episode and episode.sporadic:
-        text = "single samples keep missing its threshold: its bursts need more CPU (see `piriscale why`)"
-        yield Note(f"{text}, or they are outliers (see its log)", "single samples are late")
+    yield from _on_misses(overview, key)
     yield from _blocked(overview, key)
     yield from _unjudged(overview, key)
     yield from on_limits(overview, key)
@@ -64,6 +61,25 @@ def describe_restarts(loop: Restarts) -> str:
     """Such as "it keeps restarting: 13 times in a row, last after 5 s with exit code 137"."""
     code = "" if loop.exit_code is None else f" with exit code {loop.exit_code}"
     return f"it keeps restarting: {loop.number} times in a row, last after {lasting(loop.run_ms)}{code}"
+
+
+def recurring_misses(overview: Overview, key: Key) -> list[Watched]:
+    """A workload's metrics of which a share of the samples keeps missing the threshold, unless it is late now."""
+    is_late = key in overview.degraded and not overview.degraded[key].sporadic
+    return [] if is_late else [one for one in overview.watched_of(key) if one.missed_percent]
+
+
+def _on_misses(overview: Overview, key: Key) -> Iterator[Note]:
+    health, episode = overview.health.get(key), overview.degraded.get(key)
+    if crowded := crowded_bursts(overview, key):
+        yield Note(str(crowded), "the limits that their bursts need do not fit together")
+    elif recurring := recurring_misses(overview, key):
+        if not any(one.missed_throttled for one in recurring):  # else they need attention
+            text = f"{describe_miss_rate(recurring[0])}, but its CPU limit does not throttle it: see its log"
+            yield Note(text, "keeps missing its threshold")
+    elif health and health.watched and not health.oom_likely and episode and episode.sporadic:
+        text = "single samples keep missing its threshold: its bursts need more CPU (see `piriscale why`)"
+        yield Note(f"{text}, or they are outliers (see its log)", "single samples are late")
 
 
 def _blocked(overview: Overview, key: Key) -> Iterator[Note]:

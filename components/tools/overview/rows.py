@@ -262,7 +262,11 @@ def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has
     if health is not None and health.starving:
         return "held back"
     if overview.is_service(key) and not all(map(away, overview.instances(Role.MONITORING_SERVER).values())):
-        return "may be late" if health and any(one.misses for one in health.watched) else "in time"
+        return (
+            "may be late"
+            if health and any(one.misses or one.missed_percent for one in health.watched)
+            else "in time"
+        )
     return care_of(overview, key) if isinstance(condition.word, SyncState) else condition.word
 
 

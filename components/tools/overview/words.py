@@ -107,6 +107,12 @@ def describe_misses(watched: Watched) -> str:
     return listed(f"{values} its threshold of {measure(watched.metric, watched.threshold)}", waits)
 
 
+def describe_miss_rate(watched: Watched) -> str:
+    """Misses that keep recurring: "about 8 % of its samples keep missing its threshold of 40 ms"; empty: none."""
+    threshold, percent = measure(watched.metric, watched.threshold), watched.missed_percent
+    return f"about {percent} % of its samples keep missing its threshold of {threshold}" if percent else ""
+
+
 def describe_pace(watched: Watched) -> str:
     """How often samples come, and so how soon a degradation is answered."""
     if not watched.fresh:

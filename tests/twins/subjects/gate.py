@@ -98,6 +98,26 @@ def outliers_at_the_maximum(start, draw):
     return _outliers(start, draw, **{"cpu-max": f"{Bursty.LIMIT}m"})
 
 
+def _misses_for_long(start, draw, burst_ms):
+    """One sample in twelve takes four times the threshold. The last status counts."""
+    service, first = Bursty(start, 100, **{"cpu-max": f"{Bursty.LIMIT}m"}), draw.choice(4, 3, 5)
+    service.run(
+        90,
+        lambda period: burst_ms * (period % 10 == first),
+        lambda sample, _: 400 if sample % 12 == 6 else FAST_MS,
+        10,
+    )
+    return service.stage.status("app")
+
+
+def misses_that_go_on_at_the_maximum(start, draw):
+    return _misses_for_long(start, draw, burst_ms=70)
+
+
+def outliers_that_go_on_without_throttling(start, draw):
+    return _misses_for_long(start, draw, burst_ms=5)
+
+
 def outliers_far_longer_than_their_throttling(start, draw):
     """Each slow request also computes a little, but it mostly waits for something else."""
     service, slow_ms, apart = Bursty(start, 300), draw.uniform(2000, 900, 4000), draw.choice(4, 7)
@@ -174,6 +194,8 @@ PAIRS = [
         Scene(bursts_of_which_few_meet_a_request, RAISED),
         Scene(outliers_among_bursts, NO_CLAIMS),
         Scene(outliers_at_the_maximum, NO_CLAIMS),
+        Scene(misses_that_go_on_at_the_maximum, 1),
+        Scene(outliers_that_go_on_without_throttling, 0),
         Scene(outliers_far_longer_than_their_throttling, NO_CLAIMS),
     ),
     Pair(

@@ -26,6 +26,18 @@ def a_watchdog_ends_each_run(start, draw):
     return _worker(start, draw.choice(5, 6, 8), [(code, count) for count in range(1, 10)])
 
 
+def it_answers_once_and_then_each_run_hangs(start, draw):
+    stage = start(Workload("app", LIMIT, 5, labels={"latency-ms": "300"}))
+    run_s = draw.choice(10, 6, 15)
+    stage.wait(2)
+    stage.report("app", latency_ms=20)
+    for count in range(1, 90 // run_s):
+        stage.wait(run_s)
+        stage.restart_by_policy(stage.apps["app"], 143, count)
+    stage.wait(3)
+    return stage.status("app")
+
+
 def a_job_is_repeated_on_purpose(start, draw):
     return _worker(start, draw.choice(10, 8, 15), [(0, count) for count in range(1, 6)], fps=25)
 
@@ -49,6 +61,7 @@ PAIRS = [
         Scene(a_watchdog_ends_each_run, NOTICED),
         Scene(a_job_is_repeated_on_purpose, LEFT_ALONE),
         Scene(timeout_ends_each_run_on_purpose, 0),
+        Scene(it_answers_once_and_then_each_run_hangs, 1),
         Scene(one_restart, LEFT_ALONE),
         Scene(its_owner_restarts_it, LEFT_ALONE),
     ),
