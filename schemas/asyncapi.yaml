@@ -8405,6 +8405,14 @@ components:
           minimum: 0
           type: integer
           description: 'with misses: so many more would begin an episode'
+        missed_percent:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: about this share of its samples has kept missing it for a minute or more, %
+        missed_throttled:
+          type: boolean
+          description: 'true: most of those misses came after throttling'
       required:
       - metric
       - threshold
