@@ -3,8 +3,19 @@
 from pydantic import Field
 
 from schemas.limits import Limits
-from schemas.message import Count, Message, Name, Text
+from schemas.message import Count, Frozen, Message, Name, Text
 from schemas.node import Deployment
+
+
+class Overall(Frozen):
+    """What a workload has needed with its present image, in all modes of the vehicle."""
+
+    image_id: str = Field("", max_length=256)
+    observed_s: Count = Field(description="how long it was observed, seconds")
+    recommended: Limits = Field(description="the limits that cover every mode")
+    needed: Limits = Field(description="the least limits that would have been enough, without a margin")
+    oom_kills: Count = Field(0, description="at its own memory limit, in the last two days of each mode")
+    leaks: bool = Field(False, description="whether its memory is likely a leak")
 
 
 class Recommendation(Message):
@@ -25,3 +36,4 @@ class Recommendation(Message):
         None,
         description="its present maximum, MiB, if it needs the label memory-max to keep that with these limits",
     )
+    overall: Overall | None = Field(None, description="what the advice for a fleet rests on")

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from components.common.measurement.garbage_collector import suspect_collector
@@ -11,7 +12,7 @@ from schemas.allocation import Rising
 from schemas.limits import CPU, MEMORY, Limits
 from schemas.metrics import FULL_DEFAULT_SHM_MIB
 from schemas.node import Heap
-from schemas.sizing import Recommendation
+from schemas.sizing import Overall, Recommendation
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 PERCENTILE: Final = 0.99
@@ -36,7 +37,8 @@ _HEAP_OPTIONS: Final = {
 
 def advise(node: str, workload: str, record: Profile) -> Recommendation:
     """The recommendation for the present mode."""
-    if record.deployment is not None and record.deployment.tool == "pause":
+    is_pause = record.deployment is not None and record.deployment.tool == "pause"
+    if is_pause:
         cpu, memory, memory_max, reasons = 0, 0, None, ["a pod's pause container needs no limits"]
     else:
         (cpu, cpu_why), (memory, memory_why) = _cpu_advice(record), _memory_advice(record)
@@ -53,7 +55,39 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
         message="; ".join(filter(None, reasons)),
         deployment=record.deployment,
         memory_max=memory_max,
+        overall=None if is_pause else _overall(record),
     )
+
+
+def _overall(record: Profile) -> Overall:
+    """The highest values of all modes. A mode too brief to reach the percentile counts only for memory."""
+    modes = [replace(record, mode=mode) for mode in record.modes]
+    lasting_modes = [one for one in modes if one.usage.observed_s >= (1 - PERCENTILE) * record.observed_s]
+    return Overall(
+        image_id=record.image_id,
+        observed_s=round(record.observed_s),
+        recommended=Limits(
+            cpu_limit=max(_cpu_advice(one)[0] for one in lasting_modes) or None,
+            memory_limit=max(_memory_advice(one)[0] for one in modes) or None,
+        ),
+        needed=Limits(
+            cpu_limit=None if record.background else max(_cpu(one.usage)[0] for one in lasting_modes) or None,
+            memory_limit=max(map(_memory_needed, modes)) or None,
+        ),
+        oom_kills=sum(window.kills for usage in record.modes.values() for window in usage.windows),
+        leaks=any(map(_is_likely_leak, modes)),
+    )
+
+
+def _memory_needed(record: Profile) -> int:
+    """MiB; 0: not known. A limit that killed it, or that its files did not fit in, was too small."""
+    too_small = max(record.usage.highest("killed_at_limit"), record.usage.highest("cache_short"))
+    needed = max(record.memory_peak, record.usage.highest("working_set"), too_small + bool(too_small))
+    return min(needed, LARGEST_QUANTITY)
+
+
+def _is_likely_leak(record: Profile) -> bool:
+    return record.leaks or bool(record.usage.highest("leak_killed"))
 
 
 def _collector(record: Profile, cpu: int) -> str:
@@ -126,7 +160,7 @@ def _with_heap(memory: int, own: int | None, heap: Heap) -> tuple[int, str]:
 
 def _doubts(record: Profile) -> Iterator[str]:
     """What was not seen, so that the limits may be too low."""
-    if record.leaks or record.usage.highest("leak_killed"):
+    if _is_likely_leak(record):
         yield "likely a memory leak: if it is one, no limit is safe"
     elif record.leak_mib:
         rate, killed_at = record.leak_mib / max(1, record.leak_s), record.usage.highest("killed_at_limit")

@@ -449,9 +449,13 @@ def _needs_refresh(last: Recommendation, observed_s: float) -> bool:
 
 def _is_news(new: Recommendation, last: Recommendation | None) -> bool:
     """Whether a recommendation is worth a message. The figures in its text change often, and do not count."""
-    if last is None or _SUBSTANCE(new) != _SUBSTANCE(last):
+    if last is None or _SUBSTANCE(new) != _SUBSTANCE(last) or _for_fleet(new) != _for_fleet(last):
         return True
     return _needs_refresh(last, new.observed_s) or _without_figures(new.message) != _without_figures(last.message)
+
+
+def _for_fleet(one: Recommendation) -> object:
+    return one.overall and one.overall.model_dump(exclude={"observed_s", "needed"})
 
 
 def _without_figures(text: str) -> str:
