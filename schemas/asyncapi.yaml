@@ -5784,6 +5784,42 @@ components:
       required:
       - at
       type: object
+    Overall:
+      description: What a workload has needed with its present image, in all modes of the vehicle.
+      properties:
+        image_id:
+          default: ''
+          maxLength: 256
+          type: string
+          description: full id of its image
+        observed_s:
+          description: how long it was observed, seconds
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        recommended:
+          description: the limits that cover every mode
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        needed:
+          description: the least limits that would have been enough, without a margin
+          allOf:
+          - $ref: '#/components/schemas/Limits'
+        oom_kills:
+          default: 0
+          description: at its own memory limit, in the last two days of each mode
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        leaks:
+          default: false
+          description: whether its memory is likely a leak
+          type: boolean
+      required:
+      - observed_s
+      - recommended
+      - needed
+      type: object
     OwnPolicy:
       description: The scaling settings in a container's labels. The configuration overrides them.
       properties:
@@ -6926,6 +6962,10 @@ components:
           minimum: 0
           type: integer
           description: its present maximum, MiB, if it needs the label memory-max to keep that with these limits
+        overall:
+          description: what the advice for a fleet rests on
+          allOf:
+          - $ref: '#/components/schemas/Overall'
       type: object
       required:
       - observed_s
