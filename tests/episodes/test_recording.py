@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 
 from components.tools.episodes import unwritten
-from components.tools.episodes.causes import cause_of
 from components.tools.episodes.recorder import PRUNE_S
+from components.tools.overview.cause import cause_of
 from components.tools.overview.episode import CHART_POINTS_MAX
 from schemas.codec import Cleared
 from schemas.enums import CauseType

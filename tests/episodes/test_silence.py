@@ -67,6 +67,8 @@ def spin(drive, bottleneck, use=None):
     ("bottleneck", "use"),
     [
         ("THREADS", uses(990)),
+        ("MAXIMUM", uses(990)),
+        ("NODE_FULL", uses(990)),
         ("CPU_LIMIT", uses(550, cpu_pressure_percent=44)),
         ("CPU_LIMIT", uses(200, cpu_throttled_percent=100)),
     ],
@@ -78,12 +80,6 @@ def test_a_service_that_spins_without_samples_may_hang_and_is_advised_no_more_cp
     assert "one thread cannot use more than one CPU" in found["remedy"]["text"]
     assert not [word for word in ("TOKIO", "recommend", "--label") if word in str(found["text"])]
     assert MAY_HANG in drive.text("history", "--episodes")[-1]
-
-
-def test_one_that_a_maximum_holds_back_may_also_be_too_slow_to_publish(drive):
-    spin(drive, "MAXIMUM")
-    *_, other, paste = drive.text("why", "web")
-    assert other.startswith("or if it is only overloaded") and paste == "--label piriscale.cpu-max=400m"
 
 
 def test_one_that_still_sends_another_metric_is_idle_in_the_first_and_does_not_hang(drive):

@@ -7,11 +7,11 @@ import yaml
 
 from components.common.pullpiri.models import read_models
 from components.tools.cli.commands.why import answer
-from components.tools.episodes.causes import cause_of
 from components.tools.episodes.deployed import give_heap, give_label, give_memory
 from components.tools.episodes.explanation import describe_cause, lines_of
 from components.tools.episodes.remedies import remedy_for
 from components.tools.episodes.store import Filter
+from components.tools.overview.cause import cause_of
 from components.tools.overview.episode import Episode, Finding
 from components.tools.overview.heaps import HeapCrash
 from components.tools.overview.rows import workload_row

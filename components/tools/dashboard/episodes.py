@@ -7,11 +7,12 @@ from typing import Final
 from components.common.database.storage import StorageError
 from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.dashboard.items import Document
-from components.tools.episodes.causes import cause_of, coincides
+from components.tools.episodes.causes import coincides
 from components.tools.episodes.explanation import Line, describe_cause, how_long, lines_of
 from components.tools.episodes.peaks import beside_peaks, describe_peak, lines_of_peak
 from components.tools.episodes.recorder import Recorder
 from components.tools.episodes.store import Filter
+from components.tools.overview.cause import cause_of
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.events import Level
 

@@ -1,7 +1,7 @@
 """The answer of `why`: the cause in lines, beside what is so now. No I/O, and no ranking."""
 
 from components.common.measurement.memory_peaks import MemoryPeak
-from components.tools.episodes.causes import RECENT_KILL_MS, Cause, Facts, Subject, cause_of, coincides, is_part_of
+from components.tools.episodes.causes import RECENT_KILL_MS, Facts, coincides, is_part_of
 from components.tools.episodes.deployed import Remedy, give_heap
 from components.tools.episodes.explanation import advise, describe_cause, headline, how_long, lines_of, utc
 from components.tools.episodes.peaks import describe_peak, lines_of_peak
@@ -9,6 +9,7 @@ from components.tools.episodes.present import Answer, is_seen, notes_on_limits, 
 from components.tools.episodes.remedies import LEVELS_OFF, against_leak, mend_leak, raise_maximum, remedy_for
 from components.tools.overview.attention import attention
 from components.tools.overview.bursts import CrowdedBursts, crowded_bursts
+from components.tools.overview.cause import Cause, Subject, cause_of
 from components.tools.overview.conditions import DEGRADED, KILLS
 from components.tools.overview.episode import BY_HAND, Episode, EpisodeState
 from components.tools.overview.heaps import HeapCrash
@@ -28,7 +29,7 @@ def render(key: Key, facts: Facts, cause: Cause, overview: Overview | None, now_
         return found
     if loop := overview.measures.report_of(key).restarts:
         found.add_line("restarts", describe_restarts(loop))
-    if crowded := crowded_bursts(overview, key):
+    if not facts.may_hang and (crowded := crowded_bursts(overview, key)):
         _add_bursts(found, crowded)
     if key in overview.degraded and key[0] in overview.sources:
         for source in overview.sources[key[0]].sources:

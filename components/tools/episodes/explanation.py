@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import Any, Final
 
-from components.tools.episodes.causes import Cause, Kind, Subject, cause_of
 from components.tools.episodes.deployed import Remedy, describe_switch
 from components.tools.episodes.remedies import remedy_for, second_remedy
 from components.tools.episodes.switches import TOO_EARLY, switches_for, what_it_had, why_no_brake
+from components.tools.overview.cause import Cause, Kind, Subject, cause_of
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.diagnoses import LISTED_MAX, name_bottleneck, some_of
 from components.tools.overview.episode import Change, Episode, EpisodeState

@@ -4,8 +4,8 @@ import math
 from typing import Final
 
 from components.common.measurement.garbage_collector import Collector
-from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy, format_of, give_label, give_memory, give_variable, switch_on
+from components.tools.overview.cause import Cause, Kind
 from components.tools.overview.episode import Change, Episode, EpisodeState
 from components.tools.overview.kills import MEMORY_LIMIT
 from schemas.allocation import Leak
@@ -26,8 +26,6 @@ _POOLS: Final = {
     None: ("A runtime may size", "for Rust, TOKIO_WORKER_THREADS or RAYON_NUM_THREADS"),
 }
 """By the runtime that the agent has seen. Go follows a raise, and Node's own pools have fixed sizes."""
-_RAISED_FREELY: Final = (Bottleneck.CPU_LIMIT, Bottleneck.THREADS, Bottleneck.NONE)
-"""Under these, nothing has kept a workload from the CPU that it can use."""
 LEVELS_OFF: Final = "if it should level off, "
 NO_SAMPLES: Final = Remedy("see what its source reads, or let it publish its metric", "piriscale sources")
 SILENT_SOURCE: Final = Remedy("unless it is idle, see what that source reads", "piriscale sources")
@@ -107,8 +105,6 @@ def second_remedy(episode: Episode, cause: Cause) -> Remedy | None:
         return _against_bound(episode, first, doubt=LEVELS_OFF)  # data that is loaded looks like a leak
     if episode.oom_likely:
         return Remedy("if the victim was another program, change nothing; see who it was", _VICTIMS)
-    if cause.kind is Kind.MAY_HANG and first.bottleneck not in _RAISED_FREELY:
-        return _against(episode, first, in_vain=False).after("if it is only overloaded,")
     if cause.kind is Kind.BOTTLENECK and first.bottleneck is Bottleneck.OUTSIDE_LOAD and first.workloads:
         return _against_neighbour(episode, first.workloads[0], None)
     return None

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Final
 
-from components.tools.episodes.causes import Cause, Kind
 from components.tools.episodes.deployed import Remedy
 from components.tools.episodes.remedies import label_for
+from components.tools.overview.cause import Cause, Kind
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE
 from components.tools.overview.episode import Change, Episode
 from components.tools.overview.kills import MEMORY_LIMIT, NoBrake, Obstacle

@@ -10,8 +10,8 @@ It does no I/O: messages and the time go in. Times are UTC epoch ms of the viewe
 - What is known: `overview`, with `measures` and `history` (charts).
 - What has happened: `record` is the one fold into an `episode`, with its `actions` and `kills`. A `timeline` lists
   the messages of one scaling.
-- What it means: `conditions` and `notes` of one workload, `attention` for all, `sharing` and `preallocation` of
-  nodes, and `rows` for every table.
+- What it means: the `cause` of an episode, `conditions` and `notes` of one workload, `attention` for all,
+  `sharing` and `preallocation` of nodes, and `rows` for every table.
 - How it is told: `steps` (each message), `decisions`, `words`. Limits are worded in `schemas.wording`.
 
 Retained and repeated messages say how things are, and make no event. Every collection has a bound; what exceeds it

@@ -19,6 +19,7 @@ from components.tools.overview.conditions import (
     condition_of,
     presence_of,
     remarks_on,
+    suffers_now,
 )
 from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key
@@ -66,7 +67,7 @@ class Need:
 
 
 def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
-    """What needs attention: first what is broken, then OOM kills, then the other warnings.
+    """What needs attention: what is broken, who suffers now, earlier OOM kills, and then the other warnings.
 
     `now_ms` is the listener's clock, as given to `Overview.update`.
     """
@@ -84,12 +85,14 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_dead_letters(overview, now_ms),
     ]
     renamed = overview.renamed
-    return sorted((need for need in found if need.node not in renamed), key=_rank)
+    suffering = {key for key in overview.workloads if suffers_now(overview, key)}
+    return sorted((need for need in found if need.node not in renamed), key=lambda need: _rank(need, suffering))
 
 
-def _rank(need: Need) -> tuple[bool, bool]:
+def _rank(need: Need, suffering: Collection[Key]) -> tuple[bool, bool, bool]:
     kind = need.key.partition(" ")[0]
-    return need.level is not Level.BAD and kind not in CRASHES, kind != KILLS
+    is_broken = need.level is Level.BAD or kind in CRASHES
+    return not is_broken, is_broken or (need.node, need.workload) not in suffering, kind != KILLS
 
 
 def notes(overview: Overview, more: Iterable[str] = ()) -> list[Need]:

@@ -7,6 +7,7 @@ from typing import Final
 
 from components.common.messaging.presence import away
 from components.tools.overview.actions import Action
+from components.tools.overview.cause import Cause, Kind, cause_of
 from components.tools.overview.decisions import changed, proposal_of, result_of, root_reason, would_meet
 from components.tools.overview.diagnoses import RELIEVED_BY_A_RAISE, name_bottleneck, some_of
 from components.tools.overview.events import LEVEL_OF_PRESENCE, LEVEL_OF_STATE, Level
@@ -31,7 +32,7 @@ from schemas.enums import ActionOutcome, ConnectionState, Reason, SyncState
 from schemas.labels import OwnPolicy
 from schemas.limits import CPU, KINDS, Amount, Limits, mismatches
 from schemas.operations import ComponentStatus
-from schemas.performance import PerfState
+from schemas.performance import PerfState, WatchedBy
 from schemas.resources import ResourceState
 from schemas.topics import Role
 from schemas.wording import describe, describe_actual, for_people, override_remedy
@@ -179,7 +180,7 @@ def _on_health(overview: Overview, key: Key, now_ms: int, *, has_broken_source: 
         kills = f"{health.oom_kills} OOM kill{'s' * (health.oom_kills > 1)}: raise its memory limit"
         missed = kill.missed_raise.text if kill and kill.missed_raise else ""
         yield Remark(KILLS, for_people(dotted(health.attention or kills, missed)), "OOM kills")
-    elif health.attention and health.takes_all:
+    elif health.attention and health.takes_all and not overview.record.may_hang(key):
         yield Remark("cpu", health.attention, "takes all CPU")
     elif health.attention and is_more_than_kills and not (has_broken_source or health.starving):
         # A broken source has the better remedy. Throttling is only a note.
@@ -280,17 +281,38 @@ def last_done(overview: Overview, key: Key) -> tuple[str, str]:
     return change, result_of(episode.trusted_effect)
 
 
+def present_cause(overview: Overview, key: Key) -> Cause | None:
+    """The cause of a workload's open episode; None: it has none."""
+    episode = overview.record.episode_of(key) if key in overview.degraded else None
+    return cause_of(episode) if episode else None
+
+
+def is_late(overview: Overview, key: Key) -> bool:
+    """Whether somebody waits for a workload now, by its own metric or by the kernel's counters."""
+    if (episode := overview.degraded.get(key)) is None or any(one.in_time for one in episode.indicators):
+        return False
+    by_kernel = key in overview.health and overview.health[key].watched_by == WatchedBy.KERNEL
+    return (by_kernel and not episode.sporadic) or any(one.is_app_metric for one in episode.indicators)
+
+
+def suffers_now(overview: Overview, key: Key) -> bool:
+    """Whether a workload is late, or lies OOM-killed. That comes before all that is over, such as an old kill."""
+    return is_late(overview, key) or overview.ended_by_oom_kill(key)
+
+
 def _degraded(overview: Overview, key: Key, found: Condition, now_ms: int) -> Condition:
     """What is slow or short, what was done, whether it helped, and why no more is done."""
     episode, action = overview.degraded[key], overview.actions.on(key)
     change, result = last_done(overview, key)
     common, reason = "", _obstacle(episode, overview.record.last_action_on(key))
     recovers = bool(episode.indicators) and not any(one.over for one in episode.indicators)
-    demand = overview.demands.get(key)
-    diagnosis = demand.diagnoses[0] if demand and demand.diagnoses else None
+    demand, cause = overview.demands.get(key), present_cause(overview, key)
+    diagnosis = cause.diagnoses[0] if cause and cause.diagnoses else None
     if (own := overview.workloads[key].policy) is not None and own.untouchable:
         why = f"switched off by the label piriscale.enabled=false{' in its model' * bool(own.from_model)}"
         common = "switched off"
+    elif cause is not None and cause.kind is Kind.MAY_HANG:
+        why = common = MAY_HANG
     elif proposal := would_meet(demand) or proposal_of(episode):
         why, common = proposal, "only observed"
     elif diagnosis is not None and diagnosis.bottleneck not in RELIEVED_BY_A_RAISE and not recovers:

@@ -17,6 +17,9 @@ class Level(StrEnum):
     QUIET = "quiet"
 
 
+GRAVEST_FIRST: Final = (Level.BAD, Level.WARN, Level.BUSY, Level.GOOD, Level.QUIET)
+
+
 @dataclass(frozen=True)
 class Event:
     """Something that happened, when its message arrived (UTC epoch ms, own clock), and what it is about."""

@@ -14,11 +14,14 @@ from components.tools.overview.conditions import (
     Remark,
     care_of,
     condition_of,
+    is_late,
     last_done,
     presence_of,
+    present_cause,
     remarks_on,
+    suffers_now,
 )
-from components.tools.overview.events import Level
+from components.tools.overview.events import GRAVEST_FIRST, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import preallocation_by_node
@@ -41,7 +44,6 @@ from schemas.enums import SyncState
 from schemas.kinds import Kind
 from schemas.limits import MEMORY, ROOMS, Amount, Limits
 from schemas.metrics import AppMetrics, NodeMetrics, Strain
-from schemas.performance import WatchedBy
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
 from schemas.units import BYTES_PER_MIB
@@ -125,6 +127,8 @@ class WorkloadRow:
     """Its state without the protocol's terms: "late", "in time", "background". Every view shows this word."""
     chart: str
     """The kind in `ROOMS` that explains its state best, and whose chart is opened first."""
+    rank: int
+    """Tables list the lowest first: the gravest level, and within a level the workloads that suffer now."""
 
 
 def node_rows(overview: Overview) -> Iterator[NodeRow]:
@@ -178,10 +182,11 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     share = share_of(overview.demands.get(key), actual)
     remarks, holds = list(remarks_on(overview, key, now_ms)), _holds(overview, key, share)
     watched, advice = overview.watched_of(key), overview.recommendations.get(key)
+    level = Level.WARN if remarks and condition.level is not Level.BAD else condition.level
     return WorkloadRow(
         *key,
         condition.word,
-        Level.WARN if remarks and condition.level is not Level.BAD else condition.level,
+        level,
         overview.degraded[key].since if condition.word == DEGRADED else state.since,
         {
             name: _used(kind, within(use.usage, limits, use.real_time_cpu) if use else None, limits.number(name))
@@ -200,6 +205,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         holds,
         _plain_state(overview, key, condition, has_remarks=bool(remarks)),
         _chart(overview, key),
+        2 * GRAVEST_FIRST.index(level) + (condition.word == NODE_LOST or not suffers_now(overview, key)),
     )
 
 
@@ -226,8 +232,8 @@ def _trouble(condition: Condition, remarks: list[Remark]) -> str:
 
 
 def _chart(overview: Overview, key: Key) -> str:
-    demand = overview.demands.get(key)
-    diagnoses = demand.diagnoses if demand else None
+    demand, cause = overview.demands.get(key), present_cause(overview, key)
+    diagnoses = cause.diagnoses if cause else None
     short_of_memory = bool(
         diagnoses and diagnoses[0].bottleneck in (Bottleneck.MEMORY_LIMIT, Bottleneck.PAGE_CACHE)
     )
@@ -238,13 +244,13 @@ def _chart(overview: Overview, key: Key) -> str:
 def _plain_state(overview: Overview, key: Key, condition: Condition, *, has_remarks: bool) -> str:
     if overview.ended_by_oom_kill(key):
         return "OOM-killed"
-    if overview.has_oom_kills(key, proven=True) and condition.word != NODE_LOST:
+    episode, killed_at = overview.record.episode_of(key), key in overview.health and overview.health[key].killed_at
+    late = condition.word == DEGRADED and is_late(overview, key)
+    kills_are_older = late and episode and killed_at and not (episode.killed or episode.covers(killed_at))
+    if overview.has_oom_kills(key, proven=True) and condition.word != NODE_LOST and not kills_are_older:
         return "OOM kills"
     if condition.word == DEGRADED:
-        service = key in overview.health and overview.health[key].watched_by == WatchedBy.KERNEL
-        indicators, is_guess = overview.degraded[key].indicators, overview.degraded[key].sporadic
-        late = (service and not is_guess) or any(one.is_app_metric for one in indicators)
-        return "late" if late and not any(one.in_time for one in indicators) else "held back"
+        return "late" if late else "held back"
     if condition.trouble or not condition.in_force:
         return _PLAIN_TROUBLE.get(condition.word, condition.word.lower().replace("_", " "))
     return _state_of_running(overview, key, condition, has_remarks=has_remarks)

@@ -51,7 +51,6 @@ EVENTS_SHOWN: Final = 30
 WARNING_S: Final = 15.0
 PATIENCE_S: Final = 60.0
 """How long an action is repeated beyond the wait that it allows."""
-GRAVEST_FIRST: Final = tuple(SIGN_OF_LEVEL)
 
 
 class View(Screen[None]):
@@ -160,7 +159,7 @@ class Fleet(View):
             workload_row(overview, key, now_ms()) for key in overview.workloads if text in " ".join(key).lower()
         ]
         rows = [row for row in rows if row.trouble or not self._only_needs]
-        rows.sort(key=lambda row: (GRAVEST_FIRST.index(row.level), natural(row.workload), natural(row.node)))
+        rows.sort(key=lambda row: (row.rank, natural(row.workload), natural(row.node)))
         shown = "" if len(rows) == len(overview.workloads) else f"{len(rows)} of "
         state = (
             f"{len(needs)} need{'s' * (len(needs) == 1)} attention" if needs else f"✓ {all_clear(notes(overview))}"

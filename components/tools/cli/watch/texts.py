@@ -15,7 +15,7 @@ from components.tools.overview.words import dotted
 from schemas.limits import ROOMS
 
 SIGN_OF_LEVEL: Final = {Level.BAD: "✗", Level.WARN: "▲", Level.BUSY: "◐", Level.GOOD: "●", Level.QUIET: "○"}
-"""Each level has a sign besides its colour. The gravest comes first."""
+"""Each level has a sign besides its colour."""
 
 WIDE: Final = 120
 """On a terminal of this width or more, use and latency have columns of their own."""

@@ -7,7 +7,6 @@ import { middle, natural } from './words.js';
 const SHOWN_MAX = 200;
 const HIGH = 0.8;
 const ARRANGE_MS = 60_000; // rows change their places no more often, so that they can be read
-const RANK = { bad: 0, warn: 1, busy: 2, good: 3, quiet: 4 };
 
 let chosen = null;
 let onChoose = () => {};
@@ -90,7 +89,7 @@ function order(by) {
   const byName = (a, b) => natural(a.workload, b.workload) || natural(a.node, b.node);
   if (by === 'use') return (a, b) => highest(b) - highest(a) || byName(a, b);
   if (by === 'since') return (a, b) => b.since - a.since || byName(a, b);
-  if (by === 'need') return (a, b) => RANK[a.level] - RANK[b.level] || byName(a, b);
+  if (by === 'need') return (a, b) => a.rank - b.rank || byName(a, b);
   return byName;
 }
 
