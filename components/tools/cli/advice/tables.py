@@ -26,16 +26,16 @@ def print_csv(chosen: Sequence[Recommendation], nodes: Nodes) -> None:
     writer = csv.writer(sys.stdout, lineterminator="\n")
     heads = ("node", "workload", "observed_s", "current_millicores", "current_mib")
     writer.writerow((*heads, "recommended_millicores", "recommended_mib", "message", "node_lacks"))
-    lacks = {node: _text(nodes.lack_in_words(node, chosen)) for node in {one.node for one in chosen}}
+    lacks = {node: as_text(nodes.lack_in_words(node, chosen)) for node in {one.node for one in chosen}}
     for one in chosen:
         limits = (each.number(name) for each in (one.current, one.recommended) for name in ROOMS)
-        names = (_text(one.node), _text(one.workload_id))
-        writer.writerow((*names, one.observed_s, *limits, _text(one.message), lacks[one.node]))
+        names = (as_text(one.node), as_text(one.workload_id))
+        writer.writerow((*names, one.observed_s, *limits, as_text(one.message), lacks[one.node]))
     for warning in nodes.warnings(chosen):
         print(warning, file=sys.stderr)
 
 
-def _text(cell: str) -> str:
+def as_text(cell: str) -> str:
     """A cell that stays text in a spreadsheet."""
     text = printable(cell)
     return f"'{text}" if _CONVERTED.fullmatch(text) else text

@@ -9,6 +9,7 @@ from typing import Annotated, Final
 
 import typer
 
+from components.common.settings import Settings
 from components.tools.cli.assembly import role_of
 from components.tools.cli.doctor.brakes import check_brakes
 from components.tools.cli.doctor.broker import check_cluster, check_connection, check_promises
@@ -45,6 +46,16 @@ def doctor(
     Changes nothing. Exit code 1 when something is wrong.
     """
     roles = [Role.CLI if name == Role.CLI else role_of(name) for name in component or ()]
+    found = examine(settings, roles)
+    if as_json:
+        print(as_document(found))
+    else:
+        _report(found)
+    return EXIT_FAILURE if any(one.level is Level.WRONG for one in found) else EXIT_OK
+
+
+def examine(settings: Settings, roles: Sequence[Role] = (), **listening: float) -> list[Finding]:
+    """Run all checks. `listening` is for `check_system`."""
     ours = ourselves(settings)
     found = run_all([Check("broker", lambda: check_connection(ours), _HANGS)], CONNECTION_WITHIN_S)
     on_the_bus = [
@@ -54,7 +65,7 @@ def doctor(
         Check("retained", lambda: check_retained(ours), _HANGS),
         Check("cluster", lambda: check_cluster(ours), _HANGS),
         Check("storing", lambda: check_storing(ours), _HANGS),
-        Check("system", lambda: check_system(settings, ours), _HANGS),
+        Check("system", lambda: check_system(settings, ours, **listening), _HANGS),
     ]
     on_this_machine = [
         Check("certs", lambda: check_certificates(settings), "see whether the broker hangs"),
@@ -71,12 +82,12 @@ def doctor(
         on_this_machine.append(Check("brakes", check_brakes, "see whether /sys/fs/cgroup can be read"))
     connected = all(one.level is Level.OK for one in found)
     found += run_all(on_the_bus + on_this_machine if connected else on_this_machine)
-    found += [Finding(Level.NOTE, text, area="config") for text in settings.unreachable]
-    if as_json:
-        print(json.dumps([{"area": one.area, **vars(one)} for one in found], ensure_ascii=False))
-    else:
-        _report(found)
-    return EXIT_FAILURE if any(one.level is Level.WRONG for one in found) else EXIT_OK
+    return found + [Finding(Level.NOTE, text, area="config") for text in settings.unreachable]
+
+
+def as_document(found: Sequence[Finding]) -> str:
+    """The findings as JSON."""
+    return json.dumps([{"area": one.area, **vars(one)} for one in found], ensure_ascii=False)
 
 
 def _report(found: Sequence[Finding]) -> None:
