@@ -36,8 +36,6 @@ CPU_SHARES_MAX: Final = 262_144
 CPU_STEP_MILLICORES: Final = 1
 """The resolution of CPU limits, both in messages and when read from a quota in microseconds."""
 CPU_ROUNDING_MAX_MILLICORES: Final = 10
-MEMORY_STEP_MIB: Final = 1
-"""The resolution of memory limits in messages. The kernel rounds down to pages."""
 CPU_LISTS_REMEMBERED: Final = 1024
 """The cache size. The same few CPU lists occur in every observation of every container."""
 LIMITS_REMEMBERED: Final = 4096
@@ -152,7 +150,6 @@ MEMORY: Final = Kind(
     in_unit_of=memory_in_unit_of,
     noun="memory",
     none=lambda total: total.memory,
-    rounding=lambda _: MEMORY_STEP_MIB,
     falls_freely=False,
     part="memory",
     chart_units=(("GiB", MIB_PER_GIB), ("MiB", 1)),

@@ -50,6 +50,7 @@ class UpdateRequest(Request, Order, Limits):
     replaces: Limits | None = Field(
         None, description="the limits that the sender saw in force; an instant change since then is not undone"
     )
+    dry_run: bool = Field(False, description="make every check, and write nothing")
 
     @property
     def limits(self) -> Limits:
@@ -83,6 +84,7 @@ class UpdateReply(Reply):
     seq: Count = 0
     fence: Fence | None = None
     written: bool | None = None
+    dry_run: bool | None = Field(None, description="true: it only says what would happen")
     instant: Limits | None = Field(None, description="the part of `actual` that is an unrecorded instant change")
     status: UpdateStatus = UpdateStatus()
 

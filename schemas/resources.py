@@ -79,6 +79,9 @@ class ValidateReply(Reply):
     takes_preallocated: bool | None = Field(
         None, description="true: it fits once others have given back capacity that is only preallocated to them"
     )
+    at_next_start: bool | None = Field(
+        None, description="true: the container does not run, and would get the limits at its next start"
+    )
 
 
 class DesiredRequest(Request):

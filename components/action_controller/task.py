@@ -74,6 +74,8 @@ class Task:
     """The id of the request whose answer the task waits for."""
     awaits_headroom: bool = False
     """Whether only the headroom of services stood in the way of a validation."""
+    grant: str | None = None
+    """What ResourceManager would grant a dry run, in words. Its agent has the last word."""
     due: float | None = None
     """When the task continues by itself: at a retry, or at the timeout for an agent's answer."""
     entered: float = 0.0

@@ -95,7 +95,7 @@ class Workflow:
             return self._end_with_verdict(task, reply, now)
         task.reason, task.message = reply.reason, reply.message
         if reply.allowed:
-            return self._end_dry_run(task, reply, now) if task.action.dry_run else self._record(task, now)
+            return self._check(task, reply, now) if task.action.dry_run else self._record(task, now)
         if reply.reason is Reason.EXPIRED:
             return self.validate_again(task, now)  # an earlier process run had reached a higher attempt
         if reply.reason in TEMPORARY:
@@ -107,11 +107,12 @@ class Workflow:
         by_hand = task.action.cause.type in (CauseType.CLI, CauseType.EXTERNAL)
         task.awaits_headroom |= by_hand and bool(reply.fits_in_headroom)
         if task.action.dry_run:
-            return self._end_dry_run(task, reply, now) if task.awaits_headroom else self._reject_action(task, now)
+            return self._check(task, reply, now) if task.awaits_headroom else self._reject_action(task, now)
         waits = task.awaits_headroom or task.action.on_shortage is OnShortage.WAIT
         return self._wait_for_capacity(task, now) if waits else self._reject_action(task, now)
 
-    def _end_dry_run(self, task: Task, reply: ValidateReply, now: Instant) -> ScalingStatus:
+    def _check(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
+        """A dry run has the capacity. Ask the agent whether it would write the limits."""
         free = reply.available
         text = f"would be granted on {task.action.node}: {task.action.target}"
         if free is not None:
@@ -124,8 +125,25 @@ class Workflow:
             )
         elif reply.takes_preallocated:
             text += "; preallocated capacity would be taken back for it"
-        task.desired, task.generation = task.action.target, reply.generation
-        return task.final(ActionOutcome.COMPLETED, None, text, now)
+        task.desired, task.generation, task.grant = task.action.target, reply.generation, text
+        task.reason, task.message = None, ""
+        if reply.at_next_start:
+            return self._end_dry_run(task, None, "it does not run, and would get that at its next start", now)
+        request = UpdateRequest(
+            id=request_id(task.id, "check", task.attempt),
+            node=task.action.node,
+            action_id=task.id,
+            workload_id=task.name,
+            dry_run=True,
+            **task.action.target.by_name,
+        )
+        return self._ask_agent(task, Phase.VALIDATING, request, now)
+
+    def _end_dry_run(self, task: Task, reason: Reason | None, text: str, now: Instant) -> ScalingStatus:
+        """End as the real action would, given the reason for which its update would fail."""
+        if reason is not None:
+            return task.final(ActionOutcome.FAILED, reason, text, now)
+        return task.final(ActionOutcome.COMPLETED, None, "; ".join(filter(None, [task.grant, text])), now)
 
     def _validate_later(self, task: Task, now: Instant, *, at_once: bool = False) -> Step:
         """Retry after a temporary refusal, a bounded number of times."""
@@ -227,12 +245,18 @@ class Workflow:
             replaces=task.replaces,
             **desired.by_name,
         )
-        out = self._send_request(task, Phase.UPDATING, request, now)
+        return self._ask_agent(task, Phase.UPDATING, request, now)
+
+    def _ask_agent(self, task: Task, phase: Phase, request: UpdateRequest, now: Instant) -> Step:
+        out = self._send_request(task, phase, request, now)
         task.due = now.monotonic + self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         return out
 
     def on_update_reply(self, task: Task, reply: UpdateReply, now: Instant) -> Step:
-        """Report the agent's answer to ResourceManager, which judges it."""
+        """Report the agent's answer to ResourceManager, which judges it. It ends a dry run."""
+        if task.action.dry_run:
+            task.actual = reply.actual
+            return self._end_dry_run(task, reply.reason, reply.message, now)
         ahead = reply.fence is not None and reply.fence.generation == task.generation
         superseded = reply.reason is Reason.SUPERSEDED and task.reconcile is None
         if superseded and ahead and reply.fence and reply.fence.attempt > task.attempt:
@@ -259,6 +283,8 @@ class Workflow:
         waited = self._settings.deadline_ms / 1000 + ANSWER_GRACE_S
         text = f"the agent of {task.action.node} did not answer within {waited:g} s; is it running and connected?"
         task.actual = None
+        if task.action.dry_run:
+            return self._end_dry_run(task, Reason.NODE_UNAVAILABLE, text, now)
         return self._report(task, task.report(UpdateResult.FAILED, Reason.NODE_UNAVAILABLE, text), now)
 
     def preempt_reconcile(self, task: Task, now: Instant) -> Step:
@@ -300,7 +326,7 @@ class Workflow:
     def due(self, task: Task, now: Instant) -> Step:
         """Continue a task that is due: for a retry, a check for capacity, or a timeout."""
         task.due = None
-        if task.phase is Phase.UPDATING:
+        if task.phase is Phase.UPDATING or task.grant is not None:
             return self._report_timeout(task, now)
         if task.phase is Phase.WAITING and now.monotonic >= task.wait_until:
             return self._wait_for_capacity(task, now)

@@ -58,8 +58,8 @@ from schemas.topics import Role, topic_of
 
 RESTART_AFTER_S: Final = 10.0
 """The agent runs this long before a later boot id can restart it, so that repeated claims cannot block it."""
-OTHER_CALLS: Final = 11
-"""Besides writes: snapshot, metrics, fast sampling, bursts, info, orphans, plan, permit, scopes, status, kills."""
+OTHER_CALLS: Final = 12
+"""Snapshot, metrics, fast sampling, bursts, info, orphans, plan, permit, scopes, status, kills and dry run."""
 
 
 class NodeAgent(Component):

@@ -99,6 +99,7 @@ def test_a_dry_run_is_carried_over_too(bench: ActionControllerDriver) -> None:
     bench.restart()
     assert not bench.question(ValidateRequest).reserve
     bench.granted()
+    bench.updated()
     assert bench.finals["a-1"].dry_run
 
 

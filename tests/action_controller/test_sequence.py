@@ -213,12 +213,38 @@ def test_a_dry_run_reserves_nothing_and_says_what_would_happen(bench: ActionCont
     assert not asked.reserve
 
     bench.granted(generation=6)
+    assert bench.only(UpdateRequest).dry_run
+    bench.updated()
     status = final(bench)
     assert bench.last == [status]
     assert (status.outcome, status.dry_run, status.generation) == (ActionOutcome.COMPLETED, True, 6)
     assert status.message == (
         "would be granted on hpc-1: cpu_limit 4000m, memory_limit 2048Mi; available now: 2000m CPU, 4096Mi memory"
     )
+
+
+def test_a_dry_run_fails_for_the_reason_for_which_its_agent_would_refuse(bench: ActionControllerDriver) -> None:
+    bench.act(dry_run=True)
+    bench.granted()
+    bench.updated(success=False, reason=Reason.BELOW_USAGE, message="it uses more")
+
+    status = final(bench)
+    assert (status.outcome, status.reason, status.message) == ("FAILED", Reason.BELOW_USAGE, "it uses more")
+    assert bench.last == [status]
+
+
+def test_a_dry_run_whose_agent_does_not_answer_promises_nothing(bench: ActionControllerDriver) -> None:
+    bench.act(dry_run=True)
+    bench.granted()
+    bench.advance(30)
+    assert (final(bench).outcome, final(bench).reason) == (ActionOutcome.FAILED, Reason.NODE_UNAVAILABLE)
+
+
+def test_a_dry_run_for_the_next_start_asks_no_agent(bench: ActionControllerDriver) -> None:
+    bench.act(dry_run=True)
+    bench.granted(at_next_start=True)
+    assert final(bench).outcome is ActionOutcome.COMPLETED
+    assert final(bench).message.endswith("at its next start")
 
 
 def test_a_dry_run_that_would_be_refused_says_so_and_never_waits(bench: ActionControllerDriver) -> None:
@@ -240,6 +266,8 @@ def test_a_dry_run_holds_up_nobody_and_is_held_up_by_nobody(bench: ActionControl
     bench.act("dry-2", dry_run=True)
     bench.granted("dry-2")
     bench.granted("dry")
+    bench.updated("dry-2")
+    bench.updated("dry")
     assert bench.finals.keys() == {"dry", "dry-2"}
     bench.updated("a-1")
     assert bench.phases() == [("a-1", "confirming")]

@@ -52,9 +52,9 @@ class ModelSession:
         while delivery := self.receive(0):
             self.overview.update(delivery.decoded)
 
-    def restore(self):
-        results = restorer.Restorer(self, self.overview, lambda _key: True, baselines).carry_out("test", 60)
-        return [(one.change.name, one.restored, one.reason) for one in results]
+    def restore(self, **how):
+        made = restorer.Restorer(self, self.overview, lambda _key: True, baselines, **how)
+        return [(one.change.name, one.restored, one.reason) for one in made.carry_out("test", 60)]
 
 
 @pytest.fixture
@@ -135,7 +135,15 @@ def test_a_dry_run_waits_for_a_plan_that_is_on_its_way(make):
     session.ignores_plans = False
     car.said.append((car.seconds, car.plan("web")))
 
-    assert list(restorer.Restorer(session, session.overview, lambda _key: True, baselines).predict()) == []
+    assert session.restore(dry_run=True) == []
+
+
+def test_a_dry_run_changes_nothing(make):
+    session = preallocated(car := make())
+
+    assert session.restore(dry_run=True) == [("cpu_limit", True, None)]
+    car.wait(2)
+    assert car.cpu("web") == 800
 
 
 def test_a_job_whose_loan_cannot_be_ended_keeps_the_lowest_weight(make):

@@ -25,9 +25,9 @@ def test_the_kernel_showing_what_is_desired_is_success(bench: ResourceManagerDri
 @pytest.mark.parametrize(
     ("case", "actual", "verdict"),
     [
-        ("what the kernel rounds is equal", Limits(cpu_limit=3990, memory_limit=2047), Verdict.SYNCHRONIZED),
+        ("what the kernel rounds is equal", Limits(cpu_limit=3990, memory_limit=2048), Verdict.SYNCHRONIZED),
         ("11m less is not", Limits(cpu_limit=3989, memory_limit=2048), Verdict.RETRY),
-        ("2 MiB less are not", Limits(cpu_limit=4000, memory_limit=2046), Verdict.RETRY),
+        ("1 MiB less is not", Limits(cpu_limit=4000, memory_limit=2047), Verdict.RETRY),
         ("no limit at all is not", Limits(cpu_limit=4000), Verdict.RETRY),
     ],
 )

@@ -153,7 +153,7 @@ def test_limits_are_equal_within_the_kernels_rounding_only(wanted: int, off: int
     percent = abs(off) * 100 <= wanted and abs(off) <= 10
     rounded_up = 0 <= off < 10 and (wanted + off) % 10 == 0
     assert ("cpu_limit" in wrong) == (abs(off) > 1 and not percent and not rounded_up)
-    assert ("memory_limit" in wrong) == (abs(off) > 1)
+    assert ("memory_limit" in wrong) == (off != 0)
 
 
 @pytest.mark.parametrize(("present", "wanted"), [(10, 20), (21, 12), (100, 110), (255, 260), (500, 510)])

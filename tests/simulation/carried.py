@@ -51,7 +51,7 @@ class Carried:
                 self._named.add(
                     (message.action_id, message.generation, message.boot_id, message.runtime_id, message.desired)
                 )
-        elif process.name == "action_controller" and isinstance(message, UpdateRequest):
+        elif process.name == "action_controller" and isinstance(message, UpdateRequest) and not message.dry_run:
             named = (
                 message.action_id or "",
                 message.generation or 0,

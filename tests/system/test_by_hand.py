@@ -99,6 +99,26 @@ def test_a_dry_run_says_what_would_happen_and_does_nothing(bench: Bench, box: Ma
     assert "desired" not in bench.client.heard(f"resources/state/{NODE}/{container.name}")[-1]
 
 
+@pytest.mark.parametrize(
+    ("target", "reason"), [({"memory_limit": 8}, "BELOW_USAGE"), ({"cpuset_cpus": "500"}, "INFEASIBLE")]
+)
+def test_a_dry_run_ends_as_the_action_does(
+    bench: Bench, box: MakeBox, target: dict[str, object], reason: str
+) -> None:
+    container = box(cpus=0.2, memory_mib=64)
+    bench.client.state(NODE, container.name, lambda b: "actual" in b)
+    for dry_run in (True, False):
+        final = bench.client.final(bench.client.scale(NODE, container.name, target=target, dry_run=dry_run))
+        assert (final["outcome"], final["reason"]) == ("FAILED", reason), final
+
+
+def test_one_more_mib_is_applied(bench: Bench, box: MakeBox) -> None:
+    container = box(cpus=0.2, memory_mib=95)
+    bench.client.state(NODE, container.name, lambda b: "actual" in b)
+    final = bench.client.final(bench.client.scale(NODE, container.name, target={"memory_limit": 96}))
+    assert (final["outcome"], container.memory) == ("COMPLETED", 96 * 2**20), final
+
+
 def test_an_agent_answers_what_is_in_force(bench: Bench, box: MakeBox) -> None:
     container = box(cpus=0.2, memory_mib=64)
     bench.client.say(f"node/{NODE}/status/get", {"id": "q-1", "workload_id": container.name})

@@ -9,6 +9,7 @@ from cachetools import FIFOCache
 
 from components.common.component import Instant, Output
 from components.node_agent.runtime import NO_LIMITS, Container
+from components.node_agent.updating.dry_runs import DryRuns
 from components.node_agent.updating.update import Updated, UpdateOrder, UpdateProcedure
 from components.node_agent.updating.write_queue import Settling, Turns, Write
 from components.node_agent.work import call, explain
@@ -68,6 +69,9 @@ class Commands:
         self._changed = changed
         self._settled = settled
         self.turns = Turns(settling)
+        self._dry_runs = DryRuns(
+            procedure.check, lambda request, result: self._reply(request, result, request.workload_id)
+        )
         self._fenced: dict[str, Fenced] = {}
         self._manual_answers: FIFOCache[_ManualKey, UpdateReply | None] = FIFOCache(ANSWERS_KEPT)
         self._ids: dict[str, str] = {}
@@ -107,6 +111,8 @@ class Commands:
             replaces,
             automatic=(request.action_id or "").startswith(AUTOMATIC),
         )
+        if request.dry_run:
+            return self._dry_runs.request(request, order)
         write = Write(name, request, order)
         known = self._answer_manual_repeat(write) if write.by_hand else self._check_fence(write)
         if known is not None:
@@ -277,6 +283,7 @@ class Commands:
             generation=request.generation,
             actual=actual,
             instant=result.instant,
+            dry_run=request.dry_run or None,
             boot_id=self._boot_id,
             seq=result.seq,
             fence=self.fence_of(name),

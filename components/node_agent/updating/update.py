@@ -16,6 +16,7 @@ from components.node_agent.runtime import NO_LIMITS, Container, ContainerRuntime
 from components.node_agent.updating.refusals import refuse_container, refuse_target, refuse_unreadable_bound
 from components.node_agent.updating.store import IntentStore, StoreError
 from schemas.enums import Reason
+from schemas.kinds import Value
 from schemas.limits import KINDS, ROOMS, Limits, mismatches
 from schemas.wording import difference
 
@@ -123,6 +124,22 @@ class UpdateProcedure:
         finally:
             del self._writing[container.id]
 
+    def check(self, order: UpdateOrder) -> Updated:
+        """Make the checks of `run`, and write nothing. Errors of the runtime become part of the result."""
+        try:
+            container = self._runtime.resolve(order.workload)
+            found = Updated(container=container)
+            if refusal := refuse_container(container, order.runtime_id):
+                return found.failed(refusal)
+            if container.restarting:
+                return replace(found, success=True, message="its agent can check that only at its next start")
+            seen, present = self._read(found, container)
+            changes = _limits_to_write(order.target, present.limits)
+            refusal = None if changes.empty else self._refuse(order, container, changes, present)
+        except ContainerRuntimeError as error:
+            return Updated().failed(error.refusal)
+        return seen.failed(refusal) if refusal else replace(seen, success=True)
+
     def _update_across_restarts(self, order: UpdateOrder, container: Container) -> Updated:
         """Update the container. If it restarts by itself, try again at each start until that was in time."""
         while True:
@@ -182,9 +199,7 @@ class UpdateProcedure:
         changes = self._changes(container, claim, present)
         if changes.empty:
             self._release(container)
-            message = (
-                f"{container.name} already has {_describe_in_force(order.target, present.limits)}; nothing to do"
-            )
+            message = f"{container.name} already has {present.limits.only(order.target.by_name)}; nothing to do"
             return replace(seen, success=True, message=message)
         if declined := self._decline(replace(order, target=claim.target), container, changes, present, seen):
             self._release(container)
@@ -308,17 +323,13 @@ class UpdateProcedure:
 
 
 def _limits_to_write(target: Limits, present: Limits) -> Limits:
-    """The part of a target that is to be written.
+    """The part of a target that is not exactly in force. Only the result of a write may be rounded."""
 
-    A limit in force that may be the target rounded up is written too: most runtimes do not round.
-    """
-    had = present.numbers
-    higher = (
-        name
-        for name, wanted in target.only(ROOMS).numbers.items()
-        if had.get(name, 0) > wanted + KINDS[name].rounding(wanted)
-    )
-    return target.only({*mismatches(target, present), *higher})
+    def capped(name: str, wanted: int) -> Value:
+        return within(wanted, target, present) if (within := KINDS[name].within) else wanted
+
+    near = (name for name, wanted in target.numbers.items() if present.number(name) != capped(name, wanted))
+    return target.only({*mismatches(target, present), *near})
 
 
 def _keeps_initial_memory(container: Container, target: Limits) -> bool:
@@ -353,6 +364,8 @@ def judge(
     """
     done = replace(done, actual=actual)
     wrong = mismatches(target, actual)
+    if error is not None:  # a value that is only near the target may then be the old one
+        wrong = [*target.only({*wrong, *_limits_to_write(target, actual).only(changes.by_name).by_name}).by_name]
     if not wrong:
         name = "" if done.container is None else done.container.name
         text = f"{name} has {actual.only(target.by_name)}"
@@ -364,12 +377,6 @@ def judge(
         return done.failed(Refusal(error.reason, f"{shown}{cause}"))
     text = f"the runtime reports success, but the kernel shows that {shown}; look at the container's cgroup"
     return done.failed(Refusal(Reason.VERIFY_FAILED, text))
-
-
-def _describe_in_force(target: Limits, present: Limits) -> str:
-    """Describe the limits in force for a target that needs no change, and the requested values if they differ."""
-    in_force, near = present.only(target.by_name), target.unlike(present)
-    return str(in_force) if near.empty else f"{in_force}, which counts as the {near} asked for"
 
 
 def _limits_unknown(why: Refusal, error: ContainerRuntimeError | None) -> Refusal:

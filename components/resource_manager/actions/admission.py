@@ -71,6 +71,7 @@ def validate(work: UnitOfWork, request: ValidateRequest) -> None:
             verdict=verdict_of(result),
             fits_in_headroom=(fits_in_headroom and not isinstance(result, Granted)) or None,
             takes_preallocated=takes_preallocated or None,
+            at_next_start=(record is not None and not record.running) or None,
         )
     )
 

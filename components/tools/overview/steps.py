@@ -280,7 +280,11 @@ def _of_admission(one: _Admission, why: str) -> _Words:
 def _of_update(one: _Update, why: str) -> _Words:
     match one:
         case UpdateRequest():
-            return "update sent", joined(describe(one.limits), _again(one.attempt)), Level.BUSY
+            title = "check requested" if one.dry_run else "update sent"
+            return title, joined(describe(one.limits), _again(one.attempt)), Level.BUSY
+        case UpdateReply() if one.dry_run:
+            title = "would be applied" if one.success else "would not be applied"
+            return title, listed(why, _in_force(one.actual)), Level.GOOD if one.success else Level.WARN
         case UpdateReply():
             title = "applied and read back" if one.success else "partly applied" if one.partial else "not applied"
             return title, listed(why, _in_force(one.actual)), Level.GOOD if one.success else Level.WARN

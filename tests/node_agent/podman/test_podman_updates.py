@@ -86,10 +86,7 @@ def test_small_limits_are_written_however_small_the_step(box: MakeBox, update: U
     for millicores in (20, 21, 12):
         result = update(container, cpu_limit=millicores)
         assert result.success, result.message
-        wrote = millicores != 21  # 1m is the least that can be told
-        assert result.wrote is wrote
-        if wrote:
-            assert container.quota_and_period == (millicores * 100, 100_000)
+        assert container.quota_and_period == (millicores * 100, 100_000)
 
 
 def test_a_containers_own_period_is_kept(box: MakeBox, update: Updater) -> None:

@@ -150,17 +150,6 @@ def test_same_values_do_not_call_even_when_in_use_above_them(app: App) -> None:
     assert app.runtime.updates == 0
 
 
-def test_what_is_near_enough_is_told_as_it_is_in_force(app: App) -> None:
-    """Told "already has 505m", a person would look for 505m in the container, and find 500m."""
-    result = app.update(cpu_limit=505, memory_limit=256)
-    assert result.success
-    assert result.message == (
-        "app already has cpu_limit 500m, memory_limit 256Mi, which counts as the cpu_limit 505m asked for; "
-        "nothing to do"
-    )
-    assert app.runtime.updates == 0
-
-
 def test_a_second_writer_of_the_same_container_is_turned_away(app: App) -> None:
     """A last net below the agent's own turns: by id, whatever name it was asked for under."""
     inner: list[Updated] = []
@@ -225,8 +214,44 @@ def test_a_partial_success_after_a_broken_connection_is_partial() -> None:
 
 def test_rounding_of_the_kernel_is_no_failure() -> None:
     target = Limits(cpu_limit=903, memory_limit=513)
-    result = judge(target, target, None, DONE, Limits(cpu_limit=910, memory_limit=512))
+    result = judge(target, target, None, DONE, Limits(cpu_limit=910, memory_limit=513))
     assert result.success
+
+
+@pytest.mark.parametrize(
+    ("name", "present", "wanted"),
+    [("memory_limit", 255, 256), ("memory_limit", 257, 256), ("cpu_limit", 995, 1000), ("cpu_shares", 1024, 1100)],
+)
+def test_the_smallest_step_is_written(app: App, name: str, present: int, wanted: int) -> None:
+    app.runtime.add("app", FIRST.merged(Limits.model_validate({name: present})))
+    assert app.update(**{name: wanted}).wrote
+    assert app.limits.number(name) == wanted
+    assert not app.update(**{name: wanted}).wrote
+
+
+def test_a_small_step_that_the_runtime_refuses_has_failed(app: App) -> None:
+    app.runtime.fault("app", Fault.FAIL)
+    result = app.update(cpu_limit=503)
+    assert (result.success, result.partial, result.reason) == (False, False, Reason.RUNTIME_ERROR)
+
+
+@pytest.mark.parametrize(
+    ("limits", "reason"),
+    [
+        ({"memory_limit": 64}, Reason.BELOW_USAGE),
+        ({"memory_limit": 131}, Reason.BELOW_USAGE),
+        ({"memory_limit": 132}, None),
+        ({"memory_limit": 256}, None),
+        ({"cpuset_cpus": "500"}, Reason.INFEASIBLE),
+        ({"cpuset_cpus": "0"}, None),
+    ],
+)
+def test_a_check_writes_nothing_and_ends_as_the_update_does(
+    app: App, limits: dict[str, int | str], reason: Reason | None
+) -> None:
+    checked = app.procedure.check(UpdateOrder("app", Limits.model_validate(limits), 0))
+    assert (checked.success, checked.reason, app.limits) == (reason is None, reason, FIRST)
+    assert app.update(**limits).reason is reason
 
 
 def test_a_limit_whose_bound_is_unreadable_stays_and_others_change(app):

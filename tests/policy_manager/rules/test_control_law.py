@@ -119,7 +119,7 @@ def test_what_a_search_found_beyond_the_need_stays_as_spare():
 @table(
     case("a step doubles the limit", 200),
     case("a step starts from a limit that has proved too low", 600, too_low=300),
-    case("a tiny factor still passes the kernel's rounding", 102, policy={"factor": 1.001}),
+    case("a tiny factor still makes a step", 101, policy={"factor": 1.001}),
     case("a higher need stays", 350, memory=memory_at(100, need=350)),
 )
 def test_a_step_of_memory(given, expected):

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Final
 import typer
 
 from components.node_agent.watcher.brake_files import remove_abandoned
-from components.tools.cli.connection import Session, state_of, subscriptions_to
+from components.tools.cli.connection import Session, state_of
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError, UsageError, ignore_broken_pipe
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
 from components.tools.cli.pausing import control_of, policy_manager_ready, scope_of, switch
@@ -18,7 +18,6 @@ from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import in_order, joined
 from schemas.enums import Reason
-from schemas.node import StatusReply
 from schemas.scaling import ScalingControl
 
 WITHIN_S: Final = 120.0
@@ -48,8 +47,7 @@ def restore(
     show = ignore_broken_pipe()(screen.print)
     if not dry_run:
         remove_abandoned()  # a watcher that runs removes its brakes with the pause
-    replies = subscriptions_to(StatusReply) if dry_run else ()
-    with Session(settings.broker, (*SUBSCRIPTIONS, *replies)) as session:
+    with Session(settings.broker, SUBSCRIPTIONS) as session:
         overview = complete_overview(session)
         pause = _pause_for(overview, node, workload)
         resume = joined("piriscale resume", pause.workload, node and f"--node {node}")
@@ -57,9 +55,11 @@ def restore(
         paused = joined("automatic scaling", "would be paused" if dry_run else "is paused", scope_of(pause))
         show(paused if dry_run else f"{paused}; to switch it on again, run: {resume}")
         gone = _gone(overview, pause)
-        restorer = Restorer(session, overview, lambda key: _covers(pause, key) and key not in gone, baselines)
+        restorer = Restorer(
+            session, overview, lambda key: _covers(pause, key) and key not in gone, baselines, dry_run=dry_run
+        )
         results = []
-        for result in restorer.predict() if dry_run else restorer.carry_out("piriscale restore", WITHIN_S):
+        for result in restorer.carry_out("piriscale restore", WITHIN_S):
             results.append(result)
             show(_line(result, dry_run=dry_run), style="" if result.restored else "bold red")
     notes = [*_notes(overview, gone), *([unconfirmed] if unconfirmed else [])]

@@ -10,14 +10,14 @@ from typing import Final
 from components.common.messaging.manual_action import RESTORE_ID
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.pausing import FOR_PAUSING
-from components.tools.cli.restoring.plan import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Change, Goal, changes, outdated
+from components.tools.cli.restoring.plan import CPU_LIMIT, WEIGHT, Change, Goal, changes, outdated
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.words import listed
 from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Reason, SyncState
-from schemas.limits import MEMORY, Limits
-from schemas.node import NodeInfo, StatusReply, StatusRequest
+from schemas.limits import SHORTAGES, Limits
+from schemas.node import NodeInfo
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import Cause, NodeLoans, ScalingAction, ScalingStatus
 from schemas.topics import Role
@@ -28,7 +28,7 @@ SUBSCRIPTIONS: Final = subscriptions_to(
 AT_ONCE: Final = 50
 """The most actions that are open at a time. ActionController refuses more than 100 from one sender."""
 SETTLE_S: Final = 3.0
-"""The longest wait for the end of actions that PolicyManager began before the pause, and for an agent's reply."""
+"""The longest wait for the end of actions that PolicyManager began before the pause."""
 CAPACITY_S: Final = 10.0
 """How long the increase of a lender waits for capacity."""
 TRIES: Final = 3
@@ -69,7 +69,17 @@ def _sets_baseline(status: ScalingStatus) -> bool:
 class Restorer:
     """Brings the selected workloads to a goal. The session must have the `SUBSCRIPTIONS`."""
 
-    def __init__(self, session: Session, overview: Overview, selects: Callable[[Key], bool], goal: Goal) -> None:
+    def __init__(
+        self,
+        session: Session,
+        overview: Overview,
+        selects: Callable[[Key], bool],
+        goal: Goal,
+        *,
+        dry_run: bool = False,
+    ) -> None:
+        """With `dry_run`, each of its actions is one."""
+        self._dry_run = dry_run
         self._session, self._overview, self._selects, self._goal = session, overview, selects, goal
         self._results: dict[Limit, Result] = {}
         self._tries: Counter[Limit] = Counter()
@@ -93,21 +103,6 @@ class Restorer:
             sent = self._send([change for change in stage if change not in refused], why, deadline)
             for result in (*refused.values(), *sent):
                 yield self._noted(result)
-
-    def predict(self) -> Iterator[Result]:
-        """The results that `carry_out` would have. The session must also subscribe to StatusReply."""
-        self._settle(time.monotonic() + SETTLE_S)
-        pending = self._pending()
-        in_use = self._memory_in_use({one.key[0] for one in pending if one.name == MEMORY_LIMIT})
-        for change in pending:
-            result = self._refusal(change) or Result(change, restored=True)
-            if result.restored and change.name == MEMORY_LIMIT and change.target < change.before:
-                if change.key not in in_use:
-                    result = Result(change, True, message="its present memory usage is not known")
-                elif in_use[change.key] > change.target:
-                    text = f"it uses {MEMORY.plain(in_use[change.key])}, and memory in use is never taken"
-                    result = Result(change, False, Reason.BELOW_USAGE, text)
-            yield self._noted(result)
 
     def _noted(self, result: Result) -> Result:
         self._results[result.change.key, result.change.name] = result
@@ -167,12 +162,16 @@ class Restorer:
             if isinstance(status, ScalingStatus) and status.final and status.action_id in waiting:
                 change = waiting.pop(status.action_id)
                 results[change] = self._result_of(change, generations[change], status)
-        late = listed("its action did not end in time, and may still be carried out", self._session.no_connection)
+        then = "" if self._dry_run else ", and may still be carried out"
+        late = listed(f"its action did not end in time{then}", self._session.no_connection)
         results |= {change: Result(change, False, message=late) for change in waiting.values()}
         return [result for change in stage if (result := results[change])]
 
     def _result_of(self, change: Change, generation: int, status: ScalingStatus) -> Result | None:
         """The result of a change that was planned for `generation`; None: it is planned again."""
+        if self._dry_run:  # an increase may need what an earlier stage would have freed
+            fits = status.outcome is ActionOutcome.COMPLETED or status.reason in SHORTAGES
+            return Result(change, restored=True) if fits else Result(change, False, status.reason, status.message)
         completed, superseded = status.outcome is ActionOutcome.COMPLETED, status.reason is Reason.SUPERSEDED
         if completed or superseded:
             self._passed[change.key] = generation
@@ -188,23 +187,11 @@ class Restorer:
             workload_id=change.key[1],
             current=Limits.model_validate({change.name: change.before}),
             target=Limits.model_validate({change.name: change.target}),
-            base_generation=generation,
+            base_generation=None if self._dry_run else generation,
+            dry_run=self._dry_run,
             on_shortage=OnShortage.WAIT,
             wait_s=CAPACITY_S,
             cause=Cause(type=CauseType.CLI, message=why),
         )
         self._session.submit(action, deadline - time.monotonic())
         return action.action_id
-
-    def _memory_in_use(self, nodes: set[str]) -> dict[Key, int]:
-        """Ask the agents of these nodes how many MiB their running containers use now."""
-        asked = {uuid.uuid4().hex: node for node in nodes}
-        for request_id, node in asked.items():
-            self._session.publish(StatusRequest(id=request_id, node=node))
-        in_use: dict[Key, int] = {}
-        deadline = time.monotonic() + SETTLE_S
-        while asked and (delivery := next(self._session.until(deadline), None)):
-            if isinstance(reply := delivery.decoded, StatusReply) and reply.in_reply_to in asked:
-                node = asked.pop(reply.in_reply_to)
-                in_use |= {(node, one.workload_id): one.usage.memory for one in reply.containers}
-        return in_use

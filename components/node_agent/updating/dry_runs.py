@@ -1,0 +1,47 @@
+"""Update requests that only ask what would happen. They write nothing, so they need no turn and no fence."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from components.common.component import Instant, Output
+from components.node_agent.updating.update import Updated, UpdateOrder
+from components.node_agent.work import call, explain
+from schemas.enums import Reason
+from schemas.node import UpdateReply, UpdateRequest
+
+WAITING_MAX: Final = 1_000
+
+
+class DryRuns:
+    """Checks one request at a time, so that any number of them leaves the other threads to real updates."""
+
+    def __init__(
+        self, check: Callable[[UpdateOrder], Updated], reply: Callable[[UpdateRequest, Updated], UpdateReply]
+    ) -> None:
+        self._check = check
+        self._reply = reply
+        self._open: dict[str, tuple[UpdateRequest, UpdateOrder]] = {}
+        """By request id. The first is being checked."""
+
+    def request(self, request: UpdateRequest, order: UpdateOrder) -> list[Output]:
+        """Let a request wait for its check, unless it waits already."""
+        if request.id in self._open:
+            return []
+        if len(self._open) >= WAITING_MAX:
+            text = f"{WAITING_MAX} dry runs wait already; ask again later"
+            return [self._reply(request, Updated(reason=Reason.OVERLOADED, message=text))]
+        self._open[request.id] = (request, order)
+        return self._check_first() if len(self._open) == 1 else []
+
+    def _check_first(self) -> list[Output]:
+        request, order = next(iter(self._open.values()))
+        answer, crashed = partial(self._answer, request), partial(self._crashed, request)
+        return [call("dry run", partial(self._check, order), answer, crashed)]
+
+    def _answer(self, request: UpdateRequest, result: Updated, _now: Instant) -> list[Output]:
+        del self._open[request.id]
+        return [self._reply(request, result), *(self._check_first() if self._open else ())]
+
+    def _crashed(self, request: UpdateRequest, error: Exception, now: Instant) -> list[Output]:
+        return self._answer(request, Updated(reason=Reason.RUNTIME_ERROR, message=explain(error)), now)
