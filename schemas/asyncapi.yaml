@@ -8072,6 +8072,9 @@ components:
         written:
           type: boolean
           description: 'false: nothing of this generation was or will be written; absent: not known'
+        dry_run:
+          type: boolean
+          description: 'true: it only says what would happen'
         instant:
           description: the part of `actual` that is an unrecorded instant change
           allOf:
@@ -8189,6 +8192,10 @@ components:
           description: the limits that the sender saw in force; an instant change since then is not undone
           allOf:
           - $ref: '#/components/schemas/Limits'
+        dry_run:
+          default: false
+          description: make every check, and write nothing
+          type: boolean
       type: object
       required:
       - id
@@ -8293,6 +8300,9 @@ components:
         takes_preallocated:
           type: boolean
           description: 'true: it fits once others have given back capacity that is only preallocated to them'
+        at_next_start:
+          type: boolean
+          description: 'true: the container does not run, and would get the limits at its next start'
       type: object
       required:
       - in_reply_to
