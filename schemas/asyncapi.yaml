@@ -393,6 +393,15 @@ channels:
     messages:
       ControlState:
         $ref: '#/components/messages/ControlState'
+  notice:
+    address: scaling/notice/{component}
+    description: QoS 1, not retained.
+    messages:
+      Notice:
+        $ref: '#/components/messages/Notice'
+    parameters:
+      component:
+        $ref: '#/components/parameters/component'
   deadLetter:
     address: deadletter/{component}
     description: QoS 0, not retained.
@@ -1019,6 +1028,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  policy_manager.send.Notice:
+    action: send
+    channel:
+      $ref: '#/channels/notice'
+    messages:
+    - $ref: '#/channels/notice/messages/Notice'
+    tags:
+    - name: policy_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
+        bindingVersion: 0.2.0
   policy_manager.send.DeadLetter:
     action: send
     channel:
@@ -1565,6 +1587,19 @@ operations:
       mqtt:
         qos: 1
         retain: true
+        bindingVersion: 0.2.0
+  resource_manager.send.Notice:
+    action: send
+    channel:
+      $ref: '#/channels/notice'
+    messages:
+    - $ref: '#/channels/notice/messages/Notice'
+    tags:
+    - name: resource_manager
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
         bindingVersion: 0.2.0
   resource_manager.send.DeadLetter:
     action: send
@@ -2213,6 +2248,19 @@ operations:
         qos: 1
         retain: true
         bindingVersion: 0.2.0
+  cli.receive.Notice:
+    action: receive
+    channel:
+      $ref: '#/channels/notice'
+    messages:
+    - $ref: '#/channels/notice/messages/Notice'
+    tags:
+    - name: cli
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
+        bindingVersion: 0.2.0
   cli.receive.DeadLetter:
     action: receive
     channel:
@@ -2542,6 +2590,19 @@ operations:
       mqtt:
         qos: 1
         retain: true
+        bindingVersion: 0.2.0
+  anyone.receive.Notice:
+    action: receive
+    channel:
+      $ref: '#/channels/notice'
+    messages:
+    - $ref: '#/channels/notice/messages/Notice'
+    tags:
+    - name: anyone
+    bindings:
+      mqtt:
+        qos: 1
+        retain: false
         bindingVersion: 0.2.0
   anyone.receive.DeadLetter:
     action: receive
@@ -3671,6 +3732,23 @@ components:
           - paused: true
             node: hpc-1
       x-messagepack-hex: 87a17601a26964a66d73672d3430a27473cf0000019e70448828a6736f75726365b3706f6c6963795f6d616e616765722f6d61696ea87265766973696f6ecf0000019e7044880fa46d6f6465a77061726b696e67a67061757365739182a6706175736564c3a46e6f6465a56870632d31
+    Notice:
+      name: Notice
+      summary: A change that was no scaling, such as a release, or an agent that has gone away. The history keeps it.
+      payload:
+        $ref: '#/components/schemas/Notice'
+      examples:
+      - summary: scaling/notice/resource_manager
+        payload:
+          v: 1
+          id: msg-41
+          ts: 1780000000041
+          source: resource_manager/main
+          component: resource_manager
+          at: 1780000000041
+          node: hpc-1
+          message: the agent of hpc-1 is lost; what is in force there is not known
+      x-messagepack-hex: 88a17601a26964a66d73672d3431a27473cf0000019e70448829a6736f75726365b57265736f757263655f6d616e616765722f6d61696ea9636f6d706f6e656e74b07265736f757263655f6d616e61676572a26174cf0000019e70448829a46e6f6465a56870632d31a76d657373616765d93f746865206167656e74206f66206870632d31206973206c6f73743b207768617420697320696e20666f726365207468657265206973206e6f74206b6e6f776e
     DeadLetter:
       name: DeadLetter
       summary: 'Reports an unusable message: its topic, the reason, and its first bytes.'
@@ -5742,6 +5820,54 @@ components:
           minimum: 0
           type: integer
       type: object
+    Notice:
+      description: A change that was no scaling, such as a release, or an agent that has gone away. The history keeps
+        it.
+      properties:
+        v:
+          const: 1
+          default: 1
+          description: version of the message format
+          type: integer
+        id:
+          default: ''
+          description: unique id, chosen by the sender
+          maxLength: 256
+          type: string
+        ts:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: when it was sent, UTC epoch ms; only for information; a fraction is rounded
+        source:
+          maxLength: 300
+          type: string
+          description: who sent it
+        component:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: the component that tells it
+        at:
+          description: when it happened, UTC epoch ms
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        node:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'absent: it concerns all nodes'
+        workload_id:
+          pattern: ^[A-Za-z0-9._-]{1,128}$
+          type: string
+          description: 'absent: it concerns all workloads'
+        message:
+          maxLength: 4096
+          type: string
+          description: an explanation for people, with numbers and units
+      type: object
+      required:
+      - at
+      - message
     OnShortage:
       description: What happens to an action if capacity is short.
       enum:

@@ -133,6 +133,7 @@ meanings:
   ComponentStatus.component: the kind of component
   ComponentStatus.instance: the node's name for an agent, else main
   ComponentStatus.state: its state; the broker publishes lost when the connection breaks
+  Notice.component: the component that tells it
   DeadLetter.component: the component that could not use it
   VehicleMode.mode: matches `mode` in the configured policies and thresholds
   ScalingControl.node: 'only on this node; absent: on all'
@@ -305,6 +306,9 @@ examples:
   control/state:
     {v: 1, id: msg-40, ts: 1780000000040, source: policy_manager/main, revision: 1780000000015, mode: parking,
     pauses: [{paused: true, node: hpc-1}]}
+  scaling/notice/resource_manager:
+    {v: 1, id: msg-41, ts: 1780000000041, source: resource_manager/main, component: resource_manager, at: 1780000000041,
+    node: hpc-1, message: 'the agent of hpc-1 is lost; what is in force there is not known'}
   deadletter/monitoring_server:
     {v: 1, id: msg-31, ts: 1780000000031, source: monitoring_server/main, component: monitoring_server, topic: metrics/hpc-1/app/navigation,
     reason: invalid, message: 'latency_ms: Input should be a valid number, unable to parse string as a number, not

@@ -1,4 +1,4 @@
-"""The messages in which components report their status and unreadable input."""
+"""The messages in which components report their status, their notices and unreadable input."""
 
 from enum import StrEnum
 from typing import Annotated, Final
@@ -43,6 +43,16 @@ class ComponentStatus(Message):
     configuration: Name | None = Field(
         None, description="hash of the configured rules; the same in the whole control plane"
     )
+
+
+class Notice(Message):
+    """A change that was no scaling, such as a release, or an agent that has gone away. The history keeps it."""
+
+    component: Name
+    at: Count = Field(description="when it happened, UTC epoch ms")
+    node: Name | None = Field(None, description="absent: it concerns all nodes")
+    workload_id: Name | None = Field(None, description="absent: it concerns all workloads")
+    message: Text
 
 
 class RejectReason(StrEnum):

@@ -17,7 +17,7 @@ from schemas.instant import InstantChange, Permit, PermitRequest, PermitStatus
 from schemas.message import Message, is_name
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot, StatusReply, StatusRequest, UpdateReply, UpdateRequest
-from schemas.operations import ComponentStatus, DeadLetter
+from schemas.operations import ComponentStatus, DeadLetter, Notice
 from schemas.performance import PerfDegraded, PerfEffect, PerfOutcome, PerfRecovered, PerfState, WorkloadHealth
 from schemas.resources import (
     ActualReply,
@@ -205,6 +205,7 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("control/scaling", ScalingControl, {_CLI, _PM}, {_PM}, retained=True),
     Topic("control/mode", VehicleMode, {_CLI, _PM}, {_PM}, retained=True),
     Topic("control/state", ControlState, {_PM}, {_MS, _PM, _RM, _CLI, _ANY}, retained=True),
+    Topic("scaling/notice/{component}", Notice, {_PM, _RM}, {_CLI, _ANY}),
     Topic("deadletter/{component}", DeadLetter, _EACH, {_CLI, _ANY}, qos=0),
 )
 

@@ -5,13 +5,12 @@ steps that were already done are answered at once.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from components.common.database.bodies import filling_a_block
 from components.common.database.rows import Rows
-from components.common.database.storage import Database, read_rows
+from components.common.database.storage import Database
 from schemas.message import Wire
 from schemas.scaling import ScalingAction, ScalingStatus, read_action
 
@@ -34,11 +33,6 @@ _MIGRATIONS: Final = (
     # A final status can name the shortage behind its reason.
     "SELECT 1",
 )
-_ENDINGS: Final = (
-    "SELECT final_ms, final, action, wire FROM actions WHERE final IS NOT NULL"
-    " AND (? IS NULL OR json_extract(final, '$.node') = ?)"
-    " AND (? IS NULL OR json_extract(final, '$.workload_id') = ?) ORDER BY seq DESC LIMIT ?"
-)
 KEEP_FINAL_MS: Final = 24 * 3600 * 1000
 FINALS_MAX: Final = 50_000
 """The most endings kept. Each may take 8 kB, so endless requests would otherwise fill the disk."""
@@ -49,7 +43,7 @@ class Journal:
 
     def __init__(self, path: Path | None) -> None:
         self.database = Database(path, _MIGRATIONS)
-        # `history` reads the endings too, and cannot set one aside.
+        # The history reads the endings too, and cannot set one aside.
         _ENDED.read(self.database, "final IS NOT NULL AND NOT (json_valid(final) AND json_valid(action))")
 
     def accept(self, action: ScalingAction, now_ms: int) -> None:
@@ -108,26 +102,6 @@ class Journal:
                 "(SELECT final_ms FROM actions ORDER BY final_ms DESC LIMIT 1 OFFSET ?), 0))",
                 (now_ms - KEEP_FINAL_MS, keep - 1),
             )
-
-
-@dataclass(frozen=True)
-class Ending:
-    """How an action ended, and when (UTC epoch ms)."""
-
-    at_ms: int
-    final: ScalingStatus
-    action: ScalingAction
-
-
-def read_endings(path: Path, limit: int, node: str | None = None, workload: str | None = None) -> list[Ending]:
-    """The latest endings, newest first, optionally of one node or workload. ActionController may be running.
-
-    Nothing is written or set aside. An unreadable file raises StorageError, an unreadable row ValueError.
-    """
-    rows = read_rows(path, _ENDINGS, node, node, workload, workload, limit)
-    return [
-        Ending(int(str(at_ms)), _final(final, wire), _action(action, wire)) for at_ms, final, action, wire in rows
-    ]
 
 
 def _wire(text: object) -> Wire | None:

@@ -37,8 +37,10 @@ from components.policy_manager.storage.journal import Change, Decided, Journal, 
 from components.policy_manager.storage.migrations import LegacyRecord
 from schemas.enums import EventOutcome, RaiseOn, Reason, WorkloadClass
 from schemas.labels import OwnPolicy
+from schemas.operations import Notice
 from schemas.performance import PerfOutcome
 from schemas.scaling import DECIDER, ScalingAction, signed
+from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
 
@@ -306,6 +308,7 @@ class State:
             self.unwritten_control = None
         for notice in change.notices:
             _log.warning("%s", notice)
+            work.out.append(Notice(component=Role.POLICY_MANAGER, at=work.now.epoch_ms, message=notice))
         for key in change.converted:
             del self.earlier[key]
         for action_id in change.ends:

@@ -194,8 +194,8 @@ class ResourceManager(Durable):
         for counted in work.counted:
             counted.inc()
         for notice in work.notices:
-            _log.warning("%s: %s", "/".join(filter(None, (notice.node, notice.workload))), notice.message)
-        return out
+            _log.warning("%s: %s", "/".join(filter(None, (notice.node, notice.workload_id))), notice.message)
+        return [*out, *work.notices]
 
     def _run_housekeeping(self, work: UnitOfWork) -> None:
         """Do what is due."""

@@ -6,14 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from components.action_controller.journal import KEEP_FINAL_MS, Journal, read_endings
+from components.action_controller.journal import KEEP_FINAL_MS, Journal
 from components.action_controller.task import Task
 from components.common.component import Instant
+from components.tools.episodes.entries import Scaling
+from components.tools.episodes.missed import catch_up
+from components.tools.episodes.store import Filter, Kind, Store
 from schemas.enums import ActionOutcome, Phase, Reason, Verdict
 from schemas.limits import Limits
 from schemas.node import UpdateRequest
 from schemas.resources import ActualReport, DesiredRequest, Fence, ValidateRequest
 from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.topics import Role
 from tests.action_controller.bench import NODE, ActionControllerDriver
 
 OPEN_PHASES = [Phase.VALIDATING, Phase.RECORDING, Phase.UPDATING, Phase.CONFIRMING]
@@ -206,18 +210,11 @@ def test_an_ending_is_never_overwritten(bench: ActionControllerDriver) -> None:
     assert bench.act() == [ended]
 
 
-def test_history_shows_the_latest_endings_first(bench: ActionControllerDriver) -> None:
-    for number in range(3):
-        bench.act(f"a-{number}", workload=f"w{number}")
-        bench.clock.seconds += 1
-        bench.refused(f"a-{number}")
-
-    assert bench.path is not None
-    assert [one.final.action_id for one in read_endings(bench.path, 2)] == ["a-2", "a-1"]
-    assert read_endings(bench.path, 1)[0].at_ms == bench.now.epoch_ms
-    (named,) = read_endings(bench.path, 9, NODE, "w1")
-    assert (named.final.action_id, named.action.action_id) == ("a-1", "a-1")
-    assert read_endings(bench.path, 9, "another") == []
+def endings(bench: ActionControllerDriver) -> list[ScalingStatus]:
+    """What a history takes from the journal, the latest first."""
+    with contextlib.closing(Store(None, 1 << 21)) as store:
+        assert catch_up(store, {Role.ACTION_CONTROLLER: bench.path}) == []
+        return [one.final for one in store.bodies(Kind.SCALING, Filter(limit=9), Scaling.model_validate_json)]
 
 
 def test_history_shows_the_latest_endings_first_when_the_clock_was_set_back(bench: ActionControllerDriver) -> None:
@@ -230,11 +227,11 @@ def test_history_shows_the_latest_endings_first_when_the_clock_was_set_back(benc
     bench.refused("a-0")
 
     assert bench.path is not None
-    assert [one.final.action_id for one in read_endings(bench.path, 9)] == ["a-0", "a-2", "a-1"]
+    assert [one.action_id for one in endings(bench)] == ["a-0", "a-2", "a-1"]
     bench.act("a-3", workload="w3")
     bench.restart()
     bench.refused("a-3")
-    assert read_endings(bench.path, 1)[0].final.action_id == "a-3"
+    assert endings(bench)[0].action_id == "a-3"
 
 
 def test_an_action_is_on_disk_before_anything_is_said_of_it(bench: ActionControllerDriver) -> None:
@@ -243,8 +240,8 @@ def test_an_action_is_on_disk_before_anything_is_said_of_it(bench: ActionControl
     with contextlib.closing(sqlite3.connect(bench.path)) as onlooker:
         assert onlooker.execute("SELECT action_id, final FROM actions").fetchall() == [("a-1", None)]
     bench.refused()
-    (written,) = read_endings(bench.path, 9)
-    assert written.final == bench.only(ScalingStatus).model_copy(update={"id": ""})
+    (written,) = endings(bench)
+    assert written == bench.only(ScalingStatus).model_copy(update={"id": "", "wire": None})
 
 
 def test_a_second_instance_started_by_mistake_does_not_take_an_action_twice(bench: ActionControllerDriver) -> None:

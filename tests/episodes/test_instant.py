@@ -5,8 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from components.action_controller.journal import Ending
-from components.tools.cli import journals
+from components.action_controller.journal import Journal
 from components.tools.cli.commands.up import EventLog
 from components.tools.dashboard.picture import timeline_row
 from components.tools.overview.attention import attention, notes
@@ -148,14 +147,16 @@ def test_history_shows_the_record_of_raises_that_the_recorder_missed(drive):
     assert row.endswith("COMPLETED memory 64 MiB → 256 MiB INSTANT")
 
 
-def test_history_leaves_out_a_journals_record_of_a_listed_raise(drive, monkeypatch):
+def test_history_leaves_out_a_journals_record_of_a_listed_raise(drive):
     car = peaked()
     record(drive, car)
     drive.advance(1)
     (final,) = [one for one in car.all(ScalingStatus) if one.final]
     action = ScalingAction(action_id=final.action_id, **about("app"), target=final.desired)
-    (drive.folder / "action_controller.sqlite3").touch()
-    monkeypatch.setattr(journals, "read_endings", lambda *_: [Ending(drive.now.epoch_ms, final, action)])
+    journal = Journal(drive.folder / "action_controller.sqlite3")
+    journal.end(action, final, drive.now.epoch_ms, drive.now.epoch_ms)
+    journal.database.close()
+    drive.boot()
     assert len(drive.json("history")["actions"]) == 2
 
 

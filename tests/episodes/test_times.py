@@ -13,7 +13,7 @@ from components.common.settings import load_settings
 from components.resource_manager.reports.notes import Notes
 from components.tools.cli.commands.why import answer
 from components.tools.cli.moments import read_moment
-from components.tools.cli.past import Decision, HistoryFile, merged
+from components.tools.cli.past import HistoryFile
 from components.tools.episodes.explanation import utc
 from components.tools.episodes.store import Filter
 from components.tools.overview.instant import as_status, is_listed, marks_of
@@ -106,11 +106,6 @@ def test_entries_of_this_run_get_their_true_time_when_the_clock_is_set(tmp_path)
         assert all(one.late_ms < 60_000 for one in drive.episodes)
         told = json.loads(drive.cli("history", "--since", "1 hour ago", "--json").stdout)
     assert [len(told[part]) for part in ("episodes", "actions", "decisions")] == [2, 3, 1]
-
-
-def test_the_corrected_time_of_the_history_replaces_that_of_a_journal():
-    true = [Decision(1_700_000_000_000, "e1")]
-    assert merged([Decision(5000, "e1")], true, lambda one: one.outcome) == true
 
 
 def test_a_night_asleep_is_no_step_of_the_clock():

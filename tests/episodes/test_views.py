@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from components.common.settings import load_settings
-from components.tools.cli import journals
+from components.tools.cli import data_folder
 from components.tools.cli.commands import why
 from components.tools.overview.decisions import changed, result_of
 from components.tools.overview.episode import Episode
@@ -41,7 +41,7 @@ class Views(truth.Play):
         monkeypatch.setattr(why, "_present", lambda *_: self.picture())
         monkeypatch.setattr(why, "now_ms", lambda: self.now.epoch_ms)
         monkeypatch.setattr(why.time, "sleep", self.pass_time)
-        for module in (why, journals):
+        for module in (why, data_folder):
             monkeypatch.setattr(module, "belongs_to_broker", lambda *_: True)
 
     def close(self):
@@ -120,7 +120,7 @@ class Views(truth.Play):
     def rows(self):
         """The workload's line in `watch` and on the page, and in `status` while it is degraded."""
         status = self.picture()
-        journals.add_journals(status, load_settings(self.drive.configuration.path))
+        data_folder.add_stored(status, load_settings(self.drive.configuration.path))
         rows = [vars(workload_row(one, WEB, self.now.epoch_ms)) for one in (self.watch, status)]
         rows = [
             rows[0],

@@ -1,9 +1,10 @@
 """Desired limits that end without an action are told in the log, and kept for `piriscale history`."""
 
-from components.resource_manager.store.ledger import NOTICES_MAX, Notice
+from components.resource_manager.store.ledger import NOTICES_MAX
 from schemas.codec import Cleared
 from schemas.enums import ConnectionState
 from schemas.node import NodeInfo
+from schemas.operations import Notice
 from schemas.resources import ResourceState
 from tests.resource_manager.bench import NODE, container
 
@@ -37,7 +38,8 @@ def test_another_image_is_reported_only_where_limits_were_desired(scaled):
 
 def test_only_the_newest_are_kept_whatever_their_age(bench):
     ledger, now_ms = bench.component.ledger, bench.now.epoch_ms
-    ledger.commit([Notice(now_ms, NODE, None, str(number)) for number in range(NOTICES_MAX + 5)])
+    about = {"component": "resource_manager", "at": now_ms, "node": NODE}
+    ledger.commit([Notice(**about, message=str(number)) for number in range(NOTICES_MAX + 5)])
     ledger.prune(now_ms)
     assert [message for _, _, message in notices(bench)] == [str(number) for number in range(5, NOTICES_MAX + 5)]
     ledger.prune(now_ms + 25 * 3_600_000)

@@ -2,12 +2,13 @@
 
 import pytest
 
+from components.tools.episodes.missed import ROLES
 from schemas.codec import Cleared
 from schemas.performance import PerfDegraded, PerfOutcome
 from schemas.scaling import ScalingAction, ScalingStatus, VehicleMode
 from tests.fixtures.driver import of_type
 from tests.stored import story
-from tests.stored.conftest import since
+from tests.stored.conftest import numbers, since
 from tests.stored.record import QUESTIONS
 from tests.stored.story import NODE
 from tests.stored.whole import losses, plain, without
@@ -106,10 +107,17 @@ def test_the_mode_holds_and_the_baseline_returns_at_its_end(stored):
 def test_history_lists_each_action_decision_and_kill(stored, migrated):
     if migrated:
         stored.migrate()
+        for role in ROLES:  # the history has all of it now
+            (stored.folder / f"{role}.sqlite3").unlink()
     then, now = stored.answers["history"], stored.ask(*QUESTIONS["history"])
     for part, key in (("actions", "action_id"), ("decisions", "event_id")):
         assert then[part]
-        assert losses(by_key(then[part], key), by_key(now[part], key)) == []
+        listed, found = by_key(then[part], key), by_key(now[part], key)
+        if "too-much" in listed and numbers(stored.version) < numbers("0.10.0"):
+            listed["too-much"].pop("before", None)  # it was not stored, but guessed from the action before it
+        # Earlier releases printed the journal's copy of an entry: without the message's id, and a moment earlier.
+        assert losses(without(listed, "id", "at_ms"), found) == []
+        assert all(0 <= found[name]["at_ms"] - one["at_ms"] < 2000 for name, one in listed.items())
     assert losses(then.get("kills"), now.get("kills")) == []
 
 

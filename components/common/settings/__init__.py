@@ -187,10 +187,14 @@ class Settings(Section):
         scales = configured if configured is not None else self.broker.tls is None
         return FormUse.SCALE if scales else FormUse.ASK
 
+    def database_of(self, role: Role) -> Path:
+        """Where a component keeps its database."""
+        return getattr(self, role).database or state_directory() / f"{role}.sqlite3"
+
     @property
     def history_file(self) -> Path:
         """Where episodes are kept: by default beside PolicyManager's journal, one file for each journal."""
-        journal = self.policy_manager.database or state_directory() / Role.POLICY_MANAGER
+        journal = self.database_of(Role.POLICY_MANAGER)
         prefix = "" if journal.stem == Role.POLICY_MANAGER else f"{journal.stem}-"
         return self.history.database or journal.parent / f"{prefix}history.sqlite3"
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, ItemsView, Mapping, ValuesView
 from enum import StrEnum
 from pathlib import Path
 from types import MappingProxyType
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, TypeVar
 
 from pydantic import TypeAdapter
 
@@ -31,6 +31,7 @@ from components.resource_manager.records import (
     replace,
 )
 from schemas.limits import Amount
+from schemas.operations import Notice
 
 _MIGRATIONS: Final = (
     """
@@ -124,15 +125,6 @@ _WORKLOADS: Final = Rows(
 )
 _ACTIVE_ACTIONS: Final = Rows("actions", ("body",), _ACTION.validate_json, _begin_recovery)
 _CLOSED_ACTIONS: Final = Rows("actions", ("body",), _ACTION.validate_json)
-
-
-class Notice(NamedTuple):
-    """Desired limits ended without an action. `piriscale history` shows it."""
-
-    at_ms: int
-    node: str
-    workload: str | None
-    message: str
 
 
 class Table(UserDict[K, V]):
@@ -385,7 +377,8 @@ class Ledger:
         if changed or notices or any(table.before for table in stored):
             with self.database.transaction() as connection:
                 self._write(connection, changed)
-                connection.executemany("INSERT INTO notice VALUES (?, ?, ?, ?)", notices)
+                rows = [(one.at, one.node, one.workload_id, one.message) for one in notices]
+                connection.executemany("INSERT INTO notice VALUES (?, ?, ?, ?)", rows)
         for action_id in list(self._active_rows.before):
             if not self._active_rows[action_id].counts:
                 del self._active_rows[action_id]

@@ -25,15 +25,17 @@ from components.resource_manager.records import (
     replace,
     transition,
 )
-from components.resource_manager.store.ledger import NO_TRIAL, Ledger, Notice
+from components.resource_manager.store.ledger import NO_TRIAL, Ledger
 from components.resource_manager.store.volatile import Agent, FoundPolicy, Live
 from schemas.allocation import WorkloadDemand
 from schemas.capacity import allocatable, kept_for_host
 from schemas.codec import Cleared
 from schemas.enums import Reason
 from schemas.limits import SCALED, Amount, Limits, rooms
-from schemas.message import Message
+from schemas.message import TEXT_MAX, Message
+from schemas.operations import Notice
 from schemas.resources import Fence, NodeCapacity, ResourceState, credible
+from schemas.topics import Role
 
 _NO_CAUSE: Final = frozenset({SyncEvent.CONFIRMED, SyncEvent.RECORDED, SyncEvent.RELEASED, SyncEvent.REAPPEARED})
 """These events clear the reason and message of an earlier failure."""
@@ -67,7 +69,7 @@ class UnitOfWork:
         self.counted: list[Counter] = []
         """Counters that rise by one if the unit of work succeeds."""
         self.notices: list[Notice] = []
-        """Stored and logged if the unit of work succeeds."""
+        """Stored, logged and published if the unit of work succeeds."""
         self._published: dict[Key, WorkloadRecord] = {}
 
     @property
@@ -126,7 +128,8 @@ class UnitOfWork:
 
     def notice(self, node: str, workload: str | None, text: str) -> None:
         """Report a change that is not an action to the log and the history."""
-        self.notices.append(Notice(self.now.epoch_ms, node, workload, text))
+        about = {"node": node, "workload_id": workload, "message": text[:TEXT_MAX]}
+        self.notices.append(Notice(component=Role.RESOURCE_MANAGER, at=self.now.epoch_ms, **about))
 
     def count(self, what: Counter, *labels: str) -> None:
         """Count something for Prometheus."""

@@ -3,11 +3,10 @@
 import importlib
 from collections.abc import Callable
 from contextlib import suppress
-from pathlib import Path
 from typing import Final, cast
 
 from components.common.component import Component
-from components.common.settings import Settings, state_directory
+from components.common.settings import Settings
 from components.common.shell.shell import Build
 from components.tools.cli.errors import CliError, UsageError, missing_package
 from schemas.topics import Role
@@ -95,7 +94,7 @@ def place_of(role: Role, settings: Settings) -> str:
         case Role.METRICS_ADAPTER:
             return f"containers' labels, and {len(settings.source)} [[source]]"
         case _ if role in WITH_DATABASE:
-            return str(database_of(role, settings))
+            return str(settings.database_of(role))
         case Role.DASHBOARD:
             page = settings.dashboard
             return page.url if page.socket is None else f"Unix socket {page.socket}"
@@ -103,11 +102,6 @@ def place_of(role: Role, settings: Settings) -> str:
             return "JSON of every message under debug/"
         case _:
             return "in memory"
-
-
-def database_of(role: Role, settings: Settings) -> Path:
-    """Where a component keeps its database."""
-    return getattr(settings, role).database or state_directory() / f"{role}.sqlite3"
 
 
 def temporary_name(settings: Settings) -> str:

@@ -11,22 +11,19 @@ from pathlib import Path
 from typing import Annotated, Final, NamedTuple, TypeVar
 
 import typer
-from pydantic import BaseModel
 
-from components.action_controller.journal import Ending
-from components.common.clock_steps import STEP_MIN_MS
 from components.common.database.storage import StorageError
 from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.episodes import unwritten
+from components.tools.episodes.entries import Remark, Scaling
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
+from components.tools.overview.actions import Action
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
 from components.tools.overview.kills import Kill
-from schemas.limits import Limits
 from schemas.performance import OomKill, PerfEffect, PerfOutcome
-from schemas.scaling import ScalingAction, ScalingStatus
 
 T = TypeVar("T")
 LATEST_SCALINGS: Final = 20
@@ -41,29 +38,14 @@ class Decision(NamedTuple):
 
     @classmethod
     def of_stored(cls, at_ms: int, body: str) -> "Decision":
-        """A row of the history or of PolicyManager's journal. Raises ValueError."""
+        """An entry of the history. Raises ValueError."""
         return cls(at_ms, PerfOutcome.model_validate_json(body))
 
 
-class _Scaling(BaseModel):
-    current: Limits | None = None
-    target: Limits
-    final: ScalingStatus
-
-    @classmethod
-    def ending(cls, at_ms: int, body: str) -> Ending:
-        one = cls.model_validate_json(body)
-        about = one.final.model_dump(include={"action_id", "node", "workload_id", "dry_run", "cause"})
-        return Ending(at_ms, one.final, ScalingAction(**about, current=one.current, target=one.target))
-
-
-class Notice(BaseModel):
+class Notice(Remark):
     """A change that was no scaling, such as a silence, or a pause that ended because its topic was deleted."""
 
     at_ms: int
-    node: str | None
-    workload_id: str | None
-    message: str
 
 
 class ListedKill(OomKill):
@@ -71,9 +53,6 @@ class ListedKill(OomKill):
 
     node: str
     workload_id: str
-
-
-Dated = TypeVar("Dated", Ending, Decision)
 
 
 def parse_moment(text: str) -> int:
@@ -149,16 +128,21 @@ class HistoryFile:
 
     def silences(self, wanted: Filter) -> list[Notice]:
         """The newest notices that samples have stopped, or have come again."""
-        return self._read(Kind.SILENCE, wanted, lambda at_ms, body: Notice(at_ms=at_ms, **json.loads(body))) or []
+        return self._remarks(Kind.SILENCE, wanted)
 
-    def scalings(self, wanted: Filter) -> list[Ending] | None:
+    def notices(self, wanted: Filter) -> list[Notice]:
+        """The newest silences and notices. A workload has those of its node and of the whole system too."""
+        both = (self._remarks(kind, wanted) for kind in (Kind.SILENCE, Kind.NOTICE))
+        return [*heapq.merge(*both, key=lambda one: -one.at_ms)][: wanted.limit]
+
+    def scalings(self, wanted: Filter) -> list[Action] | None:
         """The newest scalings; None: no history is kept here."""
-        return self._read(Kind.SCALING, wanted, _Scaling.ending)
+        return self._read(Kind.SCALING, wanted, Scaling.action)
 
-    def last_instant(self, wanted: Filter) -> Ending | None:
+    def last_instant(self, wanted: Filter) -> Action | None:
         """The newest instant change, unless many scalings have followed it."""
-        endings = self.scalings(replace(wanted, limit=LATEST_SCALINGS))
-        return next((one for one in endings or () if is_instant(one.final)), None)
+        scalings = self.scalings(replace(wanted, limit=LATEST_SCALINGS))
+        return next((one for one in scalings or () if is_instant(one.status)), None)
 
     def decisions(self, wanted: Filter) -> list[Decision]:
         """The newest decisions about performance events."""
@@ -166,7 +150,11 @@ class HistoryFile:
 
     def effects(self, action_ids: Iterable[str]) -> dict[str, PerfEffect]:
         """The effects of these actions, by action."""
-        return read_file(self.path, lambda path: by_action(read_bodies(path, Kind.EFFECT, action_ids))) or {}
+        return {one.action_id: one for one in self._by_id(Kind.EFFECT, action_ids, PerfEffect.model_validate_json)}
+
+    def decided(self, event_ids: Iterable[str]) -> set[str]:
+        """Those of these performance events that PolicyManager has answered."""
+        return {one.event_id for one in self._by_id(Kind.DECISION, event_ids, PerfOutcome.model_validate_json)}
 
     def incomplete(self) -> str:
         """What a copy of the history lacks; empty: nothing. An unreadable file is reported by the others."""
@@ -178,23 +166,16 @@ class HistoryFile:
     def _read(self, kind: Kind, wanted: Filter, parse: Callable[[int, str], T]) -> list[T] | None:
         return read_file(self.path, lambda path: [parse(*row) for row in read_entries(path, kind, wanted)])
 
+    def _by_id(self, kind: Kind, ids: Iterable[str], parse: Callable[[str], T]) -> list[T]:
+        return read_file(self.path, lambda path: [*map(parse, read_bodies(path, kind, ids))]) or []
 
-def by_action(bodies: Iterable[str]) -> dict[str, PerfEffect]:
-    """Stored effects, by their actions. Raises ValueError."""
-    return {one.action_id: one for one in map(PerfEffect.model_validate_json, bodies)}
-
-
-def merged(journal: list[Dated], kept: list[Dated], id_of: Callable[[Dated], str]) -> list[Dated]:
-    """A journal's entries, and those that only the history has. Each list keeps its order, if clocks jumped."""
-    recorded = {id_of(one): one.at_ms for one in kept}  # only the history corrects times when the clock is set
-    journal = [one for one in journal if recorded.get(id_of(one), 0) - one.at_ms < STEP_MIN_MS]
-    known = set(map(id_of, journal))
-    return list(heapq.merge(journal, (one for one in kept if id_of(one) not in known), key=lambda one: -one.at_ms))
+    def _remarks(self, kind: Kind, wanted: Filter) -> list[Notice]:
+        return self._read(kind, wanted, lambda at_ms, body: Notice(at_ms=at_ms, **json.loads(body))) or []
 
 
 def no_history(path: Path) -> str:
     """Where the history was looked for, and where to find it."""
     return (
-        f"no episodes are kept here ({path}); run this where `up` or the dashboard runs, as its user (sudo), "
+        f"no history is kept here ({path}); run this where `up` or the dashboard runs, as its user (sudo), "
         "or name a copy of its folder with --data"
     )

@@ -2,12 +2,12 @@
 
 import logging
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final
 
 from prometheus_client import Metric
-from pydantic_core import to_json
 
 from broker.bus import Delivery, Subscription
 from components.common.clock_steps import ClockSteps, corrected
@@ -16,13 +16,16 @@ from components.common.database.storage import StorageError
 from components.common.measurement.memory_peaks import STEADY_S, MemoryPeak, MemoryPeaks
 from components.common.settings import Settings
 from components.tools.episodes import unwritten
+from components.tools.episodes.entries import Remark, Scaling, text_of
+from components.tools.episodes.missed import catch_up, databases_of
 from components.tools.episodes.store import Entry, Filter, Kind, Store
+from components.tools.overview.decisions import BY_PEOPLE
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.exposition import attention_gauge
-from components.tools.overview.instant import is_instant
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
+from schemas.operations import Notice
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import ScalingAction, proved
 from schemas.topics import Role, may_be_retained, topic_of
@@ -31,9 +34,9 @@ from schemas.units import BYTES_PER_MIB
 _log = logging.getLogger(__name__)
 
 NEWS_WITHIN_S: Final = 1.0
-"""An episode's start, cause, raise, verdict or end is on disk after this time."""
+"""Whatever has happened is on disk after this time."""
 REST_WITHIN_S: Final = 30.0
-"""Other changes wait up to this long, to spare flash memory. The components' journals have the newest scalings."""
+"""The further samples of an episode or a peak wait up to this long, to spare flash memory."""
 PRUNE_S: Final = 600.0
 """The time between two prunings. The first waits as long, so that a vehicle can set its clock before it."""
 BATCH: Final = 200
@@ -50,8 +53,10 @@ class Recorder(Component):
     batch_s = 0.2
     raw = True  # it leaves dead letters to the other components
 
-    def __init__(self, store: Store, keep_s: float, *, signs: bool = False) -> None:
-        """`signs`: the broker proves who sent an action."""
+    def __init__(
+        self, store: Store, keep_s: float, *, signs: bool = False, databases: Mapping[Role, Path] | None = None
+    ) -> None:
+        """`signs`: the broker proves who sent an action. The components' `databases` have what was missed."""
         # With an instance name of its own, the recorder can run beside a dashboard on another machine. But the
         # access rules of a secured broker allow only the dashboard's instance "main".
         self.instance = "main" if signs else "history"
@@ -63,6 +68,7 @@ class Recorder(Component):
         self._store = store
         self._keep_s = keep_s
         self._signs = signs
+        self._databases, self._has_caught_up = databases or {}, False
         self.overview = Overview(self._find)
         self._memory = MemoryPeaks()
         self._changed: dict[tuple[Kind, str], Episode | MemoryPeak] = {}
@@ -95,7 +101,9 @@ class Recorder(Component):
         return []
 
     def connected(self, now: Instant) -> list[Output]:
-        """After a lost connection, messages may have been missed."""
+        """Add what has happened before the start, or while the connection was lost."""
+        self._advance(now)
+        self._catch_up()
         if self.overview.lost_ms is not None:
             self.overview.reconnected(now.epoch_ms)
         return []
@@ -154,6 +162,11 @@ class Recorder(Component):
             self._add(Kind.DECISION, message.event_id, (message.node, message.workload_id), message)
         elif isinstance(message, PerfEffect):
             self._add(Kind.EFFECT, message.action_id, (message.node, message.workload_id), message)
+        elif isinstance(message, Notice):
+            remark = Remark(node=message.node, workload_id=message.workload_id, message=message.message)
+            self._add(
+                Kind.NOTICE, remark.id_at(message.at), (message.node or "", message.workload_id or ""), remark
+            )
         return message
 
     def episodes(self, wanted: Filter) -> list[Episode]:
@@ -163,6 +176,20 @@ class Recorder(Component):
     def peaks(self, wanted: Filter) -> list[MemoryPeak]:
         """The newest stored memory peaks, without damaged ones. Raises StorageError."""
         return self._store.bodies(Kind.PEAK, wanted, MemoryPeak.model_validate_json)
+
+    def _catch_up(self) -> None:
+        if not self._databases:
+            return
+        self._write()
+        try:
+            problems = catch_up(self._store, self._databases, self._now.epoch_ms - round(self._keep_s * 1000))
+            if not self._has_caught_up:  # an earlier boot's clock may have given them their times
+                self._store.keep_times()
+            self._has_caught_up = True
+        except StorageError as error:
+            problems = [str(error)]
+        for problem in problems:
+            _log.warning("the history may lack what happened while it was not recorded: %s", problem)
 
     def _interrupt(self) -> None:
         self.overview.disconnected(self._now.epoch_ms)
@@ -210,14 +237,13 @@ class Recorder(Component):
             workload = (kill.report.node, kill.report.workload_id)
             self._add(Kind.KILL, f"{'/'.join(workload)}/{kill.report.killed_at}", workload, kill.stored())
         for workload, text in changes.silences:
-            body = {"node": workload[0], "workload_id": workload[1], "message": text}
-            self._add(Kind.SILENCE, f"{'/'.join(workload)}/{self._now.epoch_ms}/{text}", workload, body)
+            remark = Remark(node=workload[0], workload_id=workload[1], message=text)
+            self._add(Kind.SILENCE, remark.id_at(self._now.epoch_ms), workload, remark)
         if (action := changes.action) is not None:
-            final, current = action.status, {} if action.before.empty else {"current": action.before}
-            scaling = {**current, "target": action.target, "final": final}
-            self._add(Kind.SCALING, final.action_id, (final.node, final.workload_id), scaling)
-        if changes.kills or changes.silences or (action and is_instant(action.status)):  # no journal has these
-            self._write_within(NEWS_WITHIN_S)
+            final = action.status
+            self._add(Kind.SCALING, final.action_id, (final.node, final.workload_id), Scaling.of(action))
+            if final.cause.type in BY_PEOPLE:  # who has asked for it may look at the history next
+                self._write_within(0)
 
     def _note_peak(self, peak: MemoryPeak) -> None:
         creeps = peak.lasted_ms is None and peak.grew_ms > 1000 * STEADY_S  # a leak must not write every second
@@ -235,11 +261,11 @@ class Recorder(Component):
             self._lost += 1
             return
         self._entries.append(self._entry(kind, key, workload, body))
-        self._write_within(0 if len(self._entries) == BATCH else REST_WITHIN_S)
+        self._write_within(0 if len(self._entries) == BATCH else NEWS_WITHIN_S)
 
     def _entry(self, kind: Kind, key: str, workload: Key, body: object) -> Entry:
         stable_name = self.overview.measures.stable_name_of(workload)
-        return Entry(kind, key, self._now.epoch_ms, *workload, _text_of(body), stable_name)
+        return Entry(kind, key, self._now.epoch_ms, *workload, text_of(body), stable_name)
 
     def _write_within(self, seconds: float) -> None:
         self._write_at = min(self._write_at, self._now.monotonic + seconds)
@@ -264,7 +290,7 @@ class Recorder(Component):
     def _share(self) -> None:
         self._share_at = math.inf
         if self._store.path is not None:
-            episodes = {key: _text_of(one) for (kind, key), one in self._changed.items() if kind is Kind.EPISODE}
+            episodes = {key: text_of(one) for (kind, key), one in self._changed.items() if kind is Kind.EPISODE}
             unwritten.share(self._store.path, episodes)
 
     def _find(self, episode_id: str) -> Episode | None:
@@ -284,14 +310,11 @@ class Recorder(Component):
         return changed if isinstance(changed, Episode) else episode
 
 
-def _text_of(body: object) -> str:
-    return to_json(body, exclude_none=True).decode()
-
-
 def build(settings: Settings, post: Callable[[object], None]) -> Recorder:
     """The recorder as it is configured. Raises StorageError."""
     store = Store(settings.history_file, settings.history.max_size * BYTES_PER_MIB)
-    return Recorder(store, settings.history.keep, signs=settings.broker.names_identities)
+    signs, databases = settings.broker.names_identities, databases_of(settings)
+    return Recorder(store, settings.history.keep, signs=signs, databases=databases)
 
 
 def in_memory(*, signs: bool = False) -> Recorder:

@@ -1,13 +1,15 @@
-"""The history's file: episodes, and the scalings, decisions and effects that the journals keep only briefly."""
+"""The history's file: the one record of episodes, peaks, kills, scalings, decisions, effects and notices."""
 
+import heapq
 import json
 import math
 import sqlite3
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -24,6 +26,7 @@ from components.common.database.storage import (
     Migration,
     StorageError,
     migrate,
+    read_rows,
 )
 
 _MIGRATIONS: Final[tuple[Migration, ...]] = (
@@ -48,13 +51,18 @@ _MIGRATIONS: Final[tuple[Migration, ...]] = (
     "SELECT 1",  # an episode may say when its container was restarted
     "SELECT 1",  # there is the kind `silence`; an episode may hang, begin in time, or be lowered for others
     partial(add_codes, table="entry", column="body"),
+    "SELECT 1",  # there is the kind `notice`, and what only the components' databases had is added
 )
 _SELECTION: Final = (
-    "kind = ? AND ifnull(? IN (workload, ifnull(stable_name, '')), 1)"
-    " AND ifnull(node = ?, 1) AND at_ms >= ?"
+    "kind = ? AND (ifnull(? IN (workload, ifnull(stable_name, '')), 1) OR workload = '')"
+    " AND ifnull(node IN (?, ''), 1) AND at_ms >= ?"
     " AND (at_ms < ? OR kind IN ('episode', 'peak') AND json_extract(body, '$.since') < ?)"
     " AND ({}) ORDER BY seq DESC LIMIT ?"
 )
+_COLUMNS: Final = "kind, id, at_ms, node, workload, body, stable_name"
+_INSERT: Final = f"INSERT INTO entry ({_COLUMNS}) VALUES (?, ?, ?, ?, ?, ?, ?)"  # noqa: S608
+_KNOWN: Final = "SELECT id FROM entry WHERE kind = ? AND id IN (SELECT value FROM json_each(?))"
+_NEWEST: Final = f"SELECT {_COLUMNS} FROM entry WHERE kind = ? ORDER BY seq DESC"  # noqa: S608
 _LAST_SEQ: Final = "SELECT ifnull(max(seq), 0) FROM entry"
 LOG_SHARE: Final = 16
 """The write-ahead log takes at most this fraction of `max_size`. Twice as much is kept free for it."""
@@ -72,7 +80,6 @@ class Kind(StrEnum):
 
     EPISODE = "episode"
     SCALING = "scaling"
-    """A map of the action's `current` and `target`, and its `final` status."""
     DECISION = "decision"
     EFFECT = "effect"
     KILL = "kill"
@@ -80,6 +87,8 @@ class Kind(StrEnum):
     PEAK = "peak"
     SILENCE = "silence"
     """The notice that a workload's samples have stopped, or have come again."""
+    NOTICE = "notice"
+    """What a component has told of a change that was no scaling. Its node or workload may be empty."""
 
 
 _IN_VAIN: Final = (
@@ -92,6 +101,7 @@ _MAY_NEED_ATTENTION: Final = {
     """ OR instr(body, '"oom_kills":') OR instr(body, '"killed_under_mib":')""",
     Kind.KILL: "1",
     Kind.SILENCE: "1",
+    Kind.NOTICE: "1",
     Kind.PEAK: """NOT instr(body, '"oom_kills":0')""",
     Kind.SCALING: f"""{_NOT_COMPLETED} OR instr(body, '"dry_run":true') OR id IN ({_IN_VAIN.format("id")})""",
     Kind.DECISION: f"""instr(body, '"reason":') OR {_NOT_COMPLETED} AND NOT instr(body, '"NOT_REQUIRED"')"""
@@ -209,9 +219,7 @@ class Store:
         """Store entries in one transaction, and drop old ones that exceed the size."""
         with self.database.transaction() as connection:
             connection.executemany(
-                "INSERT INTO entry (kind, id, at_ms, node, workload, body, stable_name)"
-                " VALUES (?, ?, ?, ?, ?, ?, ?)"
-                " ON CONFLICT (kind, id) DO UPDATE"
+                f"{_INSERT} ON CONFLICT (kind, id) DO UPDATE"
                 " SET at_ms = CASE kind WHEN 'kill' THEN at_ms ELSE excluded.at_ms END, body = excluded.body"
                 """ WHERE kind IN ('episode', 'effect', 'peak') OR instr(excluded.body, '"missed_raise":')"""
                 """ OR instr(excluded.body, '"leak":') AND NOT instr(body, '"missed_raise":')""",
@@ -221,6 +229,26 @@ class Store:
                 if not _drop_oldest(connection):
                     break
         self.database.sync()
+
+    def insert(self, entries: Sequence[Entry]) -> None:
+        """Store entries of one kind that are known late, each before the newer ones. The oldest comes first.
+
+        Those that are stored already stay as they are, and those that were dropped for the size stay out.
+        """
+        if not entries:
+            return
+        kind = entries[0].kind
+        known = {one for (one,) in self.database.query(_KNOWN, kind, json.dumps([one.id for one in entries]))}
+        dropped_ms = self._number("SELECT ifnull(max(until_ms), -1) FROM dropped WHERE kind = ?", kind)
+        new = [*{one.id: one for one in entries if one.id not in known and one.at_ms > dropped_ms}.values()]
+        if not new:
+            return
+        with self.database.transaction() as connection:
+            with closing(connection.execute(_NEWEST, (kind,))) as newest:
+                later = [*takewhile(lambda one: one.at_ms > new[0].at_ms, map(Entry._make, newest))][::-1]
+            connection.executemany("DELETE FROM entry WHERE kind = ? AND id = ?", [one[:2] for one in later])
+            connection.executemany(_INSERT, heapq.merge(later, new, key=lambda one: one.at_ms))
+        self.write(())
 
     def keep_times(self) -> None:
         """Protect the times of all entries that are stored so far from later calls of `shift`."""
@@ -265,8 +293,18 @@ class Store:
         selection, values = wanted.selection(kind)
         return Rows("entry", ("body",), parse).read(self.database, selection, *values)
 
-    def _number(self, pragma: str) -> int:
-        return int(str(self.database.query(pragma)[0][0]))
+    def entries(self, kind: Kind, wanted: Filter) -> list[Any]:
+        """Time and body of the newest entries of a kind."""
+        selection, values = wanted.selection(kind)
+        return self.database.query(f"SELECT at_ms, body FROM entry WHERE {selection}", *values)  # noqa: S608
+
+    def ids(self, kind: Kind, limit: int) -> set[object]:
+        """The ids of the newest entries of a kind."""
+        rows = self.database.query("SELECT id FROM entry WHERE kind = ? ORDER BY seq DESC LIMIT ?", kind, limit)
+        return {one for (one,) in rows}
+
+    def _number(self, statement: str, *values: object) -> int:
+        return int(str(self.database.query(statement, *values)[0][0]))
 
 
 def _is_json(body: bytes) -> bool:
@@ -320,6 +358,12 @@ def read_workloads(path: Path) -> list[tuple[str, str]]:
         (Kind.EPISODE, Kind.PEAK, Kind.KILL, Kind.SILENCE),
     )
     return [(node, name) for node, *names in rows for name in names if name]
+
+
+def is_kept_up(path: Path) -> bool:
+    """Whether a recorder of this release had the file open last, and has not closed it. Raises StorageError."""
+    is_running = bool(_read(path, "SELECT 1 FROM writer", ()))
+    return is_running and read_rows(path, "PRAGMA user_version") == [(len(_MIGRATIONS),)]
 
 
 def missing_log(path: Path) -> Path | None:

@@ -32,7 +32,7 @@ from schemas.instant import InstantChange, PermitStatus
 from schemas.message import Message
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
-from schemas.operations import ComponentStatus, DeadLetter
+from schemas.operations import ComponentStatus, DeadLetter, Notice
 from schemas.performance import (
     PerfDegraded,
     PerfEffect,
@@ -86,6 +86,7 @@ TRANSIENT: Final[tuple[type[Message], ...]] = (
     PerfOutcome,
     PerfEffect,
     DeadLetter,
+    Notice,
     ContainerMetrics,
     AppMetrics,
     AppValue,
@@ -426,6 +427,8 @@ class Overview:
                 return (type(message), message.action_id)
             case InstantChange() if message.id:
                 return (InstantChange, message.id)
+            case Notice():
+                return (Notice, message.at, message.node, message.workload_id, message.message)
         return None
 
 

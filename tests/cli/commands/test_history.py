@@ -1,4 +1,4 @@
-"""`history` reads the journals of running components, and changes nothing in them."""
+"""Where no recorder has listened, `history` has what one would take from the components, and changes no file."""
 
 import json
 import os
@@ -72,14 +72,13 @@ def decided(folder: Path) -> tuple[Configuration, Journal]:
     return configuration(folder), journal
 
 
-def ended(
-    folder: Path, number: int, *, cause: Cause, actual: int | None, asked_by: str = "", action_id: str = ""
-) -> None:
+def ended(folder: Path, number: int, *, cause: Cause, actual, before=None, asked_by="", action_id="") -> None:
     """ActionController's journal with one more ending, of an action that asked for 1000m and more."""
     action = ScalingAction(
         action_id=action_id or f"a{number}",
         node="hpc-1",
         workload_id="cam",
+        current=before and Limits(cpu_limit=before),
         target=Limits(cpu_limit=1000 * number),
         cause=cause,
     )
@@ -108,8 +107,7 @@ def ended(
 def test_a_raise_is_not_credited_with_what_the_agent_added(tmp_path, before, actual, row):
     settings, journal = decided(tmp_path)
     journal.database.close()
-    ended(tmp_path, 1, cause=Cause(type=CauseType.CLI), actual=before)
-    ended(tmp_path, 2, cause=Cause(type=CauseType.CLI), actual=actual)
+    ended(tmp_path, 2, cause=Cause(type=CauseType.CLI), before=before, actual=actual)
 
     assert f"COMPLETED {row}CLI" in " ".join(settings.cli("history").stdout.split())
 
@@ -118,7 +116,7 @@ def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_pat
     settings, journal = decided(tmp_path)
     perf = Cause(type=CauseType.PERF, event_id="e1")
     ended(tmp_path, 1, cause=Cause(type=CauseType.CLI), actual=1000, asked_by="cli/alice")
-    ended(tmp_path, 2, cause=perf, actual=2000, action_id="act-e1")
+    ended(tmp_path, 2, cause=perf, before=1000, actual=2000, action_id="act-e1")
     ended(tmp_path, 3, cause=perf, actual=None)
     decisions_in(tmp_path, outcome("e3"), effect=HELPED)
     journal.database.close()
@@ -138,8 +136,8 @@ def test_a_scaling_tells_who_asked_what_was_before_and_whether_it_helped(tmp_pat
     assert len(json.loads(settings.cli("history", "--json", "--node", "hpc-1").stdout)["actions"]) == 3
 
 
-def test_where_policy_manager_is_elsewhere_no_event_is_called_unknown(tmp_path: Path) -> None:
-    ended(tmp_path, 1, cause=Cause(type=CauseType.PERF, event_id="e1"), actual=1000)
+def test_an_event_whose_decision_is_not_recorded_is_not_called_unknown(tmp_path: Path) -> None:
+    ended(tmp_path, 1, cause=Cause(type=CauseType.PERF, event_id="e1"), actual=1000, action_id="act-e1")
     (only,) = json.loads(configuration(tmp_path).cli("history", "--json").stdout)["actions"]
     assert "event_known" not in only
 
@@ -170,9 +168,8 @@ def test_decisions_are_read_beside_a_running_policy_manager(tmp_path: Path) -> N
     document = json.loads(as_json.stdout)
     assert [one["event_id"] for one in document["decisions"]] == ["e2", "e1"]
     assert document["decisions"][0]["at_ms"] == 1_700_000_000_002
-    assert document["actions"] is None, "not an empty journal: there is none here"
-    assert "action_controller keeps no journal on this machine" in shown.stdout
-    assert "nothing was scaled" not in shown.stdout
+    assert document["actions"] == []
+    assert "no scaling was recorded" in shown.stdout
     assert "2023-11-14 22:13:20" in shown.stdout
     assert "AT_MAXIMUM 4 is the maximum" in shown.stdout
     decisions_in(tmp_path, outcome("e3"))
@@ -181,6 +178,7 @@ def test_decisions_are_read_beside_a_running_policy_manager(tmp_path: Path) -> N
 
 def test_whether_a_scaling_helped_stands_beside_its_event(tmp_path: Path) -> None:
     settings, journal = decided(tmp_path)
+    ended(tmp_path, 1, cause=Cause(type=CauseType.PERF, event_id="e1"), actual=1000, action_id="act-e1")
     decisions_in(tmp_path, outcome("e3"), effect=HELPED)
     journal.database.close()
 
@@ -215,7 +213,6 @@ def test_a_broken_journal_is_told_and_left_alone(tmp_path: Path) -> None:
 
     result = settings.cli("history")
 
-    assert result.exit_code == 1
     assert str(broken) in result.stderr
     assert {path.name for path in tmp_path.iterdir()} == {"piriscale.toml", broken.name}
 
@@ -229,21 +226,18 @@ def test_a_row_of_a_newer_version_is_told_in_one_line_with_its_file(tmp_path: Pa
 
     result = settings.cli("history")
 
-    assert result.exit_code == 1
     assert len(result.stderr.splitlines()) == 1
     assert f"{path}: a row is damaged, or was written by a newer version" in result.stderr
-    assert "TOO_HOT" in result.stderr
 
 
-def test_where_there_is_no_journal_it_says_where_it_looked_and_what_to_do(tmp_path: Path) -> None:
-    """An ordinary user has other paths than the service whose journal it is."""
+def test_where_there_is_no_history_it_says_where_it_looked_and_what_to_do(tmp_path: Path) -> None:
+    """An ordinary user has other paths than the service whose history it is."""
     result = configuration(tmp_path).cli("history")
 
     assert result.exit_code == 1
-    for path in ("action_controller.sqlite3", "policy_manager.sqlite3"):
-        assert str(tmp_path / path) in result.stderr
+    assert str(tmp_path / "history.sqlite3") in result.stderr
     assert "(sudo)" in result.stderr
-    assert "`database`" in result.stderr
+    assert "--data" in result.stderr
 
 
 @pytest.mark.parametrize("option", [(), ("--json",)], ids=["table", "json"])

@@ -1,8 +1,7 @@
 """`history`: how scalings ended and what was decided, as tables or as JSON."""
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Any, Final
 
@@ -10,10 +9,11 @@ import typer
 from pydantic import BaseModel
 from rich.text import Text
 
+from components.common.database.storage import StorageError
 from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.settings import Settings
+from components.tools.cli.data_folder import as_kept
 from components.tools.cli.errors import CliError
-from components.tools.cli.journals import Past, as_kept, read_notices, read_past
 from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import HistoryFile, ListedKill, Notice, Since, Until, no_history, read_file
 from components.tools.cli.screen import console, remark, show_table, styled
@@ -27,6 +27,7 @@ from components.tools.episodes.explanation import (
     utc,
     verdict_of,
 )
+from components.tools.episodes.missed import caught_up, databases_of
 from components.tools.episodes.peaks import beside_peaks, describe_peak, duration_of
 from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.actions import Action
@@ -35,16 +36,14 @@ from components.tools.overview.episode import Episode
 from components.tools.overview.kills import describe_kills
 from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import describe_indicators, joined, listed
-from schemas.enums import EventOutcome, Reason
+from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.performance import PerfEffect, PerfOutcome
-from schemas.scaling import ScalingStatus
-from schemas.topics import Role
+from schemas.scaling import OURS, ScalingStatus
 from schemas.wording import describe, for_people
 
 LIMIT: Final = 20
 LIMIT_SINCE: Final = 200
 LIMIT_MAX: Final = 10_000
-"""The most rows that are read from a journal."""
 
 _Row = tuple[Any, ...]
 """A time, a node, a workload, and further cells."""
@@ -127,12 +126,11 @@ def history(
     file = HistoryFile(settings.history_file, is_copy=data is not None)
     if lack := file.incomplete():
         remark(lack)
-    parts: dict[str, Any] = {} if episodes else _entries(settings, wanted)
-    with suppress(CliError):  # the other readers of this file report it
-        if peaks := file.peaks(wanted):
-            parts["peaks"] = peaks
-        if not episodes and (kills := file.each_kill(wanted)):
-            parts["kills"] = kills
+    parts = {} if episodes else _entries(settings, wanted)
+    if peaks := file.peaks(wanted):
+        parts["peaks"] = peaks
+    if not episodes and (kills := file.each_kill(wanted)):
+        parts["kills"] = kills
     if episodes or since is not None or until is not None:
         found = file.episodes(wanted)
         if found is None and episodes:
@@ -142,7 +140,7 @@ def history(
             remark(f"these are the latest {limit}; --limit, --until or --workload show others")
         for kind, number, until_ms in read_file(file.path, lambda path: read_dropped(path, wanted.since_ms)) or ():
             remark(f"{number} {kind}s up to {utc(until_ms)} UTC were dropped to keep within [history] max_size")
-    if as_json:  # null where the file is not here
+    if as_json:
         print(json.dumps(parts, default=_document))
     else:
         _show_parts(parts)
@@ -164,10 +162,10 @@ def _show_parts(parts: Mapping[str, Any]) -> None:
         heads = ("BEGAN", "WAS", "WORST", "CAUSE", "RAISED", "VERDICT", "CHART")
         _table("episodes", heads, map(_episode_row, others), none="no episode was recorded")
     if "actions" in parts:
-        _show_journals(parts["actions"], parts["decisions"])
+        _show_entries(parts["actions"], parts["decisions"])
     if notices := parts.get("notices"):
         told = ((one.at_ms, one.node or "", one.workload_id or "", for_people(one.message)) for one in notices)
-        _table("silences, pauses, modes and releases", ("AT", "WHAT"), told)
+        _table("other events", ("AT", "WHAT"), told)
 
 
 def _table(title: str, heads: Sequence[str], rows: Iterable[_Row], none: str = "") -> None:
@@ -188,57 +186,70 @@ def _episode_row(one: Episode) -> _Row:
 
 
 def _entries(settings: Settings, wanted: Filter) -> dict[str, Any]:
-    """With `needs`, some entries prove harmless, so more are read. Journals cannot select by time, either."""
-    rows = LIMIT_MAX if wanted.needs or wanted.until_ms is not None else wanted.limit
-    past = read_past(settings, replace(wanted, limit=rows) if wanted.needs else wanted, rows)
-    by_event = {effect.event_id: effect for effect in past.effects.values()}
-    actions = [_entry_of(one, past) for one in past.actions or ()]
+    """The scalings, decisions and notices. With `needs`, some entries prove harmless, so more are read."""
+    read = replace(wanted, limit=LIMIT_MAX) if wanted.needs else wanted
+    with (
+        CliError.instead_of(StorageError),
+        caught_up(settings.history_file, databases_of(settings)) as (path, problems),
+    ):
+        for problem in problems:
+            remark(f"what happened while no history was recorded may be missing: {problem}")
+        file = HistoryFile(path)
+        if (scalings := file.scalings(read)) is None:
+            raise CliError(no_history(settings.history_file))
+        outcomes = file.decisions(read)
+        ends = [*(one.status for one in scalings), *(one.outcome for one in outcomes)]
+        effects = file.effects({one.action_id for one in ends if one.action_id})
+        decided = file.decided({one.status.cause.event_id or "" for one in scalings})
+        notices = [] if wanted.needs else file.notices(wanted)
+    by_event = {effect.event_id: effect for effect in effects.values()}
+    actions = [_entry_of(one, effects.get(one.status.action_id), decided) for one in scalings]
     decisions = [
         Entry(at_ms, one, by_event.get(one.event_id), why=proposal_of(one), observed=bool(proposal_of(one)))
-        for at_ms, one in past.decisions or ()
+        for at_ms, one in outcomes
     ]
-    notices = [] if wanted.needs else read_notices(settings, wanted, rows)
-    return {
-        "actions": past.actions and _selected(actions, wanted),
-        "decisions": past.decisions and _selected(decisions, wanted),
-    } | ({"notices": notices} if notices else {})
+    parts = {"actions": _selected(actions, wanted), "decisions": _selected(decisions, wanted)}
+    return parts | ({"notices": notices} if notices else {})
 
 
 def _selected(found: list[Entry], wanted: Filter) -> list[Entry]:
-    return [one for one in found if wanted.has(one.at_ms) and (one.needs or not wanted.needs)][: wanted.limit]
+    return [one for one in found if one.needs or not wanted.needs][: wanted.limit]
 
 
-def _show_journals(scalings: list[Entry] | None, decisions: list[Entry] | None) -> None:
+def _show_entries(scalings: list[Entry], decisions: list[Entry]) -> None:
     """A decision that led to a scaling is shown only as that scaling, and a recovery is not shown at all."""
-    observed = {(one.end.node, one.end.workload_id) for one in scalings or () if one.observed}
+    observed = {(one.end.node, one.end.workload_id) for one in scalings if one.observed}
 
     def is_shown_elsewhere(one: Entry) -> bool:
         if one.observed:
             return (one.end.node, one.end.workload_id) in observed
-        return scalings is not None if one.end.action_id else not one.needs
+        return bool(one.end.action_id) or not one.needs
 
-    _show("scalings", "ENDED", scalings, Role.ACTION_CONTROLLER)
-    rest = decisions and [
-        replace(one, effect=None) if scalings else one for one in decisions if not is_shown_elsewhere(one)
-    ]
-    if rest != []:
-        _show("other decisions", "DECIDED", rest, Role.POLICY_MANAGER)
+    _show("scalings", "ENDED", scalings)
+    if rest := [one for one in decisions if not is_shown_elsewhere(one)]:
+        _show("other decisions", "DECIDED", rest)
 
 
-def _show(title: str, when: str, found: Sequence[Entry] | None, whose: Role) -> None:
+def _show(title: str, when: str, found: Sequence[Entry]) -> None:
     """A decision that repeats for a workload is one row: the latest, with a count."""
     same: dict[object, list[Entry]] = {}
-    for one in found or ():
+    for one in found:
         key = (one.end.node, one.end.workload_id, one.end.action_id, one.end.reason, result_of(one.effect))
         same.setdefault((key, one.observed), []).append(one)
     rows = (group[0].row(len(group)) for group in same.values())
-    none = f"{whose} keeps no journal on this machine" if found is None else "nothing was scaled"
-    _table(title, (when, "OUTCOME", "LIMITS", "WHY, AND DID IT HELP", "ASKED BY"), rows, none)
+    _table(title, (when, "OUTCOME", "LIMITS", "WHY, AND DID IT HELP", "ASKED BY"), rows, "no scaling was recorded")
 
 
-def _entry_of(action: Action, past: Past) -> Entry:
+def _is_event_known(final: ScalingStatus, decided: Container[str]) -> bool | None:
+    """Whether PolicyManager made an action that claims to answer an event; None: no claim, or no evidence."""
+    if final.cause.type is not CauseType.PERF or not final.cause.event_id:
+        return None
+    return final.action_id.startswith(OURS) and (final.cause.event_id in decided or None)
+
+
+def _entry_of(action: Action, effect: PerfEffect | None, decided: Container[str]) -> Entry:
     final = action.status
-    is_event_known = past.is_event_known.get(final.action_id)
+    is_event_known = _is_event_known(final, decided)
     has_limits = final.actual is not None and not final.dry_run
     unchanged = f"stays {describe(action.after)}" if has_limits else f"asked {describe(action.target)}"
     more = {"before": None if action.before.empty else _plain(action.before), "event_known": is_event_known}
@@ -246,7 +257,7 @@ def _entry_of(action: Action, past: Past) -> Entry:
     return Entry(
         action.began_ms,
         final,
-        None if final.dry_run else past.effects.get(final.action_id),
+        None if final.dry_run else effect,
         limits=action.change or for_whom(unchanged, final.cause),
         why=action.proposal or why_of(final.cause),
         asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),

@@ -1,8 +1,8 @@
 """`page`: the link with which the owner of the web page can scale."""
 
 from components.common.settings import Settings
+from components.tools.cli.data_folder import as_kept
 from components.tools.cli.errors import CliError
-from components.tools.cli.journals import as_kept
 from components.tools.cli.options import Configured
 from components.tools.cli.screen import remark
 from components.tools.dashboard.owner import link_of, token_file

@@ -20,10 +20,9 @@ from components.tools.cli.advice.fit import Nodes, key_of
 from components.tools.cli.advice.pasting import print_to_paste
 from components.tools.cli.advice.spelling import UNKNOWN, Format
 from components.tools.cli.advice.tables import print_csv, print_table
-from components.tools.cli.assembly import database_of
 from components.tools.cli.connection import Session, subscriptions_to
+from components.tools.cli.data_folder import as_kept, belongs_to_broker
 from components.tools.cli.errors import EXIT_TIMED_OUT, CliError, UsageError
-from components.tools.cli.journals import as_kept, belongs_to_broker
 from components.tools.cli.options import Configured, Data, Json, OneWorkload, Scope, one_workload
 from components.tools.cli.screen import printable
 from schemas.codec import Cleared
@@ -106,7 +105,7 @@ def _why_left_out(one: Recommendation) -> str:
 
 def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
     """What the broker retains. With `data`, or without a broker, the recommendations of PolicyManager's file."""
-    path = file_beside(database_of(Role.POLICY_MANAGER, as_kept(settings, data)))
+    path = file_beside(as_kept(settings, data).database_of(Role.POLICY_MANAGER))
     if data is None:
         session = Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState))
         try:
@@ -126,7 +125,7 @@ def _with_one_offs(settings: Settings, retained: dict[str, object]) -> list[obje
     stored: list[Recommendation] = []
     if belongs_to_broker(settings, settings.policy_manager.database):
         with suppress(sqlite3.Error, StorageError, OSError):
-            path = file_beside(database_of(Role.POLICY_MANAGER, as_kept(settings, None)))
+            path = file_beside(as_kept(settings).database_of(Role.POLICY_MANAGER))
             stored = read_recommendations(path, only_one_offs=True)
     nodes = {one.node for one in retained.values() if isinstance(one, NodeCapacity)}
     return list(({address_of(one): one for one in stored if one.node in nodes} | retained).values())

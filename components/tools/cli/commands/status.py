@@ -14,8 +14,8 @@ from rich.text import Text
 from components.common.messaging.presence import away
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
+from components.tools.cli.data_folder import add_stored
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
-from components.tools.cli.journals import add_journals
 from components.tools.cli.options import Configured, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.policies import model_warnings, show_policies
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
@@ -88,14 +88,14 @@ def status(
 
 
 def read_system(settings: Settings, *, node_loads: bool = False) -> Overview:
-    """The retained messages, a sample of each container, and this machine's journals. Raises CliError."""
+    """The retained messages, a sample of each container, and this machine's data folder. Raises CliError."""
     topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
         overview = session.overview()
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
         while _unmeasured(overview, nodes=node_loads) and (measured := next(measures, None)) is not None:
             overview.update(measured.decoded, now_ms())
-    add_journals(overview, settings)
+    add_stored(overview, settings)
     return overview
 
 

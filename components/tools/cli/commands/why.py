@@ -17,8 +17,8 @@ from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
 from components.tools.cli.commands.status import read_system
 from components.tools.cli.connection import now_ms
+from components.tools.cli.data_folder import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.errors import CliError, UsageError
-from components.tools.cli.journals import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.options import Configured, Data, Json, Node, Workload
 from components.tools.cli.past import HistoryFile, Until, no_history, read_file
 from components.tools.cli.screen import console, printable, remark
@@ -132,8 +132,8 @@ def _other_events(history: HistoryFile, wanted: Filter) -> tuple[MemoryPeak | No
     with suppress(CliError):  # `_recorded` has reported a history that cannot be read
         lines = [("silence", f"at {utc(one.at_ms)} UTC: {one.message}") for one in history.silences(wanted)]
         if instant := history.last_instant(wanted):
-            verb, text = describe_instant(instant.final)
-            lines.append(("instant", f"last {verb} at {utc(instant.at_ms)} UTC: {text}"))
+            verb, text = describe_instant(instant.status)
+            lines.append(("instant", f"last {verb} at {utc(instant.since_ms)} UTC: {text}"))
         return next(iter(history.peaks(wanted)), None), lines
     return None, []
 

@@ -7,7 +7,7 @@ from typing import Final
 import psutil
 
 from components.common.settings import Settings, state_directory
-from components.tools.cli.assembly import WITH_DATABASE, database_of
+from components.tools.cli.assembly import WITH_DATABASE
 from components.tools.cli.doctor.checks import Finding, ok, wrong
 from schemas.shell import command
 
@@ -17,7 +17,7 @@ FREE_MIB_MIN: Final = 64
 
 def directories(settings: Settings) -> list[Path]:
     """Where components keep files, each once."""
-    found = [database_of(role, settings).parent for role in WITH_DATABASE]
+    found = [settings.database_of(role).parent for role in WITH_DATABASE]
     found.append(settings.node_agent.state_dir or state_directory())
     if settings.broker.url is None:
         found.append(settings.broker.data_dir or state_directory())

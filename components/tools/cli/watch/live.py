@@ -5,7 +5,7 @@ from typing import Final
 from broker.bus import Delivery
 from components.common.settings import Settings
 from components.tools.cli.connection import Session, now_ms
-from components.tools.cli.journals import add_journals
+from components.tools.cli.data_folder import add_stored
 from components.tools.overview.events import Event, Level
 from components.tools.overview.overview import Overview
 from schemas.codec import Decoded
@@ -19,13 +19,13 @@ class LiveOverview:
     """The picture, kept up to date from a session, through lost connections."""
 
     def __init__(self, session: Session, settings: Settings) -> None:
-        """Take in what is retained, and what only journals know."""
+        """Take in what is retained, and what only the data folder has."""
         self.overview = Overview()
         self.session = session
         self._settings = settings
         for delivery in session.retained(whole=False):
             self._on_delivery(delivery)
-        add_journals(self.overview, settings)
+        add_stored(self.overview, settings)
 
     def take(self, timeout_s: float) -> list[Event]:
         """Read the waiting messages, and return their events. Waits `timeout_s` for the first message."""
@@ -51,5 +51,5 @@ class LiveOverview:
             self.overview.disconnected(now_ms())
             return Event(now_ms(), Level.BAD, "connection", f"no connection, trying again: {self.session.problem}")
         self.overview.reconnected(now_ms())
-        add_journals(self.overview, self._settings)
+        add_stored(self.overview, self._settings)
         return Event(now_ms(), Level.GOOD, "connection", "connected again")

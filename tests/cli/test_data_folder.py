@@ -7,9 +7,9 @@ import pytest
 
 from components.action_controller.journal import Journal as Inbox
 from components.common.settings import Settings, load_settings
-from components.tools.cli import journals
+from components.tools.cli import data_folder
 from components.tools.cli.assembly import temporary_name
-from components.tools.cli.journals import add_journals, as_kept
+from components.tools.cli.data_folder import add_stored, as_kept
 from components.tools.overview.attention import attention
 from components.tools.overview.overview import Overview
 from schemas.codec import Frame, encode
@@ -32,7 +32,7 @@ def settings_of(folder: Path, url: str = "mqtt://127.0.0.1:1") -> Settings:
 
 
 def needs(seen: Overview, settings: Settings) -> list[str]:
-    add_journals(seen, settings)
+    add_stored(seen, settings)
     return [need.text for need in attention(seen, NOW_MS)]
 
 
@@ -51,7 +51,7 @@ def test_a_link_that_a_stranger_left_among_temporary_files_is_not_followed(
     settings = Settings()
     (tmp_path / "elsewhere").mkdir()
     (tmp_path / f"{temporary_name(settings)}{os.getpid()}-x").symlink_to(tmp_path / target)
-    monkeypatch.setattr(journals, "gettempdir", lambda: str(tmp_path))
+    monkeypatch.setattr(data_folder, "gettempdir", lambda: str(tmp_path))
 
     assert as_kept(settings) is settings
 
@@ -66,7 +66,7 @@ def test_a_journal_that_cannot_be_read_adds_nothing(tmp_path: Path) -> None:
 def test_journals_where_they_are_by_default_are_not_those_of_a_distant_broker(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("components.tools.cli.assembly.state_directory", lambda: tmp_path)
+    monkeypatch.setattr("components.common.settings.state_directory", lambda: tmp_path)
     open_action(tmp_path)
     path = tmp_path / "other.toml"
     seen = {}
