@@ -22,6 +22,7 @@ An agent that does not see the file system itself, such as one in a container, o
 _OF_PULLPIRI: Final = frozenset(("process_name", "pid", "core_masking", "core_count", "latency", "cpu_loads"))
 KILL_REPORTS_MAX: Final = 64
 """The most reports of one workload's OOM kills that are repeated, and whose ids a receiver must remember."""
+IO_LIMITS_MAX: Final = 8
 
 Measure = Annotated[float, Field(allow_inf_nan=False, ge=0)]
 
@@ -98,6 +99,26 @@ class Reached(Frozen):
     )
 
 
+class IoLimit(Frozen):
+    """A container's own limit on the traffic of one disk."""
+
+    option: str = Field(max_length=32, description="Podman's option, such as --device-write-bps")
+    device: str = Field(max_length=64, description="its path, or its major and minor number")
+    value: Count = Field(description="bytes or operations per second")
+
+
+class DiskWait(Frozen):
+    """A container's lasting wait for a disk."""
+
+    percent: Count = Field(description="time in which a task waited for a disk, % of about the last ten seconds")
+    limits: tuple[IoLimit, ...] = Field((), max_length=IO_LIMITS_MAX, description="its own I/O limits")
+
+    def __str__(self) -> str:
+        """Such as "waits for a disk 59 % of the time, under its own --device-write-bps /dev/sda:1048576"."""
+        options = " and ".join(f"{one.option} {one.device}:{one.value}" for one in self.limits)
+        return f"waits for a disk {self.percent} % of the time" + f", under its own {options}" * bool(options)
+
+
 class ContainerUse(Strain):
     """The use and limits of one container, and its signs of shortage since the last sample."""
 
@@ -121,6 +142,9 @@ class ContainerUse(Strain):
     )
     reached: Annotated[tuple[Reached, ...], Field(max_length=16)] | None = Field(
         None, description="other limits that its run has reached in the last ten minutes"
+    )
+    disk_wait: DiskWait | None = Field(
+        None, description="absent: it hardly waits for a disk, or that is not known"
     )
     oom_cause: OomCause | None = Field(None, description="whose limit caused oom_kills; absent: not known")
     oom_parent_limit: Count | None = Field(None, description="the parent's limit that caused them, MiB")

@@ -15,7 +15,7 @@ from components.node_agent.watcher.plan import Place
 from schemas.labels import OwnPolicy
 from schemas.limits import KERNEL_CPU_SHARES, Amount, Limits, ranges, rooms
 from schemas.message import is_name
-from schemas.metrics import OomCause, Reached
+from schemas.metrics import DiskWait, OomCause, Reached
 from schemas.node import CpuPlace, Deployment, Heap, Parent, UnitReport
 from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB
@@ -194,6 +194,7 @@ class Enforced:
     """Memory that is only in swap. It is no part of `memory_bytes`, and needs room when it comes back."""
     reached: tuple[Reached, ...] = ()
     """The limits that are not scaled, and that the run has lately reached."""
+    disk_wait: DiskWait | None = None
 
     @property
     def memory_peak(self) -> int:

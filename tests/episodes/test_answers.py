@@ -54,6 +54,8 @@ def test_why_tells_metric_cause_cost_verdict_and_remedy(drive):
 REMEDIES = [
     ("CPU_LIMIT", {}, "--workload web --format podman"),
     ("MEMORY_LIMIT", {}, "--workload web --format podman"),
+    ("DISK", {}, "{{.BlockIO}}'"),
+    ("DISK", {"detail": "io_limit"}, "{{.Config.CreateCommand}}' web"),
     ("PAGE_CACHE", {}, "--workload web --format podman"),
     ("NEIGHBOURS", {"others": ["xz"]}, "piriscale scale xz --node hpc-1 --cpu-shares"),
     ("OUTSIDE_LOAD", {}, "ps -eo"),

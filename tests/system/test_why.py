@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
@@ -46,6 +47,12 @@ while True:
 """
 
 
+WRITES = """
+import mmap, os
+file, block = os.open("/data/log", os.O_WRONLY | os.O_CREAT | os.O_DIRECT), mmap.mmap(-1, 1 << 16)
+while True:
+    os.pwrite(file, block, 0)
+"""
 FILLS_SHM = """
 import mmap, os, time
 if os.fork() == 0:
@@ -141,6 +148,18 @@ def test_its_memory(system, podman):
     with late(system, "heap", slow_until_changed(lambda: box.memory)):
         assert "look into the application" not in printed(system, "raised in time", "why", "heap")
         assert json.loads(cli(system, "why", "heap", "--json").stdout)["cause"] == "MEMORY_LIMIT"
+
+
+def test_its_own_io_limit(system, podman, tmp_path):
+    block = Path(f"/sys/dev/block/{os.major(tmp_path.stat().st_dev)}:{os.minor(tmp_path.stat().st_dev)}").resolve()
+    if not (block.exists() and Path("/proc/pressure/io").exists()):
+        pytest.skip("needs PSI, and a temporary folder on a disk")
+    limit = f"/dev/{(block.parent if (block / 'partition').exists() else block).name}:1048576"
+    options = [f"--volume={tmp_path}:/data", f"--device-write-bps={limit}"]
+    programs.python(podman, "logger", WRITES, cpus=1, memory_mib=64, labels=THRESHOLD, options=options)
+    with late(system, "logger"):
+        assert f"under its own --device-write-bps {limit}" in " ".join(why(system, "logger", "DISK")["text"])
+        printed(system, "it waits for a disk, under its own I/O limit", "status")
 
 
 def printed(system, words, *command):

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from components.node_agent.cgroup import vmstat
+from components.node_agent.cgroup.disks import DiskWaits
 from components.node_agent.cgroup.formats import V2, Format, number, pressure_us, throttling
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CgroupKind, least, nearest
 from components.node_agent.cgroup.paths import Levels, Placement
@@ -82,6 +83,7 @@ class RunReader:
         tasks = f"{self._cpu[0]}/{form.tasks_file}" if self._measured else ""
         self._queue, self._threads = RunQueue(proc, tasks), BusyThreads(proc, tasks)
         self._real_time = RealTimeCounter(proc, tasks)
+        self._disk = DiskWaits(placement)
         self._peaks, self._use = RecentPeaks(), MemoryUse(0)
         self._working_set, self._kernel_v1 = WorkingSet(), KernelMemoryV1()
         self._lacks_huge_faults = form.version == 1 and vmstat.gives_huge_pages(proc)
@@ -107,7 +109,7 @@ class RunReader:
                 return None
             if self._last_counter is None or self._counter() != self._last_counter:
                 return None
-            if self._last.counters.busy_threads is not None:  # it has only just stopped, so that count is outdated
+            if self._last.counters.busy_threads is not None or self._last.disk_wait:  # these fade while it rests
                 return None
             if (peak := self._peaks.seen(self._use, time.monotonic())) != self._last.peak_bytes:
                 self._last = replace(self._last, peak_bytes=peak)
@@ -194,6 +196,7 @@ class RunReader:
             cpu_time_us=cpu_time_us,
             working_set_bytes=self._working_set.measure(use, now, reached_limit=reached_limit),
             peak_bytes=peak,
+            disk_wait=self._disk.measure(now),
             unwritten_bytes=use.unwritten if form.version == 2 else 0,  # v1 refuses a limit, and does not kill
             counters=replace(
                 counters,

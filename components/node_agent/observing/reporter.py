@@ -221,6 +221,7 @@ class Reporter:
             memory_shared=reading.shared_bytes // BYTES_PER_MIB or None,
             age_ms=age_ms(container.started_at, epoch_ms),
             reached=reading.reached or None,
+            disk_wait=reading.disk_wait,
             cpu_time_ms=reading.cpu_time_us // 1000,
             cpu_shares_default=_unusual_default_shares(reading),
             **vars(strain) | {"real_time_cpu": self._usage.real_time_cpu(container.id)},

@@ -228,6 +228,8 @@ def _nothing_short(survey: Survey, plan: Plan) -> Diagnosis:
     used = reading.used.cpu if reading else 0
     if all_threads_run(used, plan.facts.usage.cpu.busy_threads):
         return new_diagnosis(Bottleneck.THREADS, f"it uses {CPU.show(used)} CPU, and a thread can use only one")
+    if wait := plan.workload.sample and plan.workload.sample.disk_wait:
+        return new_diagnosis(Bottleneck.DISK, f"it {wait}", detail=Detail.IO_LIMIT if wait.limits else None)
     throttled = [name for name in survey.throttled[: NAMED_MAX + 1] if name != plan.workload.name]
     uses = f": it uses {CPU.show(used)} CPU and {MEMORY.show(reading.used.memory)}" if reading else ""
     found = new_diagnosis(Bottleneck.NONE, f"no sample shows CPU or memory short{uses}", None, *throttled)

@@ -25,7 +25,8 @@ def evidence_of(use: ContainerUse) -> str:
         "waits for memory {:.0f} % of the time": use.memory_pressure_percent or None,
         "hit its memory limit {} times": use.memory_limit_hits or None,
     }
-    return listed(", ".join(parts), *(text.format(value) for text, value in signs.items() if value is not None))
+    shown = (text.format(value) for text, value in signs.items() if value is not None)
+    return listed(", ".join(parts), *shown, str(use.disk_wait or ""))
 
 
 def hindrance_of(use: ContainerUse) -> str:
@@ -37,7 +38,9 @@ def hindrance_of(use: ContainerUse) -> str:
         return "its files do not fit into its memory, so it rereads them from disk"
     if DEFAULT_SIGNS.memory(use):
         return "it is short of memory"
-    return "it waits for a processor" if cpu.waits else ""
+    if cpu.waits:
+        return "it waits for a processor"
+    return "it waits for a disk" if use.disk_wait else ""
 
 
 def missing_limits(actual: Limits | None) -> str:

@@ -57,6 +57,8 @@ def remedy_for(episode: Episode, cause: Cause) -> Remedy:
         return by_kind[cause.kind]
     if cause.kind is Kind.NO_ROOM and cause.bottleneck is not Bottleneck.PARENT_LIMIT:
         return _spare(episode).after("keep these peaks apart, or make room on the node;")
+    if cause.bottleneck is Bottleneck.DISK:
+        return _against_disk(name, cause.diagnoses[0])
     if cause.diagnoses[0].unseen:
         return Remedy(f"see on {node} what its kernel lacks", "piriscale doctor")
     return _against(episode, cause.diagnoses[0], in_vain=cause.kind is Kind.RAISED_IN_VAIN)
@@ -163,6 +165,14 @@ def _against_processors(episode: Episode, diagnosis: Diagnosis) -> Remedy:
     if diagnosis.bottleneck is Bottleneck.THREADS and pools and episode.baseline.cpu_limit:
         text += f". {pools[0]} its thread pools from the created CPU limit, and {pools[1]} overrides that"
     return Remedy(f"{text}; see which process is busy", f"podman top {name} pid pcpu comm")
+
+
+def _against_disk(name: str, diagnosis: Diagnosis) -> Remedy:
+    if diagnosis.detail == Detail.IO_LIMIT:
+        text = "create it with a higher I/O limit, which piriscale does not scale; see how it was created"
+        return Remedy(text, f"podman inspect --format '{{{{.Config.CreateCommand}}}}' {name}")
+    text = "give it a faster disk or less to read and write, or limit others on that disk; see who uses it"
+    return Remedy(text, "podman stats --no-stream --format 'table {{.Name}} {{.BlockIO}}'")
 
 
 def _against_pause(episode: Episode) -> Remedy:

@@ -20,6 +20,7 @@ _WORDS: Final = {
     Bottleneck.MAXIMUM: ("its {limit} is at its maximum", ""),
     Bottleneck.HARDWARE: ("it has all that its node or cpuset can give", ""),
     Bottleneck.THREADS: ("all of its threads are busy", ""),
+    Bottleneck.DISK: ("it waits for a disk", ""),
     Bottleneck.DEPENDENCY: ("what it depends on is short", ": "),
     Bottleneck.PAUSED: ("scaling is paused", ""),
     Bottleneck.OBSERVING: ("it is only observed", ""),
@@ -44,6 +45,7 @@ def name_bottleneck(diagnosis: Diagnosis, *, with_workloads: bool = True) -> str
     if diagnosis.detail == Detail.SHARED_CPUS:
         return f"it is pinned to the same CPUs as {some_of(diagnosis.workloads) if with_workloads else 'others'}"
     words, lead = _WORDS[diagnosis.bottleneck]
+    words += ", under its own I/O limit" * (diagnosis.detail == Detail.IO_LIMIT)
     noun = f"{kind.noun} limit" if (kind := KINDS.get(diagnosis.limit or "")) else "limit"
     noun = "CPU weight" if diagnosis.limit == "cpu_shares" else noun
     words = diagnosis.unseen or words.format(limit=noun)

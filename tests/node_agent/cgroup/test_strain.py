@@ -74,6 +74,24 @@ class TestCounters:
         tree.cgroup(f"unified/{path}", io__pressure=PSI.format(some=400_000))
         assert tree.reader().read(CONTAINER).counters.io_pressure_us == waited_us
 
+    @pytest.mark.parametrize(
+        ("percent", "io_max", "told"),
+        [
+            (59.2, "", "waits for a disk 59 % of the time"),
+            (
+                59.2,
+                "4095:7 rbps=max wbps=1048576 riops=max wiops=max",
+                "waits for a disk 59 % of the time, under its own --device-write-bps 4095:7:1048576",
+            ),
+            (3, "4095:7 rbps=max wbps=1048576 riops=max wiops=max", "None"),
+        ],
+    )
+    def test_a_lasting_wait_for_a_disk_is_reported_with_its_own_io_limit(self, tmp_path, percent, io_max, told):
+        tree, pressure = unified(tmp_path, SYSTEMD), f"some avg10={percent:.2f} avg60=0.00 avg300=0.00 total=1"
+        tree.cgroup("machine.slice", **V2_FREE)
+        tree.cgroup(SYSTEMD, **{**V2_FREE, **V2_USE, "io__pressure": pressure, "io__max": io_max})
+        assert str(tree.reader().read(CONTAINER).disk_wait) == told
+
     def test_without_psi_pressure_is_not_known_instead_of_none(self, tmp_path: Path) -> None:
         tree = unified(tmp_path, SYSTEMD)
         tree.cgroup("machine.slice", **V2_FREE)
