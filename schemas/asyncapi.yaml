@@ -4075,6 +4075,7 @@ components:
       - MAXIMUM
       - HARDWARE
       - THREADS
+      - DISK
       - DEPENDENCY
       - PAUSED
       - OBSERVING
@@ -4519,6 +4520,10 @@ components:
           maxItems: 16
           type: array
           description: other limits that its run has reached in the last ten minutes
+        disk_wait:
+          description: 'absent: it hardly waits for a disk, or that is not known'
+          allOf:
+          - $ref: '#/components/schemas/DiskWait'
         oom_cause:
           description: 'whose limit caused oom_kills; absent: not known'
           allOf:
@@ -4920,13 +4925,31 @@ components:
           pattern: ^[A-Za-z0-9._-]{1,128}$
           type: string
           description: 'a special case of the bottleneck: starved_job, borrowing_stopped, despite_weight, borrowing_job,
-            in_headroom, peaks_do_not_fit, shared_cpus, unit, pod_or_slice'
+            in_headroom, peaks_do_not_fit, shared_cpus, io_limit, unit, pod_or_slice'
         overcommit:
           exclusiveMinimum: 0
           type: number
           description: 'with peaks_do_not_fit: the CPU overcommit at which they would fit'
       required:
       - bottleneck
+      type: object
+    DiskWait:
+      description: A container's lasting wait for a disk.
+      properties:
+        percent:
+          description: time in which a task waited for a disk, % of about the last ten seconds
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        limits:
+          default: []
+          description: its own I/O limits
+          items:
+            $ref: '#/components/schemas/IoLimit'
+          maxItems: 8
+          type: array
+      required:
+      - percent
       type: object
     Ending:
       description: How an episode ended.
@@ -5229,6 +5252,27 @@ components:
       - attainable
       - bound
       - size
+      type: object
+    IoLimit:
+      description: A container's own limit on the traffic of one disk.
+      properties:
+        option:
+          description: Podman's option, such as --device-write-bps
+          maxLength: 32
+          type: string
+        device:
+          description: its path, or its major and minor number
+          maxLength: 64
+          type: string
+        value:
+          description: bytes or operations per second
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+      required:
+      - option
+      - device
+      - value
       type: object
     LastFailure:
       description: The last failed action of a workload.
