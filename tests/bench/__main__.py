@@ -22,6 +22,7 @@ BENCHMARKS = {
     "idle-services": "compare.idle_services",
     "soak": "soak",
     "crowd": "crowd",
+    "fleet": "fleet",
 }
 """By name: the module whose `run` measures it."""
 

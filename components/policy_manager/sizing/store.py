@@ -1,7 +1,7 @@
 """The file in which the profiles are stored."""
 
 import logging
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -46,11 +46,17 @@ def parse_rows(rows: Iterable[Sequence[object]]) -> Iterator[tuple[Key, Profile 
             yield (str(node), str(workload)), None
 
 
-def read_recommendations(path: Path, *, only_one_offs: bool = False) -> list[Recommendation]:
+def read_recommendations(
+    path: Path, *, only_one_offs: bool = False, on_damage: Callable[[Key], None] = lambda _: None
+) -> list[Recommendation]:
     """The recommendations that a file gives, which is not changed. Raises sqlite3.Error or StorageError."""
     with open_readonly(path) as connection:
         if connection.execute("PRAGMA user_version").fetchone()[0] > len(MIGRATIONS):
             raise StorageError("a newer piriscale wrote it")
-        records = parse_rows(connection.execute(ALL_ROWS))
-        started = ((key, record) for key, record in records if record and record.starts)
-        return [advise(*key, record) for key, record in started if not only_one_offs or record.is_one_off]
+        found = []
+        for key, record in parse_rows(connection.execute(ALL_ROWS)):
+            if record is None:
+                on_damage(key)
+            elif record.starts and (record.is_one_off or not only_one_offs):
+                found.append(advise(*key, record))
+        return found

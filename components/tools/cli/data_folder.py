@@ -18,7 +18,7 @@ from components.tools.cli.errors import CliError
 from components.tools.cli.past import HistoryFile, read_file
 from components.tools.episodes.store import Filter
 from components.tools.overview.overview import Overview
-from schemas.scaling import read_action
+from schemas.scaling import ScalingAction, read_action
 from schemas.topics import Role
 
 _OPEN: Final = "SELECT accepted_ms, action FROM actions WHERE final IS NULL ORDER BY seq LIMIT ?"
@@ -54,18 +54,25 @@ def belongs_to_broker(settings: Settings, configured: Path | None) -> bool:
     )
 
 
-def add_stored(overview: Overview, settings: Settings) -> None:
+def add_stored(overview: Overview, settings: Settings, data: Path | None = None) -> None:
     """Complete the picture with the history and the open actions, if their files here belong to this broker.
 
     An unreadable file adds nothing. The picture then says what it does not know.
     """
-    settings = as_kept(settings)
+    settings = as_kept(settings, data)
     if belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
         with suppress(CliError):
             _add_history(overview, HistoryFile(settings.history_file))
+    for accepted_ms, action in open_actions(settings):
+        overview.actions.accepted(action, accepted_ms)
+
+
+def open_actions(settings: Settings) -> list[tuple[int, ScalingAction]]:
+    """Each with the time of its acceptance. There are none if this broker's journal cannot be read here."""
     if belongs_to_broker(settings, settings.action_controller.database):
         with suppress(CliError):
-            read_file(settings.database_of(Role.ACTION_CONTROLLER), lambda path: _add_open_actions(overview, path))
+            return read_file(settings.database_of(Role.ACTION_CONTROLLER), _read_open_actions) or []
+    return []
 
 
 def _add_history(overview: Overview, history: HistoryFile) -> None:
@@ -83,9 +90,8 @@ def _add_history(overview: Overview, history: HistoryFile) -> None:
             overview.record.add_action(action)
 
 
-def _add_open_actions(overview: Overview, path: Path) -> None:
-    for accepted_ms, body in read_rows(path, _OPEN, _ROWS_MAX):
-        overview.actions.accepted(read_action(str(body)), int(str(accepted_ms)))
+def _read_open_actions(path: Path) -> list[tuple[int, ScalingAction]]:
+    return [(int(str(at_ms)), read_action(str(body))) for at_ms, body in read_rows(path, _OPEN, _ROWS_MAX)]
 
 
 def kept_pauses(settings: Settings) -> tuple[Pause, ...] | None:

@@ -46,6 +46,7 @@ COMMANDS: Final = {
     "why": ("commands.why", "Say why a workload is slow, or was in its last episode."),
     "history": ("commands.history", "Show how scalings ended, and whether they helped."),
     "recommend": ("commands.recommend", "Show the limits that each container should be created with."),
+    "bundle": ("bundling", "Write what this vehicle knows into one file, for --data."),
     "tail": ("commands.tail", "Show messages as they pass, decoded."),
     "sources": ("commands.sources", "Show where metrics are read, or what a URL offers."),
     "pause": ("commands.control", "Pause automatic scaling. By hand it still works."),

@@ -366,6 +366,16 @@ def is_kept_up(path: Path) -> bool:
     return is_running and read_rows(path, "PRAGMA user_version") == [(len(_MIGRATIONS),)]
 
 
+def mark_whole(copy: Path) -> None:
+    """Note in a consistent copy that no write-ahead log belongs to it. Raises StorageError."""
+    try:
+        with closing(sqlite3.connect(copy, isolation_level=None)) as connection:
+            if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'writer'").fetchone():
+                connection.execute("DELETE FROM writer")
+    except sqlite3.Error as error:
+        raise StorageError(f"{copy}: {error}") from error
+
+
 def missing_log(path: Path) -> Path | None:
     """The write-ahead log that a copy of a running history lacks; None: it is whole. Raises StorageError."""
     log = Path(f"{path.resolve()}-wal")

@@ -159,6 +159,8 @@ class Overview:
         self._ids: RecentIds[int] = RecentIds(_IDS_MAX)
         self.lost_ms: int | None = None
         """Since when there is no connection to the broker; None: there is one."""
+        self.taken_ms: int | None = None
+        """When a stored picture was taken, which is "now" for its ages; None: the picture is live."""
         self._states: dict[type, tuple[dict[Any, Any], int]] = {
             NodeCapacity: (self.nodes, NODES_MAX),
             NodeInfo: (self.infos, NODES_MAX),

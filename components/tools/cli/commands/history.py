@@ -12,9 +12,10 @@ from rich.text import Text
 from components.common.database.storage import StorageError
 from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.settings import Settings
+from components.tools.cli.bundles.copies import Data
 from components.tools.cli.data_folder import as_kept
 from components.tools.cli.errors import CliError
-from components.tools.cli.options import Configured, Data, Json, Needs, OneWorkload, Scope, one_workload
+from components.tools.cli.options import Configured, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import HistoryFile, ListedKill, Notice, Since, Until, no_history, read_file
 from components.tools.cli.screen import console, remark, show_table, styled
 from components.tools.episodes.causes import cause_of

@@ -8,7 +8,7 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, NamedTuple
 
 import typer
 
@@ -20,10 +20,16 @@ from components.tools.cli.advice.fit import Nodes, key_of
 from components.tools.cli.advice.pasting import print_to_paste
 from components.tools.cli.advice.spelling import UNKNOWN, Format
 from components.tools.cli.advice.tables import print_csv, print_table
+from components.tools.cli.bundles.copies import as_folder
+from components.tools.cli.bundles.state import read_state
 from components.tools.cli.connection import Session, subscriptions_to
 from components.tools.cli.data_folder import as_kept, belongs_to_broker
 from components.tools.cli.errors import EXIT_TIMED_OUT, CliError, UsageError
-from components.tools.cli.options import Configured, Data, Json, OneWorkload, Scope, one_workload
+from components.tools.cli.fleet import tables as fleet_tables
+from components.tools.cli.fleet.live import NOT_BRIDGED, add_live_vehicles, vehicles_on
+from components.tools.cli.fleet.rows import Fleet
+from components.tools.cli.fleet.stored import FleetData, add_stored_vehicles, is_one_vehicle, recommendations_in
+from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload
 from components.tools.cli.screen import printable
 from schemas.codec import Cleared
 from schemas.resources import NodeCapacity, ResourceState
@@ -33,6 +39,21 @@ from schemas.topics import Role, address_of
 RESET_WITHIN_S: Final = 10.0
 _NONE_YET: Final = "no recommendation yet: policy_manager needs a few seconds of a running container"
 _KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message", "memory_max"}
+
+
+class _Choice(NamedTuple):
+    """Which recommendations are asked for; None: any."""
+
+    node: str | None
+    workload: str | None
+    project: str | None
+
+    def has(self, one: Recommendation) -> bool:
+        return (
+            self.node in (None, one.node)
+            and self.workload in (None, one.workload_id, one.name)
+            and self.project in (None, compose.project_of(one))
+        )
 
 
 def recommend(
@@ -49,21 +70,36 @@ def recommend(
     reset: Annotated[
         str | None, typer.Option(metavar="WORKLOAD", help="Forget what was learnt of it, and begin anew.")
     ] = None,
-    data: Data = None,
+    data: FleetData = None,
+    of_fleet: Annotated[
+        bool, typer.Option("--fleet", help="One advice for all vehicles, however many there are.")
+    ] = False,
 ) -> None:
     """Show the limits that each container should be created with.
 
-    They rest on its use in the present mode. Exit code 1 when there is none yet; with --json it is 0.
+    They rest on its use in the present mode. With several bundles, or on a fleet's broker, they cover all vehicles
+    and modes. Exit code 1 when there is none yet; with --json it is 0.
     """
     workload = one_workload(name, workload)
     if as_json and form:
         raise UsageError("choose one of --json and --format")
     if reset is not None:
-        if workload or project or form or as_json or data:
+        if workload or project or form or as_json or data or of_fleet:
             raise UsageError("--reset asks the running policy_manager, and takes only --node beside it")
         _reset(settings, node, reset)
         return
-    heard = _gather(settings, data)
+    choice = _Choice(node, workload, project)
+    heard = None if of_fleet else _of_one_vehicle(settings, data or ())
+    if heard is None:
+        _advise_fleet(_of_many_vehicles(settings, data or (), choice), settings, form, as_json=as_json)
+    else:
+        _advise_vehicle(heard, choice, settings, form, as_json=as_json)
+
+
+def _advise_vehicle(
+    heard: Sequence[object], choice: _Choice, settings: Settings, form: Format | None, *, as_json: bool
+) -> None:
+    node, workload, project = choice
     every = _choose(heard, None, None)
     known = [one for one in every if not one.recommended.empty]
     chosen = _choose(known, node, workload, project)
@@ -79,11 +115,29 @@ def recommend(
     if not chosen:
         of_project = f" of the compose project {project}" if project else ""
         unknown = f"no recommendation for {workload or 'a workload'}{of_project} on {node or 'any node'}"
-        raise CliError(". ".join(map(_why_left_out, left_out)) or (unknown if known else _NONE_YET))
+        raise CliError(". ".join(map(_why_left_out, left_out)) or (unknown if known else _why_none(settings)))
     _print(form, chosen, nodes, settings)
     for one in left_out:
         if (one.deployment or UNKNOWN).tool != "pause":
             print(_why_left_out(one), file=sys.stderr if form else sys.stdout)
+
+
+def _why_none(settings: Settings) -> str:
+    return f"{settings.broker.topic_prefix}: {NOT_BRIDGED}" if settings.broker.topic_prefix else _NONE_YET
+
+
+def _advise_fleet(fleet: Fleet, settings: Settings, form: Format | None, *, as_json: bool) -> None:
+    fleet_tables.report_left_out(fleet)
+    if as_json:
+        print(json.dumps(fleet_tables.document(fleet)))
+    elif not fleet.rows:
+        raise CliError("no vehicle has a recommendation for such a workload")
+    elif form is None:
+        fleet_tables.print_table(fleet)
+    elif form is Format.CSV:
+        fleet_tables.print_csv(fleet.rows)
+    else:
+        _print(form, [*fleet_tables.to_paste(fleet.rows)], Nodes(()), settings)
 
 
 def _print(form: Format | None, chosen: Sequence[Recommendation], nodes: Nodes, settings: Settings) -> None:
@@ -103,20 +157,45 @@ def _why_left_out(one: Recommendation) -> str:
     return printable(f"no recommendation for {one.workload_id} on {one.node}: {one.message}")
 
 
-def _gather(settings: Settings, data: Path | None) -> Sequence[object]:
-    """What the broker retains. With `data`, or without a broker, the recommendations of PolicyManager's file."""
-    path = file_beside(as_kept(settings, data).database_of(Role.POLICY_MANAGER))
-    if data is None:
-        session = Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState))
-        try:
-            with session:
-                return _with_one_offs(settings, {one.topic: one.decoded for one in session.retained()})
-        except CliError:
-            if not belongs_to_broker(settings, settings.policy_manager.database) or not os.access(path, os.R_OK):
-                raise
-        print(printable(f"no connection to the broker; this is from {path}"), file=sys.stderr)
-    hint = "; --data takes the folder of policy_manager's files"
-    with CliError.instead_of(sqlite3.Error, StorageError, lead=f"cannot read {path}: ", hint=hint):
+def _of_many_vehicles(settings: Settings, data: Sequence[Path], choice: _Choice) -> Fleet:
+    fleet = Fleet(choice.has)
+    if data:
+        add_stored_vehicles(fleet, data)
+    elif vehicles := vehicles_on(settings.broker):
+        add_live_vehicles(fleet, settings.broker, vehicles)
+    else:
+        raise CliError("no vehicle has reported to this broker through a bridge; see bridge.conf, or use --data")
+    return fleet
+
+
+def _of_one_vehicle(settings: Settings, data: Sequence[Path]) -> Sequence[object] | None:
+    """Its recommendations, nodes and workloads; None: the data or the broker is that of a fleet."""
+    if len(data) > 1 or not all(map(is_one_vehicle, data)):
+        return None
+    if data:
+        with as_folder(data[0]) as folder:
+            state = (one.decoded for one in read_state(folder) or ())
+            others = [one for one in state if not isinstance(one, Recommendation)]
+            return [*recommendations_in(folder, str(data[0])), *others]
+    heard = _gather(settings)
+    with suppress(CliError):  # a vehicle's broker may refuse the topics of a fleet
+        if not heard and not settings.broker.topic_prefix and vehicles_on(settings.broker):
+            return None
+    return heard
+
+
+def _gather(settings: Settings) -> Sequence[object]:
+    """What the broker retains. Without a broker, the recommendations of PolicyManager's file."""
+    path = file_beside(as_kept(settings).database_of(Role.POLICY_MANAGER))
+    session = Session(settings.broker, subscriptions_to(Recommendation, NodeCapacity, ResourceState))
+    try:
+        with session:
+            return _with_one_offs(settings, {one.topic: one.decoded for one in session.retained()})
+    except CliError:
+        if not belongs_to_broker(settings, settings.policy_manager.database) or not os.access(path, os.R_OK):
+            raise
+    print(printable(f"no connection to the broker; this is from {path}"), file=sys.stderr)
+    with CliError.instead_of(sqlite3.Error, StorageError, lead=f"cannot read {path}: "):
         return read_recommendations(path)
 
 

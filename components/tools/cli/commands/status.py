@@ -2,8 +2,9 @@
 
 import json
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
@@ -11,11 +12,13 @@ from rich.console import Console
 from rich.padding import Padding
 from rich.text import Text
 
+from broker.bus import Delivery
 from components.common.messaging.presence import away
 from components.common.settings import Settings
+from components.tools.cli.bundles.copies import Data, picture_in, report_faults, settings_for
 from components.tools.cli.connection import Session, now_ms, subscriptions_to
 from components.tools.cli.data_folder import add_stored
-from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK
+from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError
 from components.tools.cli.options import Configured, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.policies import model_warnings, show_policies
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
@@ -71,13 +74,15 @@ def status(
     needs: Needs = False,
     as_json: Json = False,
     wide: Annotated[bool, typer.Option("--wide", help="Also sharing, policies, actions and components.")] = False,
+    data: Data = None,
 ) -> int:
     """Show what needs attention, and everything at a glance.
 
     Exit code 1 when something needs attention; with --json it is 0.
     """
     workload = one_workload(name, workload)
-    overview = read_system(settings, node_loads=not as_json)
+    settings = settings if data is None else settings_for(data, settings)
+    overview = read_system(settings, node_loads=not as_json) if data is None else _of_bundle(data, settings)
     if as_json:
         print(json.dumps(overview.document()), flush=True)
         return EXIT_OK
@@ -87,14 +92,36 @@ def status(
     return EXIT_OK if show(overview, console(), settings, selection) else EXIT_FAILURE
 
 
-def read_system(settings: Settings, *, node_loads: bool = False) -> Overview:
-    """The retained messages, a sample of each container, and this machine's data folder. Raises CliError."""
+def _of_bundle(folder: Path, settings: Settings) -> Overview:
+    report_faults(folder)
+    if (overview := picture_in(folder, settings)) is None:
+        raise CliError(
+            "this data has no present state, which only the bundle of a running piriscale has; "
+            "`why`, `history` and `recommend` can read it"
+        )
+    return overview
+
+
+def read_system(
+    settings: Settings, *, node_loads: bool = False, keep: Callable[[Delivery], None] = lambda _: None
+) -> Overview:
+    """The retained messages, a sample of each container, and this machine's data folder. Raises CliError.
+
+    `keep` gets each message that is in the picture.
+    """
+    overview = Overview()
+
+    def take(delivery: Delivery) -> None:
+        keep(delivery)
+        overview.update(delivery.decoded, now_ms(), retained=delivery.retained)
+
     topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
-        overview = session.overview()
+        for delivery in session.retained():
+            take(delivery)
         measures = session.until(time.monotonic() + MEASURED_WITHIN_S)
         while _unmeasured(overview, nodes=node_loads) and (measured := next(measures, None)) is not None:
-            overview.update(measured.decoded, now_ms())
+            take(measured)
     add_stored(overview, settings)
     return overview
 
@@ -109,12 +136,19 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
     """Print what needs attention first, then nodes and workloads. Returns whether the selected part is well."""
     if screen.is_terminal and selection == Selection() and len(overview.workloads) > WORKLOADS_MAX:
         selection = replace(selection, brief=True)
-    wrong = [need for need in attention(overview, now_ms()) if selection.has(need.node, need.workload)]
+    wrong = [
+        need
+        for need in attention(overview, overview.taken_ms or now_ms())
+        if selection.has(need.node, need.workload)
+    ]
     _attention(wrong, _notes(overview, settings, selection), screen, selection)
     if not selection.needs and selection.workload is None:
         nodes = [row for row in node_rows(overview) if selection.has(row.node)]
         (_nodes if selection.wide else _node_lines)(overview, screen, nodes)
-    listed = {key: workload_row(overview, key, now_ms()) for key in _listed(overview, selection, wrong)}
+    listed = {
+        key: workload_row(overview, key, overview.taken_ms or now_ms())
+        for key in _listed(overview, selection, wrong)
+    }
     if listed or not selection.brief:
         (_workloads if selection.wide else _workload_lines)(overview, screen, listed)
     if selection.brief:
@@ -245,7 +279,7 @@ def _nodes(overview: Overview, screen: Console, nodes: Sequence[NodeRow]) -> Non
 
 
 def _workloads(overview: Overview, screen: Console, listed: _Workloads) -> None:
-    now = now_ms()
+    now = overview.taken_ms or now_ms()
     rows: list[Sequence[str | Text]] = []
     for key, row in listed.items():
         state = Text(row.plain_state, STYLE_OF_LEVEL[row.level])
@@ -279,7 +313,7 @@ def _watched(overview: Overview, screen: Console, keys: Iterable[Key]) -> None:
 
 
 def _actions(overview: Overview, screen: Console, selection: Selection) -> None:
-    now = now_ms()
+    now = overview.taken_ms or now_ms()
     rows = []
     for action in overview.actions.present(now):
         status = action.status

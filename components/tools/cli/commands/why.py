@@ -15,11 +15,12 @@ from components.common.labels.merging import policy_for
 from components.common.measurement.memory_peaks import MemoryPeak
 from components.common.messaging.pauses import Pause
 from components.common.settings import Settings
+from components.tools.cli.bundles.copies import Data, picture_in, settings_for
 from components.tools.cli.commands.status import read_system
 from components.tools.cli.connection import now_ms
 from components.tools.cli.data_folder import as_kept, belongs_to_broker, kept_pauses
 from components.tools.cli.errors import CliError, UsageError
-from components.tools.cli.options import Configured, Data, Json, Node, Workload
+from components.tools.cli.options import Configured, Json, Node, Workload
 from components.tools.cli.past import HistoryFile, Until, no_history, read_file
 from components.tools.cli.screen import console, printable, remark
 from components.tools.episodes.answers import render
@@ -61,9 +62,9 @@ def why(
 
     Without a broker it reads the data folder alone. --until chooses an earlier episode.
     """
-    settings = as_kept(settings, data)
+    settings = as_kept(settings) if data is None else settings_for(data, settings)
     history = HistoryFile(settings.history_file, is_copy=data is not None)
-    overview = _present(settings) if data is None and until is None else None
+    overview = None if until is not None else picture_in(data, settings) if data else _present(settings)
     if overview and not belongs_to_broker(settings, settings.history.database or settings.policy_manager.database):
         history = HistoryFile(None)
     key = _find(workload, node, overview, history, settings)
@@ -71,7 +72,7 @@ def why(
     kept, kill = _recorded(history, wanted, workload, optional=overview is not None)
     if kept and kept[0].state is EpisodeState.OPEN and data is None and until is not None:
         overview = _present(settings)
-    for waits in range(WAITS_MAX if kept is not None and until is None else 0):
+    for waits in range(WAITS_MAX if kept is not None and until is None and data is None else 0):
         if overview is None or not _history_lags(overview, key, kept[0] if kept else None, kill, waited=waits > 0):
             break
         time.sleep(RECORDED_WITHIN_S)
@@ -176,13 +177,17 @@ def answer(
         leak=leak,
         starving=bool(health and health.starving and not health.oom_kills),
     )
-    return render(key, facts, find_cause(facts), overview, now_ms())
+    return render(key, facts, find_cause(facts), overview, _now_ms(overview))
+
+
+def _now_ms(overview: Overview | None) -> int:
+    return (overview.taken_ms if overview else None) or now_ms()
 
 
 def _as_of_now(key: Key, overview: Overview | None, last: Episode | None) -> Episode | None:
     """The last episode. The history may lack its beginning or its end."""
     if overview is not None and key in overview.degraded:
-        return open_episode(overview, key, last, now_ms())
+        return open_episode(overview, key, last, _now_ms(overview))
     if last is not None and last.state is EpisodeState.OPEN:
         last.end_not_recorded = overview is not None and not absent_role(overview)
         last.state = EpisodeState.ENDED if last.end_not_recorded else EpisodeState.INTERRUPTED

@@ -1,0 +1,50 @@
+"""What a bundle holds. Its databases have the names that they have in a data folder."""
+
+from typing import Annotated, Final
+
+from pydantic import BaseModel, Field
+
+from schemas.message import Name, Text
+from schemas.units import BYTES_PER_MIB
+
+VERSION: Final = 1
+"""Rises with each change of this layout. The databases and the messages have versions of their own."""
+
+MANIFEST: Final = "manifest.json"
+HISTORY: Final = "history.sqlite3"
+SIZING: Final = "policy_manager-sizing.sqlite3"
+STATE: Final = "state.msgpack"
+CONFIGURATION: Final = "configuration.json"
+DOCTOR: Final = "doctor.json"
+
+FILE_BYTES_MAX: Final = 128 * BYTES_PER_MIB
+MEMBER_BYTES_MAX: Final = {
+    MANIFEST: BYTES_PER_MIB,
+    HISTORY: 1024 * BYTES_PER_MIB,
+    SIZING: 64 * BYTES_PER_MIB,
+    STATE: 64 * BYTES_PER_MIB,
+    CONFIGURATION: 16 * BYTES_PER_MIB,
+    DOCTOR: BYTES_PER_MIB,
+}
+"""The unpacked size of each member. A member with another name is never read."""
+_YEAR_9999_MS: Final = 253_370_764_800_000
+
+Moment = Annotated[int, Field(ge=0, le=_YEAR_9999_MS)]
+"""UTC epoch ms, by the vehicle's clock."""
+
+
+class Manifest(BaseModel):
+    """Whose bundle it is."""
+
+    version: int = VERSION
+    vehicle: Name
+    made_ms: Moment
+    versions: dict[Name, Text]
+    """Of piriscale, Python and the kernel. The state has those of each component and of Podman."""
+    members: tuple[Text, ...]
+    lacks: tuple[Text, ...] = ()
+    """A sentence for each part that could not be collected."""
+
+
+class BundleError(Exception):
+    """A bundle cannot be used. The text has the cause, and not the name of the file."""

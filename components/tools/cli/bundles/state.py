@@ -1,0 +1,57 @@
+"""The present state in a bundle: the messages from which `status` makes its picture, as the broker sent them."""
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgpack
+from pydantic import StrictBool, StrictBytes, StrictStr, TypeAdapter
+
+from components.tools.cli.bundles.layout import STATE, BundleError, Moment
+from schemas.codec import Decoded, Malformed, decode
+
+MESSAGES_MAX: Final = 200_000
+
+
+class Heard(NamedTuple):
+    """A message, and when it arrived."""
+
+    at_ms: Moment
+    topic: StrictStr
+    payload: StrictBytes
+    retained: StrictBool
+
+    @property
+    def decoded(self) -> Decoded:
+        """Raises BundleError if it is no message."""
+        if isinstance(message := decode(self.topic, self.payload), Malformed):
+            raise BundleError(f"{STATE} has a damaged message on {message.topic}: {message.text}")
+        return message
+
+
+_MESSAGE: Final = TypeAdapter(Heard)
+
+
+def pack_state(heard: Iterable[Heard]) -> bytes:
+    """The member's content: one MessagePack array after the other."""
+    return b"".join(map(msgpack.packb, heard))
+
+
+def read_state(folder: Path) -> list[Heard] | None:
+    """The messages of an unpacked bundle; None: it has no state. Raises BundleError."""
+    if not (file := folder / STATE).is_file():
+        return None
+    heard: list[Heard] = []
+    try:
+        with file.open("rb") as content:
+            arrays, read_bytes = msgpack.Unpacker(content, max_array_len=len(Heard._fields), max_map_len=0), 0
+            for array in arrays:
+                if len(heard) == MESSAGES_MAX:
+                    raise BundleError(f"{STATE} has more than {MESSAGES_MAX} messages")
+                heard.append(_MESSAGE.validate_python(array))
+                read_bytes = arrays.tell()
+        if read_bytes != file.stat().st_size:
+            raise BundleError(f"{STATE} ends within a message")
+    except (OSError, ValueError, msgpack.UnpackException) as error:
+        raise BundleError(f"{STATE} is no list of messages") from error
+    return heard

@@ -1,0 +1,62 @@
+"""Reads vehicles from the fleet's broker, where each bridge has put the name of its vehicle before the topics."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from broker.bus import Subscription
+from components.common.settings.broker import BrokerSettings
+from components.tools.cli.connection import Session
+from components.tools.cli.fleet.progress import with_progress
+from components.tools.cli.fleet.rows import Fleet
+from schemas.codec import decode
+from schemas.message import Message, is_name
+from schemas.resources import NodeCapacity
+from schemas.sizing import Recommendation
+from schemas.topics import topic_of
+
+BATCH: Final = 40
+"""So many vehicles are asked for at once. A broker drops the retained messages that overfill a client's queue."""
+NOT_BRIDGED: Final = (
+    "no recommendation has arrived from it: its bridge must forward scaling/recommendation/#, as the shipped "
+    "bridge.conf does, and its policy_manager needs a few seconds of a running container"
+)
+_TOO_OLD: Final = "its piriscale is older than 0.12; upgrade it, or give a copy of its data folder to --data"
+
+
+def vehicles_on(broker: BrokerSettings) -> list[str]:
+    """The vehicles that have reported a node. Raises CliError."""
+    return sorted({vehicle for vehicle, _, _ in _retained(broker, ["+"], NodeCapacity) if is_name(vehicle)})
+
+
+def add_live_vehicles(fleet: Fleet, broker: BrokerSettings, vehicles: Sequence[str]) -> None:
+    """Add what these vehicles have last reported. Raises CliError."""
+    heard: dict[str, list[Recommendation]] = {}
+    for number, vehicle in enumerate(with_progress(vehicles, "reading vehicles")):
+        if number % BATCH == 0:
+            heard = _recommendations(broker, vehicles[number : number + BATCH])
+        found = heard.get(vehicle, [])
+        if any(one.overall for one in found):
+            fleet.add(vehicle, found)
+        else:
+            fleet.refused[vehicle] = _TOO_OLD if found else NOT_BRIDGED
+
+
+def _recommendations(broker: BrokerSettings, vehicles: Sequence[str]) -> dict[str, list[Recommendation]]:
+    newest = {(vehicle, topic): body for vehicle, topic, body in _retained(broker, vehicles, Recommendation)}
+    found = defaultdict(list)
+    for (vehicle, topic), body in newest.items():
+        if isinstance(message := decode(topic, body), Recommendation):
+            found[vehicle].append(message)
+    return found
+
+
+def _retained(
+    broker: BrokerSettings, vehicles: Sequence[str], kind: type[Message]
+) -> Iterator[tuple[str, str, bytes]]:
+    """Vehicle, topic and payload of each message."""
+    topics = [Subscription(f"{vehicle}/{topic_of(kind).filter()}", 1) for vehicle in vehicles]
+    with Session(broker.model_copy(update={"topic_prefix": ""}), topics) as session:
+        for delivery in session.retained():
+            vehicle, _, topic = delivery.topic.partition("/")
+            yield vehicle, topic, delivery.payload

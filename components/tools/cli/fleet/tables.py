@@ -1,0 +1,123 @@
+"""The advice for a fleet: as a table, as CSV, as JSON, and for the formats that are pasted."""
+
+import csv
+import sys
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Final
+
+from components.tools.cli.advice.tables import as_text
+from components.tools.cli.fleet.rows import Fleet, Row
+from components.tools.cli.screen import console, remark, show_table
+from components.tools.overview.words import listed
+from schemas.limits import ROOMS, Limits
+from schemas.sizing import Recommendation
+from schemas.wording import describe
+
+IMAGE_ID_LENGTH: Final = 12
+"""As `podman images` shows it."""
+HOUR_S: Final = 3600
+
+
+def counted(number: int, noun: str) -> str:
+    """Such as "1 vehicle" or "2,000 vehicles"."""
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def short_image(row: Row) -> str:
+    """The id of a row's image, for people."""
+    return row.image_id.removeprefix("sha256:")[:IMAGE_ID_LENGTH]
+
+
+def report_left_out(fleet: Fleet) -> None:
+    """Say on stderr what does not count."""
+    for name, why in sorted(fleet.refused.items()):
+        remark(f"{name} is left out: {why}")
+    if fleet.superseded:
+        remark(f"left out for a newer one of the same vehicle: {counted(fleet.superseded, 'bundle')}")
+    if fleet.unnamed:
+        containers = counted(fleet.unnamed, "container")
+        remark(f"left out for having a generated name: {containers}; the label piriscale.name gives a stable one")
+
+
+def print_table(fleet: Fleet) -> None:
+    """A row for each workload and image."""
+    heads = ("WORKLOAD", "IMAGE", "RECOMMENDED", "VEHICLES", "HOURS", "MEDIAN", "WORST", "KILLS", "NOTE")
+    show_table(console(), "", heads, map(_cells, fleet.rows))
+    print(f"from {counted(fleet.vehicles, 'vehicle')}, in all modes")
+
+
+def _cells(row: Row) -> Sequence[str]:
+    behind = (f"{row.vehicles:,}", f"{row.observed_s / HOUR_S:,.1f}")
+    spread = (describe(row.median), _worst(row), f"{row.oom_kills:,}")
+    return row.name, short_image(row), describe(row.recommended), *behind, *spread, row.remarks
+
+
+def _worst(row: Row) -> str:
+    """One vehicle, or one for each limit."""
+    vehicles = {limit: one.report.vehicle for limit, one in row.worst.items()}
+    if len(set(vehicles.values())) == 1:
+        return vehicles.popitem()[1]
+    return ", ".join(f"{vehicle} ({ROOMS[limit].noun})" for limit, vehicle in vehicles.items())
+
+
+def print_csv(rows: Sequence[Row]) -> None:
+    """A row for each workload and image."""
+    writer = csv.writer(sys.stdout, lineterminator="\n")
+    parts = ("recommended", "median", "needed")
+    amounts = (f"{part}_{unit}" for part in parts for unit in ("millicores", "mib"))
+    worst = ("worst_for_cpu", "worst_for_memory")
+    writer.writerow(("workload", "image_id", "vehicles", "observed_s", *amounts, *worst, "oom_kills", "message"))
+    for row in rows:
+        about = (as_text(row.name), as_text(row.image_id), row.vehicles, row.observed_s)
+        numbers = (one.number(limit) for one in (row.recommended, row.median, row.needed) for limit in ROOMS)
+        names = (as_text(row.worst[limit].report.vehicle) if limit in row.worst else "" for limit in ROOMS)
+        writer.writerow((*about, *numbers, *names, row.oom_kills, as_text(row.remarks)))
+
+
+def document(fleet: Fleet) -> dict[str, object]:
+    """For scripts."""
+    return {
+        "vehicles": fleet.vehicles,
+        "workloads": [
+            {
+                "name": row.name,
+                "image_id": row.image_id,
+                "vehicles": row.vehicles,
+                "observed_s": row.observed_s,
+                "recommended": row.recommended.by_name,
+                "median": row.median.by_name,
+                "needed": row.needed.by_name,
+                "worst": {limit: one.report.vehicle for limit, one in row.worst.items()},
+                "oom_kills": row.oom_kills,
+                "leaks": sorted(row.leaking),
+                "message": row.remarks,
+            }
+            for row in fleet.rows
+        ],
+        "refused": dict(sorted(fleet.refused.items())),
+        "superseded": fleet.superseded,
+        "unnamed": fleet.unnamed,
+    }
+
+
+def to_paste(rows: Sequence[Row]) -> Iterator[Recommendation]:
+    """One recommendation for each workload. A file has one set of limits, so that covers all its images."""
+    for _, group in groupby(rows, lambda row: row.name):
+        images = list(group)
+        limits = Limits(**{n: max(row.recommended.number(n) or 0 for row in images) or None for n in ROOMS})
+        example = max(images, key=lambda row: row.recommended.memory_limit or 0).example
+        covers = f"covers {counted(sum(row.vehicles for row in images), 'vehicle')}"
+        lowers_memory = (limits.memory_limit or 0) < (example.current.memory_limit or 0)
+        yield example.model_copy(
+            update={
+                "node": "the fleet",  # each vehicle may have another name for the node
+                "recommended": limits,
+                "observed_s": sum(row.observed_s for row in images),
+                "memory_max": example.memory_max if lowers_memory else None,
+                "message": listed(
+                    covers + (f" with {len(images)} images" if len(images) > 1 else ""),
+                    *dict.fromkeys(row.remarks for row in images),
+                ),
+            }
+        )

@@ -1,0 +1,1 @@
+"""Bundles, and one advice from many vehicles."""

@@ -1,0 +1,71 @@
+"""Vehicles that have observed their workloads, and their bundles."""
+
+import json
+import zipfile
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from typer.testing import CliRunner
+
+from components.tools.cli.bundles.layout import SIZING, Manifest
+from components.tools.cli.bundles.writing import write_bundle
+from components.tools.cli.main import app
+from tests.sizing.test_safety import deploy
+from tests.sizing.test_sizing import Observed
+
+MADE_MS = 1_800_000_000_000
+
+
+def cli(*words):
+    return CliRunner().invoke(app, [str(one) for one in words], env={"NO_COLOR": "1"})
+
+
+def data(*paths):
+    return [word for path in paths for word in ("--data", path)]
+
+
+def advice(*paths):
+    done = cli("recommend", "--fleet", "--json", *data(*paths))
+    assert done.exit_code == 0, done.output
+    return json.loads(done.stdout)
+
+
+def steady(cpu=100, memory=50, *, name="app", image="one", stable=None, **facts):
+    """The story of a workload with a constant usage, for a minute."""
+
+    def play(observed):
+        deploy(observed, name, image=image, stable=stable, **facts)
+        observed.run(60, cpu=cpu, memory=memory, name=name)
+
+    return play
+
+
+def observe(folder, *stories):
+    """Play the stories into a data folder. Returns what was published."""
+    observed = Observed(folder / SIZING)
+    for story in stories:
+        story(observed)
+    observed.sizing.close()
+    return observed.published
+
+
+def bundle_of(file, *stories, vehicle=None, made_ms=MADE_MS):
+    """Write the bundle of a vehicle, which is named after the file by default."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    manifest = Manifest(vehicle=vehicle or file.stem, made_ms=made_ms, versions={}, members=(SIZING,))
+    with TemporaryDirectory() as folder:
+        observe(Path(folder), *stories)
+        write_bundle(file, manifest, Path(folder))
+    return file
+
+
+def members_of(file):
+    with zipfile.ZipFile(file) as packed:
+        return {name: packed.read(name) for name in packed.namelist()}
+
+
+def repacked(file, members, method=zipfile.ZIP_DEFLATED):
+    with zipfile.ZipFile(file, "w", method) as packed:
+        for name, content in members.items():
+            packed.writestr(name, content)
+    return file
