@@ -164,6 +164,27 @@ def test_a_short_drive_is_stored_before_the_power_is_cut_and_a_day_has_few_write
     assert len(writes) <= 53
 
 
+@pytest.mark.parametrize(
+    "event", [{"oom_kills": 1, "limits": Limits(memory_limit=112)}, {"memory_peak": 170}], ids=["kill", "peak"]
+)
+def test_a_copy_or_a_power_cut_keeps_the_advice_after(event, tmp_path):
+    app = Observed(path := tmp_path / "sizing.sqlite3")
+    calm = app.run(HOUR, memory=20, every_s=30).recommended.memory_limit
+    advised = app.run(1, memory=20, **event).recommended.memory_limit
+    assert [one.recommended.memory_limit for one in read_recommendations(path)] == [advised]
+    assert advised > 4 * calm
+    app.sizing.close()
+
+
+def test_a_leak_causes_few_writes(tmp_path, monkeypatch):
+    app, writes = Observed(tmp_path / "sizing.sqlite3"), []
+    monkeypatch.setattr(Database, "sync", lambda _: writes.append(app.clock.seconds))
+    for mib in range(50, 500):
+        app.run(2, memory=mib)
+    assert 10 < len(writes) < 30
+    app.sizing.close()
+
+
 def test_a_full_disk_loses_nothing_and_stops_nothing(tmp_path, monkeypatch):
     def full(_database):
         raise StorageError("database or disk is full")

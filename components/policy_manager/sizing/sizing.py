@@ -40,6 +40,10 @@ WRITE_S: Final = 1800.0
 
 The early writes keep what a short drive has shown even if it ends in a power cut. The later ones spare the flash.
 """
+NEWS_S: Final = 5.0
+"""An OOM kill and a higher advice are stored at once, or after this time if others were just stored."""
+NEWS_FACTOR: Final = 1.125
+"""An advice is higher if it has grown by this factor. So a leak causes few writes."""
 REFRESH_S: Final = (10.0, 600.0)
 """A recommendation is published again when its observed time has grown by a tenth, within these bounds."""
 FORGET_S: Final = (3600.0, 7 * 86_400.0)
@@ -76,6 +80,11 @@ class Sizing:
         self._withdraw_at = -math.inf
         self._outdated: set[Key] = set()
         self._unsaved: set[Key] = set()
+        self._news: set[Key] = set()
+        """The profiles with something that a loss of power must not undo."""
+        self._news_at = -math.inf
+        self._safe: dict[Key, Limits] = {}
+        """The limits that would still be advised, or be in force, after a loss of power."""
         self._clocks: dict[str, tuple[float, float]] = {}
         """For each node: the seconds for which it was observed, and when that was last counted."""
         self._mode: str | None = None
@@ -159,6 +168,8 @@ class Sizing:
                 self._changed(key)
         if run.learn(record, use, at):
             self._changed(key)
+        if use.oom_kills:
+            self._news.add(key)
         if run.span.limit != use.limits.cpu_limit:  # a need is estimated from the throttling under one limit
             self._close_span(key, record, run)
             run.span = Span(use.limits.cpu_limit)
@@ -209,6 +220,7 @@ class Sizing:
         killed = bool(leaks and leak and leak.killed)
         if record.leaks != leaks or killed > window.leak_killed:
             record.leaks, window.leak_killed = leaks, window.leak_killed or killed
+            self._news |= {(node, workload)} if killed else set()
             self._changed((node, workload))
 
     def follow(self, plans: Iterable[WorkloadDemand]) -> None:
@@ -314,8 +326,19 @@ class Sizing:
             if (record.starts or last) and _is_news(new := advise(*key, record), last):
                 self._published[key] = new
                 out.append(new)
+                self._note_rise(key, new)
         self._outdated.clear()
+        if self._news and now.monotonic >= self._news_at:
+            self._news_at = now.monotonic + NEWS_S
+            self._save(self._news)
+            self._news &= self._unsaved
         return out
+
+    def _note_rise(self, key: Key, advice: Recommendation) -> None:
+        advised = advice.recommended.only(ROOMS)
+        safe = self._safe[key] = advised.merged(self._safe.get(key, self._records[key].baseline)).only(ROOMS)
+        if any(value > NEWS_FACTOR * safe.numbers[name] for name, value in advised.numbers.items()):
+            self._news.add(key)
 
     def _withdraw(self) -> list[Output]:
         """Their profiles are stored first, because `recommend` then reads them from the file."""
@@ -384,7 +407,7 @@ class Sizing:
         recommended = [key for key in keys if self._records[key].modes or key in self._published]
         for key in keys:
             self._unlisted.get(key[0], set()).discard(key[1])
-            for table in (self._records, self._runs, self._published, self._superseded):
+            for table in (self._records, self._runs, self._published, self._superseded, self._safe):
                 table.pop(key, None)
         self._outdated.difference_update(keys)
         self._withdrawn.difference_update(keys)
@@ -408,6 +431,7 @@ class Sizing:
         except StorageError as error:
             _log.warning("the use of workloads is not stored yet: %s", error)
         else:
+            self._safe |= {key: self._published[key].recommended for key in keys & self._published.keys()}
             self._unsaved = self._unsaved - keys
 
     def samples(self) -> Iterator[Metric]:
