@@ -155,6 +155,49 @@ def test_a_peak_does_not_go_on_after_the_recorder_has_stopped(drive, power_cut):
     assert ("lasted", "its end was not recorded") in row["lines"]
 
 
+def restart(drive):
+    drive.boot()
+
+
+def cut_power(drive):
+    drive.cut_power()
+    drive.boot()
+
+
+def lose_broker(drive):
+    drive.component.disconnected(drive.now)
+    drive.connect()
+
+
+OLD, YOUNG = {"age_ms": 3_600_000}, {"age_ms": 2000}
+AFTERWARDS = {
+    "it is still high": ((sample(150, **OLD),), [(183, False)]),
+    "the watcher reports first": ((watcher_saw(150), sample(150, **OLD)), [(183, False)]),
+    "it has fallen and rises again": ((sample(20, **OLD), 150), [(183, True), (150, False)]),
+    "its container was restarted": ((sample(150, **YOUNG),), [(183, True), (150, False)]),
+    "a short job has run again": ((*[NOBODY] * 6, watcher_saw(150)), [(183, True), (150, False)]),
+}
+
+
+@pytest.mark.parametrize("gap", [restart, cut_power, lose_broker])
+@pytest.mark.parametrize(("seconds", "expected"), AFTERWARDS.values(), ids=AFTERWARDS)
+def test_a_gap_in_the_recording_adds_no_peak_and_hides_none(drive, gap, seconds, expected):
+    play(drive, 183, 183)
+    for _ in range(2):
+        drive.advance(10)
+        gap(drive)
+    play(drive, *seconds, *CALM)
+    assert [(one["highest"], one["interrupted"]) for one in peaks(drive)] == expected
+
+
+def test_a_kill_that_is_repeated_after_a_restart_is_counted_once(drive):
+    killed = kill(128, oom_id="k", oom_at=drive.now.epoch_ms + 1000)
+    play(drive, 100, killed, 100)
+    drive.boot()
+    play(drive, 100, NOBODY.model_copy(update={"repeated_kills": killed.containers, "ts": drive.now.epoch_ms}))
+    assert [one["oom_kills"] for one in peaks(drive)] == [1]
+
+
 def test_the_chart_shows_a_peak_between_two_samples_once():
     history = History()
     series = history.follow(NODE, "web")

@@ -64,6 +64,17 @@ def test_a_raise_whose_room_was_used_is_never_needless(instant):
     assert metric(car, "piriscale_memory_rescues_total") == 1
 
 
+def test_a_restart_does_not_count_a_rescue_again(tmp_path):
+    car = SmallNode(journal=tmp_path / "policy_manager.sqlite3")
+    car.serve("app")
+    grow(car, 90)
+    car.wait(20)
+    car.restart_policy_manager()
+    car.wait(20)
+    assert metric(car, "piriscale_memory_rescues_total") == 0
+    car.close()
+
+
 def test_each_peak_between_two_samples_is_counted():
     car = SmallNode()
     car.serve("app")

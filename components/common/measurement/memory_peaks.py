@@ -5,6 +5,7 @@ raised the limit and however long ago. Only measurements count here, because a p
 """
 
 import math
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,6 +22,8 @@ STEADY_S: Final = 15.0
 """Usage that has stayed above a limit for this long is steady."""
 KEPT_S: Final = 120.0
 """A removed workload is kept for this long, so that Prometheus still reads the rescue of a short job."""
+SAMPLED_WITHIN_S: Final = 5.0
+"""A running workload has its first sample within this time."""
 WORKLOADS_MAX: Final = 20_000
 
 Key = tuple[str, str]
@@ -47,6 +50,7 @@ class MemoryPeak(BaseModel):
 @dataclass(slots=True)
 class _Workload:
     baseline: int
+    known_at: float
     rescues: int = 0
     recent_peak: float = math.inf
     """The highest usage of the last minute, according to the previous sample."""
@@ -66,12 +70,16 @@ class _Open:
     began_at: float
     above_at: float
     counted: bool = False
+    resumed_at: float = -math.inf
+    """The kills before this time may be in its count already."""
 
 
 class MemoryPeaks:
     """Finds the peaks of all workloads, from their baselines and their samples."""
 
-    def __init__(self) -> None:
+    def __init__(self, cut_off: Iterable[MemoryPeak] = ()) -> None:
+        """`cut_off` are the peaks whose end was not seen. Each goes on if its container is still that high."""
+        self._cut_off = {(one.node, one.workload_id): one for one in cut_off}
         self._workloads: dict[Key, _Workload] = {}
         self._open: dict[Key, _Open] = {}
         self._gone: dict[Key, float] = {}
@@ -87,22 +95,27 @@ class MemoryPeaks:
         """The peaks that have not ended."""
         return [one.peak for one in self._open.values()]
 
+    @property
+    def unended(self) -> list[MemoryPeak]:
+        """The open peaks, and the earlier ones that may yet go on."""
+        return [*self._cut_off.values(), *self.open_peaks]
+
     def update(self, message: object, now: Instant) -> list[MemoryPeak]:
         """Take one message in, and return the peaks that it has changed. Other types are ignored."""
         match message:
             case ContainerMetrics():
                 return self._on_samples(message, now)
             case ResourceState():
-                self._on_state(message)
+                self._on_state(message, now)
             case Cleared() if message.message is ResourceState:
                 if workload := self._workloads.get(key := (message.values["node"], message.values["workload_id"])):
                     workload.is_above, self._gone[key] = False, now.monotonic
         return []
 
-    def _on_state(self, state: ResourceState) -> None:
+    def _on_state(self, state: ResourceState, now: Instant) -> None:
         key, baseline = (state.node, state.workload_id), (state.baselines or {}).get("memory_limit")
         if baseline and (key in self._workloads or len(self._workloads) < WORKLOADS_MAX):
-            self._workloads.setdefault(key, _Workload(baseline.value)).baseline = baseline.value
+            self._workloads.setdefault(key, _Workload(baseline.value, now.monotonic)).baseline = baseline.value
         if workload := self._workloads.get(key):
             self._gone.pop(key, None)
             if state.actual is None:
@@ -113,6 +126,8 @@ class MemoryPeaks:
     def _on_samples(self, samples: ContainerMetrics, now: Instant) -> list[MemoryPeak]:
         node = samples.node
         before = {key: one.peak.model_copy() for key, one in self._open.items() if key[0] == node}
+        for use in samples.containers if self._cut_off else ():
+            self._resume((node, use.workload_id), use, now)
         for name, used in (samples.highest_memory or {}).items():
             self._add_usage((node, name), used, now)
         for use in (*samples.containers, *(samples.repeated_kills or ())):
@@ -129,15 +144,27 @@ class MemoryPeaks:
             self._open.pop(key, None)
         return [peak for key, peak in after.items() if peak != before.get(key)]
 
+    def _resume(self, key: Key, use: ContainerUse, now: Instant) -> None:
+        """A workload's first sample tells whether its earlier peak goes on, in the same run of its container."""
+        workload = self._workloads.get(key)
+        if workload is None or use.oom_kills or (peak := self._cut_off.pop(key, None)) is None:
+            return
+        ago_s, age_s = (now.epoch_ms - peak.since) / 1000, math.inf if use.age_ms is None else use.age_ms / 1000
+        if 0 < workload.baseline < _bound_usage(use) and 0 <= ago_s <= age_s + SETTLES_S:
+            peak.interrupted, at = False, now.monotonic
+            self._open[key] = workload.newest = _Open(peak, workload, at - ago_s, at, resumed_at=at)
+
     def _add_sample(self, key: Key, workload: _Workload, use: ContainerUse, now: Instant) -> None:
-        limit = use.limits.memory_limit or 0  # with swap, the usage can exceed a limit that was never raised
         if workload.is_above and key in self._open:
             self._open[key].above_at = now.monotonic  # it may have stayed high until just now
-        workload.is_above = self._add_usage(key, min(use.usage.memory, limit), now)
+        workload.is_above = self._add_usage(key, _bound_usage(use), now)
+        is_older = (use.age_ms or 0) / 1000 > now.monotonic - workload.known_at + STEADY_S
+        if workload.is_above and workload.recent_peak == math.inf and is_older:
+            self._open[key].counted = True  # it began before anybody looked, so an earlier process has counted it
         # The agent repeats `memory_peak` for a minute, so only a rise of it says something about the present peak.
         recent_peak = max(use.usage.memory, use.memory_peak or 0)
         if key in self._open and recent_peak > workload.recent_peak:
-            self._add_usage(key, min(recent_peak, limit), now)
+            self._add_usage(key, min(recent_peak, use.limits.memory_limit or 0), now)
         workload.recent_peak = recent_peak
 
     def _add_kills(self, key: Key, workload: _Workload, use: ContainerUse, now: Instant, sent_ms: int) -> None:
@@ -155,7 +182,8 @@ class MemoryPeaks:
             and killed_at >= newest.began_at - SETTLES_S
             and (key in self._open or killed_at <= newest.above_at)
         ):
-            newest.peak.oom_kills += use.oom_kills or 0
+            known, kills = newest.peak.oom_kills, use.oom_kills or 0
+            newest.peak.oom_kills = max(known, kills) if killed_at < newest.resumed_at else known + kills
             self._open[key] = newest  # one that had ended is reported once more
         else:
             workload.kill = (killed_at, use.oom_kills or 0)
@@ -165,7 +193,10 @@ class MemoryPeaks:
         workload, at = self._workloads.get(key), now.monotonic
         if workload is None or not 0 < workload.baseline < used:
             return False
+        if key in self._cut_off and at - workload.known_at < SAMPLED_WITHIN_S:
+            return False  # its first sample decides whether this is a new peak
         if key not in self._open:
+            self._cut_off.pop(key, None)
             killed_at, kills = workload.kill
             peak = MemoryPeak(
                 peak_id=f"peak-{key[0]}/{key[1]}/{now.epoch_ms}",
@@ -193,3 +224,8 @@ class MemoryPeaks:
         if ended:
             peak.lasted_ms = round(1000 * (current.above_at - current.began_at))
             del self._open[key]
+
+
+def _bound_usage(use: ContainerUse) -> int:
+    """With swap, the usage can exceed a limit that was never raised."""
+    return min(use.usage.memory, use.limits.memory_limit or 0)

@@ -71,6 +71,8 @@ class Recorder(Component):
         self._databases, self._has_caught_up = databases or {}, False
         self.overview = Overview(self._find)
         self._memory = MemoryPeaks()
+        with suppress(StorageError):  # the first write reports it
+            self._memory = MemoryPeaks(store.cut_off_peaks(MemoryPeak.model_validate_json))
         self._changed: dict[tuple[Kind, str], Episode | MemoryPeak] = {}
         """The episodes and peaks that are newer than the file, by kind and id."""
         self._entries: list[Entry] = []
@@ -197,7 +199,7 @@ class Recorder(Component):
         for peak in self._memory.open_peaks:
             peak.interrupted = True
             self._note_peak(peak)
-        self._memory = MemoryPeaks()
+        self._memory = MemoryPeaks(self._memory.unended)
 
     def _advance(self, now: Instant) -> None:
         """Follow the clock. If it is set forward, it was wrong before, so the times of this run are corrected.

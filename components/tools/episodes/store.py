@@ -117,6 +117,10 @@ _INTERRUPT_PEAKS: Final = (
     """UPDATE entry SET body = replace(body, '"interrupted":false', '"interrupted":true')"""
     """ WHERE kind = 'peak' AND NOT instr(body, '"lasted_ms":')"""
 )
+_CUT_OFF: Final = (
+    "seq IN (SELECT max(seq) FROM entry WHERE kind = 'peak' GROUP BY node, workload)"
+    """ AND NOT instr(body, '"lasted_ms":')"""
+)
 
 
 class Entry(NamedTuple):
@@ -292,6 +296,10 @@ class Store:
         """The newest entries of a kind. Those for which `parse` raises ValueError are set aside."""
         selection, values = wanted.selection(kind)
         return Rows("entry", ("body",), parse).read(self.database, selection, *values)
+
+    def cut_off_peaks(self, parse: Callable[[str], T]) -> list[T]:
+        """The newest peak of each workload, if its end was not recorded."""
+        return Rows("entry", ("body",), parse).read(self.database, _CUT_OFF)
 
     def entries(self, kind: Kind, wanted: Filter) -> list[Any]:
         """Time and body of the newest entries of a kind."""
