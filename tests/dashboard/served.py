@@ -19,7 +19,7 @@ from components.common.shell.run import Process
 from components.tools.dashboard import build
 from components.tools.dashboard.dashboard import Dashboard
 from components.tools.dashboard.owner import read_token, token_file
-from schemas.codec import decode, encode
+from schemas.codec import Cleared, clear, decode, encode
 from schemas.message import Message
 from schemas.scaling import ScalingAction
 from tests.fixtures.broker import free_port
@@ -64,9 +64,9 @@ class Site:
         """The owner's; empty: the page needs none."""
         return read_token(file) if (file := token_file(self.settings)) else ""
 
-    def say(self, *messages: Message) -> None:
+    def say(self, *messages: Message | Cleared) -> None:
         for message in messages:
-            self._bus.publish(encode(message))
+            self._bus.publish(clear(message) if isinstance(message, Cleared) else encode(message))
 
     @property
     def actions(self) -> list[ScalingAction]:

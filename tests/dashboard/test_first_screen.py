@@ -129,3 +129,38 @@ def test_the_axes_have_fitting_units_and_no_label_is_cut(browser):
                 )
                 page.wait_for_timeout(200)
             assert min(labels.values()) >= 0, labels
+
+
+def test_a_service_that_becomes_late_goes_above_earlier_kills_at_once(browser):
+    killed = WorkloadHealth(oom_kills=1, attention="1 process was killed for lack of memory", **about("batch"))
+    with serving() as site:
+        site.say(*well("hpc-1"), holds("batch", 200), holds("web", 200), killed)
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as seen:
+            names = seen.page.locator("#workload-list button")
+            expect(names).to_have_text(["batch", "web"])
+            site.say(PerfState(episode_id="p", since=1, indicators=SLOW, **about("web")))
+            expect(names).to_have_text(["web", "batch"])
+            expect(seen.page.locator("#need-list li").first).to_contain_text("web")
+
+
+def test_on_a_phone_back_returns_to_the_list(browser):
+    with serving() as site:
+        site.say(*well("hpc-1"), holds("web", 200), *oom_killed("redis"), *search())
+        with watched(browser, f"http://127.0.0.1:{site.port}/") as seen:
+            page, table = seen.page, seen.page.locator("#workloads")
+            seen.resize(PHONE, "light")
+            link = page.locator("#need-list a", has_text="redis")
+            for leads_away in (page.get_by_role("button", name="web", exact=True), link, link):
+                leads_away.click()
+                expect(table).to_be_hidden()
+                page.go_back()
+                expect(table).to_be_visible()
+            page.go_forward()
+            expect(page.get_by_role("heading", name="One workload: redis")).to_be_visible()
+
+            page.get_by_role("button", name="Scalings").click()
+            page.locator("#past-list button").first.click()
+            expect(page.locator("#timeline")).to_be_visible()
+            page.go_back()
+            expect(page.locator("#timeline")).to_be_hidden()
+            expect(page.locator("#past-list")).to_be_visible()

@@ -3,8 +3,9 @@
 from components.common.settings.http import FormUse
 from components.tools.dashboard.items import QueryError
 from components.tools.dashboard.requested import OPEN_MAX, PATIENCE_S
-from schemas.enums import CauseType, OnShortage
+from schemas.enums import CauseType, ConnectionState, OnShortage
 from schemas.limits import Limits
+from schemas.operations import ComponentStatus
 from tests.dashboard.desk import DashboardDriver, refused
 
 
@@ -67,3 +68,21 @@ def test_a_form_that_means_nothing_is_told_what_to_write() -> None:
     assert isinstance(answer, QueryError) and answer.status == 422
     assert "'fast' is not a CPU quantity" in str(answer)
     assert said == []
+
+
+def test_a_form_that_would_be_carried_out_late_is_refused() -> None:
+    desk = DashboardDriver()
+    controller = ComponentStatus(component="action_controller", instance="main", state=ConnectionState.LOST)
+
+    def refusal(**fields: object) -> str:
+        answer, said = desk.submit(**fields)
+        assert isinstance(answer, QueryError) is not bool(said)
+        return "" if said else str(answer)
+
+    assert refusal(not_after=desk.now.epoch_ms) == ""
+    assert "took too long" in refusal(not_after=desk.now.epoch_ms - 1)
+    assert refusal(not_after="soon") == "not_after: write UTC epoch ms"
+    desk.hear(controller)
+    assert "action_controller does not run" in refusal()
+    desk.dashboard.disconnected(desk.now)
+    assert "no connection to the broker" in refusal()

@@ -11,6 +11,7 @@ from prometheus_client.core import GaugeMetricFamily
 from broker.bus import Delivery, Subscription
 from components.common.component import Component, Instant, Output
 from components.common.messaging.manual_action import action_of, warnings_about
+from components.common.messaging.presence import away
 from components.common.metrics import counter, from_zero
 from components.common.settings.http import FormUse
 from components.tools.dashboard.episodes import EpisodeRows
@@ -260,6 +261,8 @@ class Dashboard(Component):
                 "open the link that it prints. A program sends that link's token in the header X-Piriscale-Token",
                 403,
             )
+        form = dict(form)
+        self._refuse_late(form.pop("not_after", None), now)
         try:
             action = action_of(form, self._new_id(), CauseType.EXTERNAL)
         except ValueError as error:
@@ -269,6 +272,18 @@ class Dashboard(Component):
         self._requested.send(action, now)
         self._actions_total.labels("dry_run" if action.dry_run else "scaling").inc()
         return action
+
+    def _refuse_late(self, not_after: object, now: Instant) -> None:
+        """Raise QueryError if the action would be carried out when nobody expects it any more."""
+        if not isinstance(not_after, int | None):
+            raise QueryError("not_after: write UTC epoch ms", 422)
+        if not_after is not None and now.epoch_ms > not_after:
+            raise QueryError("the request took too long to arrive, so nothing was done; try again", 409)
+        if self._overview.lost_ms is not None:
+            raise QueryError("there is no connection to the broker; try again when it is back", 503)
+        controllers = self._overview.instances(Role.ACTION_CONTROLLER).values()
+        if controllers and all(map(away, controllers)):
+            raise QueryError("action_controller does not run; start it, and try again", 503)
 
 
 def _kill_mark(kill: OomKill) -> Document:

@@ -39,7 +39,7 @@ _GIVEN_UP: Final[Row] = {
     "given_up": True,
     "level": Level.BAD,
     "title": "No answer:",
-    "text": "action_controller did not answer; see what needs attention.",
+    "text": "action_controller did not answer, and may still carry it out; see what needs attention.",
 }
 
 

@@ -11,7 +11,7 @@ import { drawNodes } from './nodes.js';
 import { drawPast, drawRefusals, markScaling, startScalings } from './scalings.js';
 import { drawTimeline, showTimeline } from './timeline.js';
 import { ago, count, zone } from './words.js';
-import { drawWorkloads, keyOf, mark, startWorkloads } from './workloads.js';
+import { drawWorkloads, isInNeed, keyOf, mark, startWorkloads } from './workloads.js';
 
 const NOTHING_CHOSEN = 'Choose a workload to see its latency and limit over time.';
 const FLEET = 60; // with more workloads something always changes, so cards keep their height
@@ -84,11 +84,11 @@ function drawTerms(id, lines) {
   keyed(byId(id), lines.filter(([, text]) => text), ([term]) => term, make, (made, [, text]) => setText(made.text, text));
 }
 
-/** Without a choice: one that was OOM-killed, or is degraded, or measures itself, or the first. */
+/** Without a choice: the one that needs attention most, or one that measures itself, or the first. */
 function firstChoice() {
   const all = rows('workloads');
-  const found = all.find((row) => row.plain_state.startsWith('OOM')) ?? all.find((row) => row.state === 'degraded')
-    ?? all.find((row) => row.measured || row.share.peak_need) ?? all[0];
+  const [neediest] = all.filter(isInNeed).sort((one, other) => one.rank - other.rank);
+  const found = neediest ?? all.find((row) => row.measured || row.share.peak_need) ?? all[0];
   return found ? keyOf(found) : null;
 }
 
@@ -97,23 +97,35 @@ function drawScaling() {
   showTimeline(scaling);
 }
 
-function choose(hash) {
-  history.replaceState(null, '', hash);
-}
-
-function fromHash() {
+/** Show what the address names. An entry of the browser's history also has the view that a phone showed. */
+function fromAddress() {
   takeToken();
   const wanted = new URLSearchParams(location.hash.slice(1));
   chosen = wanted.has('workload') || chosen;
   workload = wanted.get('workload') ?? workload;
-  scaling = wanted.get('scaling') ?? scaling;
+  scaling = wanted.get('scaling');
+  showView(history.state?.view ?? (wanted.has('workload') ? 'workload' : shownView()));
+  history.replaceState({ view: shownView() }, '');
+}
+
+const shownView = () => byId('main').dataset.shown;
+
+function address() {
+  const parts = new URLSearchParams();
+  if (chosen) parts.set('workload', workload);
+  if (scaling !== null) parts.set('scaling', scaling);
+  return `#${parts}`;
 }
 
 function remember() {
-  const chosen = new URLSearchParams();
-  if (workload !== null) chosen.set('workload', workload);
-  if (scaling !== null) chosen.set('scaling', scaling);
-  choose(`#${chosen}`);
+  history.replaceState({ view: shownView() }, '', address());
+}
+
+/** On a phone each step leaves the list behind, so Back must undo it. */
+function stepTo(view) {
+  if (getComputedStyle(byId('views')).display !== 'none') history.pushState(null, '');
+  showView(view);
+  remember();
 }
 
 /** A phone shows one part of the page at a time. */
@@ -124,7 +136,6 @@ function showView(view) {
 
 /** On a narrow screen what was chosen lies elsewhere: go there. */
 function goTo(title) {
-  showView(byId(title).closest('section').dataset.view);
   byId(title).focus({ preventScroll: true });
   const { top } = byId(title).getBoundingClientRect();
   if (top < 0 || top > innerHeight * 0.7) byId(title).scrollIntoView({ block: 'start' });
@@ -140,16 +151,24 @@ function everySecond() {
   }
 }
 
-startWorkloads((key) => {
+function chooseWorkload(key) {
   workload = key;
   chosen = true;
-  remember();
+  stepTo('workload');
   drawDetail();
   goTo('detail-title');
+}
+
+startWorkloads(chooseWorkload);
+byId('needs').addEventListener('click', (event) => {
+  const link = event.target.closest('a');
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault(); // a link to the present address would add no step for Back
+  chooseWorkload(new URLSearchParams(link.hash.slice(1)).get('workload'));
 });
 startScalings((key) => {
   scaling = key;
-  remember();
+  stepTo('past');
   drawScaling();
   goTo('timeline-title');
 });
@@ -159,18 +178,20 @@ byId('timeline-close').addEventListener('click', () => {
   remember();
   drawScaling();
 });
-for (const button of byId('views').children) button.addEventListener('click', () => showView(button.value));
+for (const button of byId('views').children) button.addEventListener('click', () => button.value === shownView() || stepTo(button.value));
 startEpisodes();
 startChart();
 setText(byId('zone'), `times in ${zone()}`);
-startForm();
-fromHash();
-if (chosen) showView('workload');
-addEventListener('hashchange', () => {
-  fromHash();
+startForm(() => {
+  chosen = true; // the page must not go on to another workload by itself
+  remember();
+});
+fromAddress();
+addEventListener('popstate', ({ state }) => {
+  fromAddress();
   drawDetail();
   drawScaling();
-  if (location.hash.includes('workload=')) goTo('detail-title');
+  if (!state && location.hash.includes('workload=')) goTo('detail-title');
 });
 connect((changed) => {
   for (const [draw, names] of DRAWN_WITH) if (names.some((name) => changed.includes(name))) draw();

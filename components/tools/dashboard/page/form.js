@@ -3,6 +3,11 @@
 import { byId, h, set, setText, show } from './dom.js';
 import { about, sections } from './live.js';
 import { proof } from './owner.js';
+import { middle, now } from './words.js';
+
+const VALID_MS = 5_000; // the server refuses a form that took longer to reach it
+const PATIENCE_MS = 8_000;
+const UNANSWERED = 'the server of this page did not answer. Nothing will be changed later; check the limits, and try again';
 
 const NOTES = {
   scale: '“What if?” only asks: nothing is changed or reserved.',
@@ -14,11 +19,15 @@ let workload = null; // {node, workload}
 let current = null; // action id, or null
 let warnings = []; // about limits that probably mean something else than was meant
 let problem = '';
+let sending = null; // the state of a request that has no answer: a level, a title and a text
 
 /** What fits into a field: the example, or the first clause. Its tooltip has all. */
 const hint = (write) => (write.length > 16 ? (write.split('such as ')[1] ?? write.split(',')[0]) : write);
 
-export function startForm() {
+/** `opened()` is called when somebody opens the form. */
+export function startForm(opened) {
+  byId('form-title').addEventListener('click', opened);
+  byId('form').addEventListener('focusin', opened);
   byId('form').addEventListener('submit', (event) => {
     event.preventDefault();
     send(event.submitter?.value !== 'scale');
@@ -29,6 +38,7 @@ export function startForm() {
 export function formFor(node, name) {
   if (isAbout(node, name)) return;
   workload = { node, workload: name };
+  setText(byId('form-title'), `Change the limits of ${middle(name, 32)}`);
   forget();
   for (const field of fields()) field.value = '';
   drawForm();
@@ -50,6 +60,7 @@ function fields() {
 function forget() {
   current = null;
   problem = '';
+  sending = null;
   warnings = [];
 }
 
@@ -61,25 +72,30 @@ async function send(dryRun) {
     on_shortage: byId('form-shortage').value,
     wait_s: 60,
     dry_run: dryRun,
+    not_after: Math.round(now() + VALID_MS),
   };
   forget();
+  sending = ['busy', 'Sending', '…'];
   busy(true);
-  let reply;
+  drawForm();
+  let reply = null;
   try {
     const answer = await fetch('/api/scale', {
       method: 'POST',
       headers: { 'Content-Type': 'application/json', ...proof() },
       body: JSON.stringify(body),
+      signal: AbortSignal.timeout(PATIENCE_MS),
     });
     reply = await answer.json();
   } catch {
-    reply = { error: 'the server of this page cannot be reached' };
+    // told below
   }
   busy(false);
   if (!isAbout(requested.node, requested.workload)) return; // another one was chosen meanwhile
-  current = reply.action_id ?? null;
-  problem = reply.error ?? '';
-  warnings = reply.warnings ?? [];
+  sending = reply ? null : ['bad', 'No answer:', UNANSWERED];
+  current = reply?.action_id ?? null;
+  problem = reply?.error ?? '';
+  warnings = reply?.warnings ?? [];
   drawForm();
 }
 
@@ -104,6 +120,8 @@ export function drawForm() {
 
 function result() {
   if (problem) return ['bad', 'Not sent:', problem];
-  const { level, title, text } = sections.requested[current] ?? { level: 'quiet', title: '', text: '' };
+  if (sending) return sending;
+  if (current === null) return ['quiet', '', ''];
+  const { level, title, text } = sections.requested[current] ?? { level: 'busy', title: 'Sent,', text: 'waiting for an answer …' };
   return [level, title, [text, ...warnings.map((warning) => `Note: ${warning}.`)].join(' ')];
 }

@@ -1,10 +1,10 @@
 // The live picture: a stream of events from the server, folded into sections of rows.
 
+import { listen } from './stream.js';
 import { now, setClock } from './words.js';
 
 const QUIET_MS = 12_000; // the server sends something every 5 s
 const SILENT_BUS_MS = 15_000; // agents publish every second or so
-const AGAIN_MS = 3_000;
 
 export const CPU = 'cpu_limit'; // its name among the rooms
 
@@ -25,29 +25,41 @@ export const rooms = () => (about().rooms ?? []).map((room) => ({ ...room, title
 /** Connect, and call `changed(names of sections)` after each change. */
 export function connect(changed) {
   listener = changed;
-  open();
+  if (window.SharedWorker) listenWithOtherTabs();
+  else listenWhileSeen();
 }
 
-function open() {
-  const source = new EventSource('/api/events');
-  source.addEventListener('picture', (event) => {
-    const body = JSON.parse(event.data);
-    for (const name of Object.keys(sections)) sections[name] = body.put[name] ?? {};
-    noteFrame(body);
-    listener(Object.keys(sections));
-  });
-  source.addEventListener('change', (event) => {
-    const body = JSON.parse(event.data);
-    const names = new Set([...Object.keys(body.put), ...Object.keys(body.gone)]);
-    for (const [name, keys] of Object.entries(body.gone)) for (const key of keys) delete sections[name]?.[key];
-    for (const [name, put] of Object.entries(body.put)) Object.assign((sections[name] ??= {}), put);
-    noteFrame(body);
-    listener([...names]);
-  });
-  source.addEventListener('error', () => {
-    if (source.readyState === EventSource.CLOSED) setTimeout(open, AGAIN_MS); // refused: it ends, perhaps
+function listenWithOtherTabs() {
+  const relay = new SharedWorker('/relay.js', { type: 'module' });
+  relay.onerror = listenWhileSeen;
+  relay.port.onmessage = ({ data }) => take(...data);
+  relay.port.postMessage(true);
+  addEventListener('pagehide', () => relay.port.postMessage(false));
+  addEventListener('pageshow', ({ persisted }) => persisted && relay.port.postMessage(true));
+}
+
+/** Some phones have no shared workers. There a hidden tab gives up its connection. */
+function listenWhileSeen() {
+  let end = listen(take);
+  document.addEventListener('visibilitychange', () => {
+    end();
     lastMs = 0;
+    if (!document.hidden) end = listen(take);
   });
+}
+
+function take(kind, text) {
+  if (kind === 'error') {
+    lastMs = 0;
+    return;
+  }
+  const body = JSON.parse(text);
+  const { put, gone = {} } = body;
+  if (kind === 'picture') for (const name of Object.keys(sections)) sections[name] = {};
+  for (const [name, keys] of Object.entries(gone)) for (const key of keys) delete sections[name]?.[key];
+  for (const [name, changed] of Object.entries(put)) Object.assign((sections[name] ??= {}), changed);
+  noteFrame(body);
+  listener(Object.keys(kind === 'picture' ? sections : { ...put, ...gone }));
 }
 
 function noteFrame(body) {

@@ -9,7 +9,7 @@ export function takeToken() {
   if (given.has('token')) {
     token = given.get('token');
     given.delete('token');
-    history.replaceState(null, '', `#${given}`);
+    history.replaceState(history.state, '', `#${given}`);
   }
   try {
     if (token !== null) sessionStorage.setItem(KEY, token);

@@ -11,6 +11,7 @@ const ARRANGE_MS = 60_000; // rows change their places no more often, so that th
 let chosen = null;
 let onChoose = () => {};
 let places = new Map(); // place by key, as arranged last
+let ranks = new Map(); // rank by key, at that time
 let arrangedMs = 0;
 
 export const keyOf = (row) => `${row.node}/${row.workload}`;
@@ -40,15 +41,21 @@ export function drawWorkloads() {
     const text = `${row.workload} ${row.node} ${row.state} ${row.plain_state} ${row.trouble}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
-  if (Date.now() - arrangedMs > ARRANGE_MS || found.some((row) => !places.has(keyOf(row)))) {
+  if (Date.now() - arrangedMs > ARRANGE_MS || found.some(mustMove)) {
     found.sort(order(byId('sort').value));
     places = new Map(found.map((row, place) => [keyOf(row), place]));
+    ranks = new Map(found.map((row) => [keyOf(row), row.rank]));
     arrangedMs = Date.now();
   } else found.sort((a, b) => places.get(keyOf(a)) - places.get(keyOf(b)));
   keyed(byId('workload-list'), found.slice(0, SHOWN_MAX), keyOf, make, update);
   noteMissing(found.length, words.length > 0);
   keepOneStop();
 }
+
+export const isInNeed = (row) => ['bad', 'warn'].includes(row.level);
+
+/** A new row needs a place, and one whose need has grown must not wait for its turn. */
+const mustMove = (row) => !places.has(keyOf(row)) || (isInNeed(row) && row.rank < ranks.get(keyOf(row)));
 
 const buttons = () => [...byId('workload-list').querySelectorAll('button')];
 
