@@ -91,6 +91,9 @@ class WorkloadDemand(Message):
     demand: Limits = Field(description="what it should have now if the node were empty")
     given: Limits = Field(Limits(), description="what it has now")
     extra: Amount = Field(description="what it has above its own limits")
+    without_request: Limits | None = Field(
+        None, description="the limits that only a request with a duration has raised, as they would be without it"
+    )
     observe: bool = Field(False, description="decisions about it are only sent as dry runs")
     message: Text = Field("", description="why it has this demand, and why it gets less if it does")
     attention: Text | None = Field(None, description="what a person should do about it; absent: nothing")

@@ -4792,6 +4792,11 @@ components:
           description: the CPU and memory limits before this action, if known
           allOf:
           - $ref: '#/components/schemas/Limits'
+        unlimited:
+          items:
+            type: string
+          type: array
+          description: 'names in `desired` whose value stands for no limit; absent: none'
         runtime_id:
           default: ''
           type: string
@@ -4886,6 +4891,14 @@ components:
         temporary:
           type: boolean
           description: 'true: the target is preallocated or borrowed, so even a release makes no baseline of it'
+        for_s:
+          maximum: 86400
+          minimum: 0
+          type: number
+          description: 'the target is a floor for so many seconds; 0: it ends the floors of its limits'
+        as_created:
+          type: boolean
+          description: 'true: these limits return to the created ones, and are then no longer desired'
       type: object
       required:
       - id
@@ -4986,6 +4999,34 @@ components:
       required:
       - generation
       - attempt
+      type: object
+    Floor:
+      description: The least value that a request has given a limit. It is listed until the limit has returned.
+      properties:
+        value:
+          description: in the unit of the limit
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+        for_s:
+          description: the duration that was asked for, seconds
+          exclusiveMinimum: 0
+          maximum: 86400
+          type: number
+        until:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: 'when it ends, UTC epoch ms; absent: it has ended'
+        highest:
+          description: the highest value of this request and of those that it has renewed
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+      required:
+      - value
+      - for_s
+      - highest
       type: object
     Heap:
       description: A language runtime that fixes its largest heap at its start. Without an option, the memory limit decides.
@@ -7351,6 +7392,17 @@ components:
               $ref: '#/components/schemas/Baseline'
           type: object
           description: the owner's CPU limit, memory limit and weight, by name; a missing one is not known or unset
+        floors:
+          maxProperties: 16
+          patternProperties:
+            ^[A-Za-z0-9._-]{1,128}$:
+              $ref: '#/components/schemas/Floor'
+          type: object
+          description: what actions with `for_s` have asked for, by the limit's name
+        created_with:
+          description: the limits that it was created with, if it has others or any is desired, and if known
+          allOf:
+          - $ref: '#/components/schemas/Limits'
       type: object
       required:
       - sync_state
@@ -7452,6 +7504,11 @@ components:
           description: the requested limits; absent limits stay as they are
           allOf:
           - $ref: '#/components/schemas/Limits'
+        for_s:
+          exclusiveMinimum: 0
+          maximum: 86400
+          type: number
+          description: 'at least `target` for so many seconds, only of CPU and memory; absent: a new baseline'
         base_generation:
           maximum: 9007199254740992
           minimum: 0
@@ -7594,6 +7651,11 @@ components:
           description: what the action asks for
           allOf:
           - $ref: '#/components/schemas/Limits'
+        for_s:
+          exclusiveMinimum: 0
+          maximum: 86400
+          type: number
+          description: 'for how long it asks for that, seconds; absent: for good'
         desired:
           description: all limits that the workload should have
           allOf:
@@ -7709,6 +7771,11 @@ components:
           description: the requested limits; absent limits stay as they are
           allOf:
           - $ref: '#/components/schemas/Limits'
+        for_s:
+          exclusiveMinimum: 0
+          maximum: 86400
+          type: number
+          description: 'at least `target` for so many seconds, only of CPU and memory; absent: a new baseline'
         base_generation:
           maximum: 9007199254740992
           minimum: 0
@@ -8540,6 +8607,9 @@ components:
           default: false
           type: boolean
           description: reserve the capacity if the limits are allowed
+        as_floor:
+          type: boolean
+          description: 'true: the limits are asked for only for a while'
         keeps_room:
           default: false
           description: in a shortage, keep freed capacity for it for 10 s
@@ -8711,6 +8781,10 @@ components:
           description: what it has above its own limits
           allOf:
           - $ref: '#/components/schemas/Amount'
+        without_request:
+          description: the limits that only a request with a duration has raised, as they would be without it
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         observe:
           default: false
           description: decisions about it are only sent as dry runs

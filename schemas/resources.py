@@ -5,6 +5,7 @@ from typing import Annotated, ClassVar, Final
 from pydantic import Field
 
 from schemas.enums import DesiredOperation, Reason, ReconcileCause, SyncState, UpdateResult, Verdict
+from schemas.floors import FOR_MAX_S, Floor
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount, CpuList, Limits, MiB, Millicores
 from schemas.message import LARGEST_INTEGER, Count, Frozen, Id, Message, Name, Reply, Request, Text
@@ -54,6 +55,7 @@ class ValidateRequest(Request):
     requested_memory: MiB | None = Field(None, description="absolute memory limit, MiB")
     base_generation: Count | None = None
     reserve: bool = False
+    as_floor: bool | None = Field(None, description="true: the limits are asked for only for a while")
     keeps_room: bool = Field(False, description="in a shortage, keep freed capacity for it for 10 s")
 
     @property
@@ -105,6 +107,12 @@ class DesiredRequest(Request):
     temporary: bool | None = Field(
         None, description="true: the target is preallocated or borrowed, so even a release makes no baseline of it"
     )
+    for_s: Annotated[float, Field(ge=0, le=FOR_MAX_S)] | None = Field(
+        None, description="the target is a floor for so many seconds; 0: it ends the floors of its limits"
+    )
+    as_created: bool | None = Field(
+        None, description="true: these limits return to the created ones, and are then no longer desired"
+    )
 
 
 class DesiredReply(Reply):
@@ -114,6 +122,9 @@ class DesiredReply(Reply):
     generation: Count = 0
     desired: Limits | None = None
     replaces: Limits | None = Field(None, description="the CPU and memory limits before this action, if known")
+    unlimited: tuple[str, ...] | None = Field(
+        None, description="names in `desired` whose value stands for no limit; absent: none"
+    )
     runtime_id: str = ""
     boot_id: Count = 0
     reason: Reason | None = None
@@ -228,6 +239,12 @@ class ResourceState(Message):
         None,
         max_length=16,
         description="the owner's CPU limit, memory limit and weight, by name; a missing one is not known or unset",
+    )
+    floors: dict[Name, Floor] | None = Field(
+        None, max_length=16, description="what actions with `for_s` have asked for, by the limit's name"
+    )
+    created_with: Limits | None = Field(
+        None, description="the limits that it was created with, if it has others or any is desired, and if known"
     )
 
 

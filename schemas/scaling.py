@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar, Final
 from pydantic import Field
 
 from schemas.enums import ActionOutcome, CauseType, OnShortage, Phase, Reason, TaskState
+from schemas.floors import Lasting
 from schemas.limits import Amount, Limits
 from schemas.message import Count, Frozen, Id, LongMessage, Message, Name, Order, Text, is_name
 
@@ -49,13 +50,18 @@ class ScalingAction(Order):
     """
 
     identity: ClassVar[tuple[str, ...]] = ("action_id",)
-    restraints: ClassVar[tuple[str, ...]] = ("base_generation", "wait_s")
+    restraints: ClassVar[tuple[str, ...]] = ("base_generation", "wait_s", "for_s")
+    synonyms: ClassVar[Mapping[str, str]] = {"for_seconds": "for_s", "duration_s": "for_s", "ttl_s": "for_s"}
 
     action_id: Id
     node: Name
     workload_id: Name
     current: Limits | None = Field(None, description="the limits that the sender saw; only for information")
     target: Limits
+    for_s: Lasting | None = Field(
+        None,
+        description="at least `target` for so many seconds, only of CPU and memory; absent: a new baseline",
+    )
     base_generation: Count | None = Field(None, description="refuse unless this is the present generation")
     dry_run: bool = Field(False, description="only say what would happen")
     on_shortage: OnShortage = Field(OnShortage.REJECT, description="what to do when capacity is short")
@@ -137,6 +143,7 @@ class ScalingStatus(Message):
     reason: Reason | None = None
     message: Text = ""
     target: Limits | None = Field(None, description="what the action asks for")
+    for_s: Lasting | None = Field(None, description="for how long it asks for that, seconds; absent: for good")
     desired: Limits | None = None
     actual: Limits | None = None
     generation: Count | None = None

@@ -32,6 +32,8 @@ _MIGRATIONS: Final = (
     "SELECT 1",
     # A final status can name the shortage behind its reason.
     "SELECT 1",
+    # An action can have a duration. An earlier release would make its target a baseline.
+    "SELECT 1",
 )
 KEEP_FINAL_MS: Final = 24 * 3600 * 1000
 FINALS_MAX: Final = 50_000

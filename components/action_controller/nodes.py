@@ -6,7 +6,7 @@ from components.action_controller.unreported import Unreported
 from components.common.component import Refusal
 from components.common.messaging.aliases import Aliases
 from schemas.enums import Reason
-from schemas.limits import Amount, rooms
+from schemas.limits import ROOMS, Amount, rooms
 from schemas.node import NodeInfo, why_unsupported
 from schemas.scaling import ScalingAction
 
@@ -48,5 +48,8 @@ class Node:
         """Why an action cannot be carried out here; None: no reason is known."""
         if action.target.empty:
             return Refusal(Reason.INVALID_TARGET, "nothing is asked for; name at least one limit in target")
+        if action.for_s and (others := action.target.by_name.keys() - ROOMS.keys()):
+            text = f"for_s works only with {' and '.join(ROOMS)}; set {min(others)} with an action of its own"
+            return Refusal(Reason.INVALID_TARGET, text)
         text = why_unsupported(action.node, self.unsupported, action.target)
         return Refusal(Reason.UNSUPPORTED, text) if text else None

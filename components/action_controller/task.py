@@ -60,6 +60,8 @@ class Task:
     desired: Limits | None = None
     replaces: Limits | None = None
     """The limits that ResourceManager saw in force when it decided on `desired`."""
+    unlimited: tuple[str, ...] | None = None
+    """The names in `desired` whose value stands for no limit."""
     actual: Limits | None = None
     runtime_id: str = ""
     boot_id: int = 0
@@ -147,6 +149,7 @@ class Task:
             reason=self.reason,
             message=self.message,
             target=self.action.target if self.reconcile is None else None,
+            for_s=self.action.for_s,
             desired=self.desired,
             actual=self.actual,
             generation=self.generation,
@@ -218,6 +221,7 @@ def task_of_reconcile(reconcile: Reconcile, now: Instant) -> Task:
         attempt=reconcile.attempt,
         generation=reconcile.generation,
         desired=reconcile.desired,
+        unlimited=reconcile.unlimited,
         replaces=_in_force_already(reconcile),
         runtime_id=reconcile.runtime_id,
         boot_id=reconcile.boot_id,

@@ -12,7 +12,7 @@ from typing import Final
 
 from components.action_controller.task import Task
 from components.common.component import Instant
-from components.common.messaging.manual_action import RESTORE_ID
+from components.common.messaging.manual_action import CREATED_ID, RESTORE_ID
 from components.common.messaging.repeater import FIRST_REPEAT_S, Repeater, request_id
 from components.common.settings import ActionControllerSettings
 from schemas.enums import (
@@ -84,6 +84,7 @@ class Workflow:
             requested_memory=action.target.memory_limit,
             base_generation=action.base_generation,
             reserve=not action.dry_run,
+            as_floor=action.for_s is not None or None,
             keeps_room=action.keeps_room,
         )
         return self._send_request(task, Phase.VALIDATING, request, now)
@@ -208,6 +209,8 @@ class Workflow:
             term=term,
             manual=_is_manual(task.action),
             temporary=_is_temporary(task.action) or None,
+            for_s=0 if task.id.startswith(RESTORE_ID) else task.action.for_s,
+            as_created=task.id.startswith(CREATED_ID) or None,
         )
 
     def on_desired_reply(self, task: Task, reply: DesiredReply, now: Instant) -> Step:
@@ -220,7 +223,7 @@ class Workflow:
         if reply.success and reply.desired is not None:
             task.refusals = 0
             task.generation, task.desired, task.replaces = reply.generation, reply.desired, reply.replaces
-            task.runtime_id, task.boot_id = reply.runtime_id, reply.boot_id
+            task.runtime_id, task.boot_id, task.unlimited = reply.runtime_id, reply.boot_id, reply.unlimited
             return self._update(task, now)
         if reply.verdict is not None:
             return self._end_with_verdict(task, reply, now)
@@ -241,7 +244,7 @@ class Workflow:
             generation=task.generation,
             boot_id=task.boot_id,
             deadline_ms=self._settings.deadline_ms,
-            unlimited=task.reconcile.unlimited if task.reconcile else None,
+            unlimited=task.unlimited,
             replaces=task.replaces,
             **desired.by_name,
         )
@@ -357,9 +360,9 @@ class Workflow:
 
 
 def _is_manual(action: ScalingAction) -> bool:
-    """Whether an action sets a new baseline. Every action does, except piriscale's own and those of `restore`."""
+    """Whether an action sets a new baseline. piriscale's own, those of `restore` and those with `for_s` do not."""
     automatic = action.action_id.startswith(OURS) and action.cause.type not in (CauseType.CLI, CauseType.EXTERNAL)
-    return not (automatic or action.action_id.startswith(RESTORE_ID))
+    return not (automatic or action.action_id.startswith(RESTORE_ID) or action.for_s)
 
 
 def _is_temporary(action: ScalingAction) -> bool:

@@ -254,6 +254,8 @@ class State:
             record=valid_record(workload, at),
             limits=workload.limits(at),
             unchanged=unchanged_accounts(workload, at),
+            floors=workload.reported.floors if workload.reported else {},
+            requested=workload.reported.requested if workload.reported else frozenset(),
             possible=node.possible(workload),
             overcommitted=node.overcommitted,
             paused=None if pause is None else str(pause),

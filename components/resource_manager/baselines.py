@@ -36,6 +36,7 @@ def without(record: WorkloadRecord, names: Collection[str]) -> WorkloadRecord:
     return replace(
         record,
         baselines={name: baseline for name, baseline in (record.baselines or {}).items() if name not in names},
+        floors={name: floor for name, floor in record.floors.items() if name not in names},
         left_in_force={name: value for name, value in record.left_in_force.items() if name not in names},
         doubted_baselines=record.doubted_baselines.difference(names),
     )
@@ -43,6 +44,8 @@ def without(record: WorkloadRecord, names: Collection[str]) -> WorkloadRecord:
 
 def after_action(record: WorkloadRecord, row: ActionRow, now_ms: int) -> WorkloadRecord:
     """The record after an action has completed. An automatic action only marks its limits as temporary or not."""
+    if row.as_created:  # `target` lacks the limits that were lifted
+        return set_by_owner(without(record, row.as_created), row.target, now_ms)
     if row.manual is None:  # the target may or may not be the owner's
         return without(record, row.target.by_name)
     if row.manual:

@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 
 from components.common.component import Refusal
 from components.common.messaging.repeater import request_id
-from components.resource_manager.baselines import after_action
+from components.resource_manager import baselines, floors
 from components.resource_manager.records import (
     NO_START,
     SYNCHRONIZED,
@@ -49,7 +49,7 @@ def defer_to_next_start(work: UnitOfWork, row: ActionRow) -> Ended:
 
     What the container had above the target is free at once, and no later rollback returns to it.
     """
-    record = after_action(work.ledger.workloads[row.key], row, work.now.epoch_ms)
+    record = _after_action(work, work.ledger.workloads[row.key], row)
     actual = record.actual and record.actual.at_most(row.target.only(ROOMS))
     work.save(replace(record, actual=actual, synchronized=record.desired))
     for earlier in work.ledger.active_rows(row.key):
@@ -58,6 +58,12 @@ def defer_to_next_start(work: UnitOfWork, row: ActionRow) -> Ended:
     why = "was killed for lack of memory" if record.oom_killed else "does not run"
     text = f"{row.workload} {why}, so nothing is in force yet; it gets {row.target} at its next start"
     return close_action(work, row, Ended(Verdict.SYNCHRONIZED, None, f"{text} from the same image"))
+
+
+def _after_action(work: UnitOfWork, record: WorkloadRecord, row: ActionRow) -> WorkloadRecord:
+    """The record with the baselines and floors that a completed action leaves."""
+    record = floors.after_action(baselines.after_action(record, row, work.now.epoch_ms), row, work.now.epoch_ms)
+    return replace(record, restoring=record.restoring | row.as_created)
 
 
 def free_reservation(work: UnitOfWork, row: ActionRow) -> None:
@@ -70,7 +76,7 @@ def confirm_desired(work: UnitOfWork, record: WorkloadRecord, stamp: Stamp) -> W
     for row in work.ledger.active_rows(record.key):
         if row.stage is Stage.RECORDED and row.generation == record.generation:
             close_action(work, row, SYNCHRONIZED)
-            record = after_action(record, row, work.now.epoch_ms)
+            record = _after_action(work, record, row)
         elif row.stage is Stage.ROLLING_BACK:
             free_reservation(work, row)  # the confirmed generation is the row's rollback, or a later one
     # A newer observation may already show that the confirmed limits are gone again.

@@ -14,7 +14,7 @@ from components.common.durable import Durable
 from components.common.messaging.control import NewestControl
 from components.common.metrics import from_zero, gauges
 from components.common.settings import Settings
-from components.resource_manager import completion
+from components.resource_manager import completion, floors
 from components.resource_manager.actions import admission, drift, recording, verification
 from components.resource_manager.records import Key, replace
 from components.resource_manager.reports import (
@@ -201,6 +201,7 @@ class ResourceManager(Durable):
         """Do what is due."""
         completion.end_recovery(work)
         completion.expire_leases(work)
+        floors.end_due(work)
         if self.problem is None:  # otherwise the agents only seem silent: their reports cannot be stored
             if self._reports_lost:
                 self._reports_lost = False

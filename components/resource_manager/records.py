@@ -12,6 +12,7 @@ from pydantic import Field
 
 from components.common.component import Refusal
 from schemas.enums import Reason, ReconcileCause, SyncState, Verdict
+from schemas.floors import Floor
 from schemas.labels import OwnPolicy
 from schemas.limits import ROOMS, Amount, Limits, mismatches
 from schemas.message import LARGEST_INTEGER
@@ -182,6 +183,8 @@ class WorkloadRecord:
     """The limits that the owner has given the container, by name; None: not looked at yet. See `baselines.py`."""
     baseline_revision: int = 0
     """The highest revision that was given to a baseline of this workload."""
+    floors: dict[str, Floor] = field(default_factory=dict)
+    """What requests with a duration have asked for, by name. A floor ends with its baseline. See `floors.py`."""
     left_in_force: dict[str, int] = field(default_factory=dict)
     """Limits in force that are neither desired nor the owner's. A release or a lost ledger has left them."""
     highest_desired: Limits | None = None
@@ -204,7 +207,7 @@ class WorkloadRecord:
     unlimited: frozenset[str] = frozenset()
     """Limits of `desired` that stand for "unlimited": written as the node's total, counted by usage."""
     restoring: frozenset[str] = frozenset()
-    """Limits that are in `desired` only to roll back a failed action. Afterwards they are released."""
+    """Limits that are in `desired` only to undo an action. Once they are in force, they are released."""
     instant: Limits | None = None
     """The instant changes that became desired. One that an action replaces stays until that is confirmed."""
     synchronized: Limits | None = None
@@ -316,6 +319,14 @@ class WorkloadRecord:
         return not (self.dormant or self.busy) and any(falls) and min(falls) >= 0
 
     @property
+    def _differs_from_created(self) -> bool:
+        return bool(self.created_with and self.actual and mismatches(self.created_with, self.actual))
+
+    def least(self, name: str) -> int:
+        """The value that a request guarantees a limit now; 0: none does."""
+        return self.floors[name].least if name in self.floors else 0
+
+    @property
     def published_fields(self) -> dict[str, object]:
         """The published fields of the workload."""
         return {
@@ -335,6 +346,8 @@ class WorkloadRecord:
             "not_borrowing": self.not_borrowing,
             "instant": equal_part(self.instant, self.desired),
             "baselines": self.baselines or None,
+            "floors": self.floors or None,
+            "created_with": self.created_with if self.managed or self._differs_from_created else None,
         }
 
     def view(self) -> ResourceState:
@@ -402,6 +415,12 @@ class ActionRow:
     """Whether `target` becomes the baseline once it is in force; None: the request did not say."""
     temporary: bool = False
     """Whether `target` is preallocated or borrowed."""
+    for_s: float | None = None
+    """For how long `least` is a floor; 0: the floors of `target` end; None: floors stay as they are."""
+    least: Limits = _NO_LIMITS
+    """What a request with a duration asks for. Its `target` has only the limits that it raises."""
+    as_created: frozenset[str] = frozenset()
+    """Limits that return to what the container was created with, and are then released."""
     generation: int = 0
     rollback: Limits = _NO_LIMITS
     rollback_unlimited: frozenset[str] = frozenset()

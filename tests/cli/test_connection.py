@@ -16,13 +16,16 @@ from components.tools.cli.connection import (
     RETAINED_SILENCE_MAX_S,
     RETAINED_SILENCE_S,
     Session,
+    node_of,
     quiet_after,
 )
 from components.tools.cli.errors import CliError, UsageError
+from components.tools.overview.overview import Overview
 from schemas.codec import unpack
 from schemas.limits import Limits
 from schemas.message import Wire
 from schemas.scaling import ScalingAction, ScalingControl
+from tests.cli import fleet
 from tests.shell.doubles import RecordingBus
 
 
@@ -259,3 +262,16 @@ def test_an_action_is_said_below_the_name_that_the_broker_proves(
     with Session(BrokerSettings(username=username), (), connect) as session:
         session.publish(ScalingAction(action_id="a", node="n", workload_id="w", target=Limits(cpu_limit=5)))
     assert [frame.topic for frame in buses[0].frames] == [topic]
+
+
+def test_the_node_must_be_named_only_if_several_have_the_workload() -> None:
+    overview = Overview()
+    for node, name in (("front", "camera"), ("front", "logger"), ("rear", "logger"), ("roof", "lidar")):
+        overview.update(fleet.capacity(node), fleet.NOW_MS)
+        overview.update(fleet.workload(name, node=node), fleet.NOW_MS)
+
+    assert (node_of(overview, "camera"), node_of(overview, "lidar")) == ("front", "roof")
+    with pytest.raises(UsageError, match=r"logger is on several nodes; --node is one of front, rear$"):
+        node_of(overview, "logger")
+    with pytest.raises(UsageError, match="no node has a workload radar"):
+        node_of(overview, "radar")

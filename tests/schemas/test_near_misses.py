@@ -20,6 +20,11 @@ def test_another_spelling_of_dry_run_is_read(topic, key):
     assert heard(topic, ACTION | {key: True}).dry_run is True
 
 
+@pytest.mark.parametrize("key", ["forS", "for_seconds", "duration_s", "ttl_s"])
+def test_another_name_of_the_duration_does_not_make_an_action_last_for_ever(key):
+    assert heard("scaling/action", ACTION | {key: 600}).for_s == 600
+
+
 def test_another_spelling_of_the_generation_is_read():
     assert heard("scaling/action", ACTION | {"baseGeneration": 3}).base_generation == 3
 
@@ -27,6 +32,10 @@ def test_another_spelling_of_the_generation_is_read():
 @pytest.mark.parametrize(
     ("more", "told"),
     [
+        ({"for": 600}, "write for_s"),
+        ({"for_ms": 600}, "write for_s"),
+        ({"for_s": 0}, "for_s"),
+        ({"for_s": 86_401}, "for_s"),
         ({"dry_rn": True}, "write dry_run"),
         ({"is_dry_run": True}, "write dry_run"),
         ({"simulate": True}, "write dry_run"),

@@ -13,10 +13,13 @@ from schemas.scaling import PRIORITY_MAX, Cause, ScalingAction, ScalingStatus
 
 RESTORE_ID: Final = "cli-restore-"
 """Id prefix of the actions that undo automatic scaling. Unlike other manual actions, they set no new baseline."""
+CREATED_ID: Final = "cli-created-"
+"""Id prefix of the actions that return limits to the created ones, after which those are no longer desired."""
 _NAME: Final = "letters, digits, '.', '_' and '-', at most 128"
 _FIELDS: Final = {
     "node": ("node", _NAME),
     "workload": ("workload_id", _NAME),
+    "for_s": ("for_s", "seconds, at most a day"),
     "dry_run": ("dry_run", "true or false"),
     "on_shortage": ("on_shortage", " or ".join(OnShortage)),
     "wait_s": ("wait_s", "seconds, at most a day"),
@@ -30,13 +33,14 @@ _WRITE: Final = {field: f"{key}: write {how}" for key, (field, how) in {**_FIELD
 def action_of(written: Mapping[str, Any], action_id: str, cause: CauseType) -> ScalingAction:
     """The action that somebody wrote: "node", "workload", and "cpu": "500m" or another limit.
 
-    Values that are None or empty are ignored. Raises ValueError that says what to write.
+    Values that are None or empty are ignored. Raises ValueError that says what to write. An action with a
+    `CREATED_ID` needs no limit, because its target is not the sender's choice.
     """
     given = {key: value for key, value in written.items() if value is not None and str(value).strip()}
     if unknown := given.keys() - _FIELDS.keys() - _LIMITS.keys():
         raise ValueError(f"unknown key: {', '.join(sorted(unknown))}")
     texts = {name: str(given[key]).strip() for key, (name, _) in _LIMITS.items() if key in given}
-    if not texts:
+    if not (texts or action_id.startswith(CREATED_ID)):
         raise ValueError(f"say what to change: {', '.join(_LIMITS)}")
     fields = {"node": "", "workload_id": "", **{_FIELDS[key][0]: given[key] for key in _FIELDS if key in given}}
     try:

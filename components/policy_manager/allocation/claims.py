@@ -25,7 +25,7 @@ def is_idle_lender(facts: Facts) -> bool:
     """Whether the workload may lend, and does not need its baseline."""
     record = facts.record
     calm = record.episode is None and not facts.boosted and facts.now - record.needed_baseline_at >= LENDS_AGAIN_S
-    return facts.policy.lend and calm
+    return facts.policy.lend and calm and not any(floor.least for floor in facts.floors.values())
 
 
 def comes_second(workload: Workload) -> bool:

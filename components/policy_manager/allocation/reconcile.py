@@ -90,12 +90,13 @@ def _plan_limit(node: Node, name: str, plans: Sequence[Plan], levels: Mapping[Pl
 
 
 def _return_temporary_limits(plan: Plan, now: float) -> None:
-    """Even an observed workload really gives back its preallocation, or a loan and weight that have ended."""
+    """Even an observed workload really gives back its preallocation, and a loan or request that has ended."""
     facts = plan.facts
     ended = [
         name
         for name, account in facts.record.accounts.items()
-        if name in facts.limits and (account.preallocated or (account.borrowing and not facts.yields))
+        if name in facts.limits
+        if account.preallocated or name in facts.requested or (account.borrowing and not facts.yields)
     ]
     proposed, plan.moves = plan.moves, {}
     for name in ended:
@@ -123,12 +124,12 @@ def _demand(facts: Facts, name: str) -> Demand:
     """The demand for a limit, which during a pause is the present limit.
 
     A pause must not harm anybody, though. So a lender still gets its baseline back, a job that may no longer
-    borrow gets its own CPU limit and weight, and unused preallocation still yields to others.
+    borrow gets its own CPU limit and weight, unused preallocation still yields to others, and a request ends.
     """
     found, account = demand(facts, name), facts.account(name)
     if facts.paused is None:
         return found
-    if account.preallocated:
+    if account.preallocated or name in facts.requested:
         return found._replace(limit=min(max(found.limit, account.baseline), facts.limits[name]))
     returns = account.lent_to or (facts.has_loan if name == CPU_LIMIT else account.borrowing and not facts.yields)
     return found._replace(limit=baseline_in_mode(facts, name) if returns else facts.limits[name])

@@ -166,7 +166,7 @@ def _answer(
 def _on_manual_action(workload: Workload, status: ScalingStatus, work: Work) -> None:
     """Leave a workload alone while a manual action is open.
 
-    The limits that the action sets are the new baseline.
+    The limits that the action sets are the new baseline. With `for_s` they are floors, which the state reports.
     """
     known = workload.foreign.pop(status.action_id, Foreign(0.0, None))
     if not status.final:
@@ -180,7 +180,7 @@ def _on_manual_action(workload: Workload, status: ScalingStatus, work: Work) -> 
             accounts = {name: restored(record.accounts.get(name), limit) for name, limit in target.numbers.items()}
             record = valid_record(workload, work.at).without(accounts).with_accounts(**accounts)
             record = replace(record, generation=status.generation or 0, ended_at=work.at)
-        else:
+        elif status.for_s is None:
             record = replace(
                 record.without(target.by_name), headroom=None if target.cpu_limit else record.headroom
             )

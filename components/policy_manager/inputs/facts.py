@@ -15,6 +15,7 @@ from components.policy_manager.measurement.cpu_estimate import Interval
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas.allocation import PullpiriPolicy
+from schemas.floors import Floor
 from schemas.instant import InstantRefusal
 from schemas.limits import CPU, KERNEL_CPU_SHARES
 from schemas.units import LARGEST_QUANTITY
@@ -63,6 +64,10 @@ class Facts:
     """The present limits. A limit that an open action is changing has its value from before that action."""
     unchanged: Mapping[str, Account] = field(default_factory=dict)
     """The accounts of the limits that piriscale has not changed. The record stores one only when that happens."""
+    floors: Mapping[str, Floor] = field(default_factory=dict)
+    """The requests with a duration, by limit. Some may have ended."""
+    requested: frozenset[str] = frozenset()
+    """The limits that such a request has raised, and that have not returned yet."""
     possible: Mapping[str, tuple[int, str]] = field(default_factory=dict)
     """For each limit, the most that the workload could use on its node, and the reason in words."""
     overcommitted: bool = False
@@ -328,8 +333,25 @@ class Facts:
         That is the known peak plus a margin. But a baseline above the peak is always safe, because the owner chose
         it: with a peak of 60 MiB and a margin of 32 MiB, a baseline of 64 MiB gives 64 and not 92.
         """
+        if MEMORY_LIMIT in self.requested:
+            return self._memory_after_request(baseline)
         peak = self.run_peak if this_run and self.run_peak is not None else self.memory_peak
         return None if peak is None else self._with_margin(peak, baseline)
+
+    def _memory_after_request(self, baseline: int) -> int | None:
+        """A peak that was announced is no reason to keep memory, so only the last minute counts, as for the agent.
+
+        While that does not fit the baseline, the limit is only halved, because the usage may still be growing.
+        """
+        if (peak := self.usage.memory.since(self.now - tuning.STALE_S)) is None:
+            is_stopped = self.running_since == self.now
+            return baseline if is_stopped else None
+        if peak < baseline:
+            return self._with_margin(peak, baseline)
+        limit, need = self.limits[MEMORY_LIMIT], max(peak + self.margin_mib, self.memory_limit_for(peak))
+        while limit // 2 >= need:
+            limit //= 2
+        return limit
 
     def _with_margin(self, peak: int, baseline: int) -> int:
         with_margin = peak + self.margin_mib

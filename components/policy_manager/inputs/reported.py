@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from schemas.capacity import allocation, holds_capacity
 from schemas.enums import Reason
+from schemas.floors import Floor
 from schemas.limits import KINDS, ROOMS, SCALED, SHORTAGES, Limits
 from schemas.resources import Baseline, ResourceState
 from schemas.scaling import ScalingAction
@@ -65,12 +66,27 @@ class Reported:
         return {name: baseline for name, baseline in (self.state.baselines or {}).items() if name in self.limits}
 
     @cached_property
+    def floors(self) -> dict[str, Floor]:
+        """The requests with a duration that hold a limit now, or have left it raised."""
+        return {name: floor for name, floor in (self.state.floors or {}).items() if name in self.baselines}
+
+    @cached_property
+    def requested(self) -> frozenset[str]:
+        """The limits that are above their baseline, but no higher than a request has set them."""
+        return frozenset(
+            name
+            for name, floor in self.floors.items()
+            if KINDS[name].exceeds(self.limits[name], self.baselines[name].value)
+            and not KINDS[name].exceeds(self.limits[name], floor.highest)
+        )
+
+    @cached_property
     def off_baseline(self) -> set[str]:
         """The limits that piriscale has moved away from their baseline, also before its ledger was lost."""
         return {
             name
             for name, baseline in self.baselines.items()
-            if (name in self.desired or baseline.temporary or baseline.assumed)
+            if (name in self.desired or baseline.temporary or baseline.assumed or name in self.floors)
             and not KINDS[name].same(baseline.value, self.limits[name])
         }
 

@@ -220,7 +220,7 @@ class Workload:
         """
         accounts, reported = self.record.accounts, self.reported
         changed = accounts and self._has_changed_limit
-        unaccounted = reported and not reported.off_baseline <= accounts.keys()
+        unaccounted = reported and (reported.floors or not reported.off_baseline <= accounts.keys())
         return bool(changed or unaccounted or self.memory_floor.rises_for_long or self._has_open_work)
 
     @property

@@ -162,6 +162,7 @@ def demand_of(plan: Plan, before: WorkloadDemand | None) -> WorkloadDemand | Non
         demand=Limits.model_validate(wanted),
         given=Limits.model_validate({name: facts.limits[name] for name in baseline}),
         extra=amount_of(extra),
+        without_request=_without_request(facts),
         borrowed=borrowed if facts.yields else None,
         not_borrowing=why_not_borrowing(plan.workload, facts),
         held_for=facts.policy_at_risk if CPU_LIMIT in limits else None,
@@ -186,6 +187,12 @@ def demand_of(plan: Plan, before: WorkloadDemand | None) -> WorkloadDemand | Non
         leak=course.leak,
         rising=_at_known_rate(course.rising, before.rising if before else None),
     )
+
+
+def _without_request(facts: Facts) -> Limits | None:
+    accounts = {name: facts.account(name) for name in facts.requested}
+    own = {name: min(one.given, max(one.baseline, one.need, one.with_spare)) for name, one in accounts.items()}
+    return Limits.model_validate(own) if own else None
 
 
 def _at_known_rate(rising: Rising | None, before: Rising | None) -> Rising | None:

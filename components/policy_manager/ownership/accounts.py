@@ -45,12 +45,16 @@ def valid_record(workload: Workload, now: float) -> Record:
 
 
 def must_store(workload: Workload, valid: Record) -> bool:
-    """Whether the valid record has a new account or an instant change, or a stored account is outdated."""
+    """Whether the valid record has a new account, instant change or request, or a stored account is outdated."""
     stored, baselines = workload.record.accounts, workload.reported.baselines if workload.reported else {}
     known = ((name, baseline) for name, baseline in baselines.items() if name in stored and not baseline.assumed)
     is_new = any(
         name not in stored or stored[name].instant_at != one.instant_at for name, one in valid.accounts.items()
     )
+    requested = (
+        stored.keys() & valid.accounts.keys() & (workload.reported.requested if workload.reported else set())
+    )
+    is_new = is_new or any(stored[name].given != valid.accounts[name].given for name in requested)
     return is_new or any(stored[name].revision != baseline.revision for name, baseline in known)
 
 
@@ -91,6 +95,8 @@ def _surviving_account(workload: Workload, reported: Reported, name: str, limit:
         return account
     if name not in reported.off_baseline:
         return None
+    if name in reported.requested:  # an earlier need stays, and the limit returns to that
+        return replace(account, given=limit, cause=CauseType.RESTORE, lent_to=None, instant_at=None)
     # An action that is not PolicyManager's has moved the limit, but has set no baseline.
     rebuilt = _rebuilt(workload, reported, name)
     return replace(rebuilt, need=max(rebuilt.need, account.need)) if limit > account.given else rebuilt
@@ -108,8 +114,8 @@ def _follows(workload: Workload, name: str, account: Account, baseline: Baseline
 def _rebuilt(workload: Workload, reported: Reported, name: str) -> Account:
     """The account of a limit that piriscale has set, but that PolicyManager has no record of.
 
-    A limit above its baseline later steps back as usual. A limit below its baseline is treated as lent, so it is
-    restored at once.
+    A limit above its baseline later steps back as usual, or returns when its request ends. A limit below its
+    baseline is treated as lent, so it is restored at once.
     """
     baseline, limit = reported.baselines[name], reported.limits[name]
     value, by_hand = baseline.value, bool(baseline.manual)
@@ -119,6 +125,8 @@ def _rebuilt(workload: Workload, reported: Reported, name: str) -> Account:
         return replace(account, baseline=of_policy, need=of_policy, given=value)
     if limit < min(value, of_policy):
         return replace(account, cause=CauseType.LEND, lent_to=workload.name if name in ROOMS else None)
+    if name in reported.requested:
+        return replace(account, cause=CauseType.RESTORE)
     if baseline.temporary and name == CPU_LIMIT and is_lowest_weight(reported.limits.get(WEIGHT)):
         return replace(account, cause=CauseType.LEND)
     account = replace(account, baseline=of_policy, need=of_policy)

@@ -73,13 +73,14 @@ def from_plan(retained: WorkloadDemand, at: float) -> Record:
     restored at once.
     """
     baseline, given = retained.baseline.numbers, retained.given.numbers
+    needed = given | (retained.without_request or Limits()).numbers
     preallocated = rooms(retained.preallocated or Amount())
     accounts = {
         name: Account(
             baseline=baseline[name],
             revision=(retained.baseline_revisions or {}).get(name, 0),
             given=given[name],
-            need=max(baseline[name], given[name] - preallocated.get(name, 0)),
+            need=max(baseline[name], needed[name] - preallocated.get(name, 0)),
             why="it was raised earlier",
             cause=CauseType.PERF if given[name] > baseline[name] else CauseType.LEND,
             lent_to=retained.workload_id if given[name] < baseline[name] and name in ROOMS else None,

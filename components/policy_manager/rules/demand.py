@@ -16,6 +16,7 @@ from schemas.limits import CPU, CPU_SHARES_MIN, KERNEL_CPU_SHARES, KINDS
 from schemas.units import LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 BORROWS: Final = "it borrows the CPU that others leave idle"
+_REQUEST_ENDED: Final = "the request has ended"
 _TEMPORARY: Final = {CauseType.STARTUP_BOOST: "its start is over", CauseType.MODE: "the mode is over"}
 
 
@@ -60,20 +61,22 @@ def demand(facts: Facts, name: str) -> Demand:
     It starts at the baseline, and each layer may replace the result of the one before.
     """
     found = _baseline(facts, name)
-    for layer in (_needed, _spare, _in_use, _weight_by_priority, _boosted, _bounded, _safe, _yielding):
+    for layer in (_needed, _spare, _in_use, _weight_by_priority, _boosted, _requested, _bounded, _safe, _yielding):
         found = layer(facts, name, found)
     return found
 
 
 def baseline_in_mode(facts: Facts, name: str) -> int:
-    """The workload's baseline, within the `min` and `max` of the present vehicle mode."""
-    return _bounded(facts, name, _baseline(facts, name)).limit
+    """What a workload is guaranteed: its baseline or a request's floor, within the bounds of the vehicle mode."""
+    return _bounded(facts, name, _requested(facts, name, _baseline(facts, name))).limit
 
 
 def _baseline(facts: Facts, name: str) -> Demand:
     account = facts.account(name)
     if account.cause in _TEMPORARY and account.given != account.baseline:
         return Demand(account.baseline, account.cause, _TEMPORARY[account.cause])
+    if name in facts.requested and not account.raised:
+        return Demand(account.baseline, CauseType.RESTORE, _REQUEST_ENDED)
     return Demand(account.baseline, CauseType.RESTORE, account.why or "this is its baseline")
 
 
@@ -153,6 +156,12 @@ def _boosted(facts: Facts, name: str, found: Demand) -> Demand:
     return found
 
 
+def _requested(facts: Facts, name: str, found: Demand) -> Demand:
+    if (floor := facts.floors.get(name)) is None or floor.least < found.limit:
+        return found
+    return Demand(floor.least, CauseType.RESTORE, f"it is on request until {floor.ending}")
+
+
 def _bounded(facts: Facts, name: str, found: Demand) -> Demand:
     """Keep the demand below its ceiling. In a vehicle mode, also raise it to the mode's minimum."""
     policy, (most, why, _) = facts.policy, ceiling(facts, name)
@@ -176,7 +185,10 @@ def _safe(facts: Facts, name: str, found: Demand) -> Demand:
         return found
     # ResourceManager refuses any target above the maximum, even a decrease. Such a limit stays as it is.
     stays = safe > (facts.policy.max.memory_limit or safe)
-    return found._replace(limit=limit if stays else safe, why=f"it has taken up to {facts.memory_peak or limit}Mi")
+    why = f"it has taken up to {facts.memory_peak or limit}Mi"
+    if name in facts.requested:
+        why = f"{found.why}; its memory returns when it is no longer used"
+    return found._replace(limit=limit if stays else safe, why=why)
 
 
 def _yielding(facts: Facts, name: str, found: Demand) -> Demand:
@@ -227,7 +239,12 @@ def ceiling(facts: Facts, name: str) -> Ceiling:
         least = max(baseline, policy.min.cpu_limit or 0, facts.peak_need)
         least = max(least, limit) if limit > most and _may_need_more_than(facts, threads) else least
         bounds.append(Ceiling(max(most, least), why, Bound.THREADS))
-    return min(bounds, key=lambda bound: bound.limit)
+    lowest = min(bounds, key=lambda bound: bound.limit)
+    if name not in facts.floors:
+        return lowest
+    # A request is a manual action, so only a `max` bounds it.
+    requested = min(facts.floors[name].least, policy.max.number(name) or LARGEST_QUANTITY)
+    return lowest._replace(limit=max(lowest.limit, requested))
 
 
 def _may_need_more_than(facts: Facts, threads: int) -> bool:

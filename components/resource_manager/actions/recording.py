@@ -6,6 +6,7 @@ from components.common.component import Refusal
 from components.resource_manager.actions.admission import why_bound_unreadable, why_no_capacity
 from components.resource_manager.completion import close_action, defer_to_next_start, roll_back, start_lease
 from components.resource_manager.ownership import instant
+from components.resource_manager.ownership.creation import why_creation_unknown
 from components.resource_manager.records import (
     ActionRow,
     Ended,
@@ -42,6 +43,7 @@ def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
     row = work.ledger.row(request.action_id)
     recorded = row if isinstance(result, Granted) else None
     record = work.ledger.workloads.get(recorded.key) if recorded else None
+    lifted = record.unlimited & recorded.as_created if recorded and record else frozenset()
     work.send(
         DesiredReply(
             in_reply_to=request.id,
@@ -50,6 +52,7 @@ def record_or_abandon(work: UnitOfWork, request: DesiredRequest) -> None:
             generation=row.generation if row else 0,
             desired=record.desired if record else None,
             replaces=instant.replaced_by(recorded, record) if recorded and record else None,
+            unlimited=tuple(sorted(lifted)) or None,
             runtime_id=recorded.runtime_id if recorded else "",
             boot_id=work.node(request.node).boot_id if recorded else 0,
             reason=result.reason,
@@ -115,6 +118,8 @@ def _why_not_recorded(
         return failed(short.reason, f"{text}. Else it {short.message}")
     unsupported = work.node(row.node).unsupported
     text = why_unsupported(row.node, unsupported, request.target) or why_bound_unreadable(record, request.target)
+    if request.as_created:
+        text = text or why_creation_unknown(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
 
 
@@ -148,15 +153,32 @@ def _record_granted(
     rollback, unlimited = rollback_of(work, record, request.target)
     work.live.contests.pop(record.key, None)
     names = frozenset(request.target.by_name)
-    desired, own_cpu = work.desiring(record, request.target), _own_cpu(record, request)
-    desired = replace(desired, restoring=record.restoring - names, withheld=False, cpu_baseline=own_cpu)
+    changes, target, lifted = request.target, request.target, frozenset[str]()
+    if request.for_s:  # a floor lowers nothing
+        target = target.at_least(rollback)
+        changes = target.unlike(rollback)
+    elif request.as_created:  # a limit that the container was created without is lifted
+        changes = target.only((record.created_with or Limits()).by_name)
+        lifted, total = names.difference(changes.by_name), work.node(row.node).total or Amount()
+        target = changes.merged(Limits.model_validate({name: KINDS[name].none(total) for name in lifted}))
+    desired = work.desiring(record, target)
+    desired = replace(
+        desired,
+        unlimited=desired.unlimited | lifted.intersection(ROOMS),
+        restoring=record.restoring - names,
+        withheld=False,
+        cpu_baseline=_own_cpu(record, request),
+    )
     work.save(desired, SyncEvent.RECORDED)
     start_lease(work, row.action_id)
     recorded = replace(
         row,
         stage=Stage.RECORDED,
         attempt=request.attempt,
-        target=request.target,
+        target=changes,
+        for_s=request.for_s,
+        least=request.target if request.for_s else Limits(),
+        as_created=names if request.as_created else frozenset(),
         manual=request.manual,
         temporary=bool(request.temporary),
         generation=desired.generation,

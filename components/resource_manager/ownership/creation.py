@@ -48,7 +48,18 @@ def _renew_baselines(work: UnitOfWork, record: WorkloadRecord, created: Limits) 
         if (value := created.number(name)) and not baseline.manual
         if baseline.assumed or not KINDS[name].same(value, baseline.value)
     }
-    return baselines.set_by_owner(record, created.only(outdated), work.now.epoch_ms)
+    return replace(baselines.set_by_owner(record, created.only(outdated), work.now.epoch_ms), floors=record.floors)
+
+
+def why_creation_unknown(record: WorkloadRecord, limits: Limits) -> str:
+    """Why these limits cannot return to the created ones; empty: they can."""
+    remedy = f"Run `piriscale release {record.name}`, and create it again"
+    if record.created_with is None:
+        return f"the limits with which {record.name} was created are not known. {remedy}"
+    for name in limits.by_name.keys() - record.created_with.by_name.keys():
+        if record.unit_limits.get(name) or any(parent.limits.number(name) for parent in record.parents):
+            return f"{record.name} had its {name} from its unit, pod or slice. {remedy}"
+    return ""
 
 
 def _new_creation_limits(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> Limits | None:

@@ -1,5 +1,6 @@
 """The owner ends piriscale's management of a container, with `piriscale release` or with a label."""
 
+from components.resource_manager import floors
 from components.resource_manager.baselines import set_by_owner
 from components.resource_manager.completion import cancel_open_work, free_reservation, release
 from components.resource_manager.records import Key, Stage, WorkloadRecord, replace
@@ -33,18 +34,18 @@ def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:
 
 
 def _leave_to_owner(record: WorkloadRecord, now_ms: int) -> WorkloadRecord:
-    """Make the limits in force the baselines, except preallocation and what a borrowing job was given."""
+    """Make the limits in force the baselines, except preallocation and what a request or a loan has given."""
     known, desired = record.baselines or {}, record.desired_limits.only(SCALED).numbers
     temporary = {
         name: value
         for name, value in desired.items()
-        if name in known and known[name].temporary and name not in record.mismatched
+        if name in known and (known[name].temporary or name in record.floors) and name not in record.mismatched
         if name not in ROOMS or value > known[name].value
     }
     released = desired.keys() - temporary.keys()
     for names, assumed in ((released & known.keys(), False), (released - known.keys(), True)):
         record = set_by_owner(record, record.in_force.only(names), now_ms, assumed=assumed)
-    return replace(record, left_in_force=record.left_in_force | temporary)
+    return replace(floors.ended(record, temporary), left_in_force=record.left_in_force | temporary)
 
 
 def release_if_barred(work: UnitOfWork, record: WorkloadRecord, deployment: Deployment | None) -> WorkloadRecord:

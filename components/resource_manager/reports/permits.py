@@ -177,9 +177,10 @@ def _allowed(
     }
     changes: dict[str, object] = {} if most == asked.most.by_name else {"most": Limits.model_validate(most)}
     if (memory := asked.memory) and memory.floor:
-        # PolicyManager may not know of a new baseline yet, or of an action that is about to set one.
+        # PolicyManager may not know of a new baseline or floor yet, or of an action that is about to set one.
         row = work.ledger.open_row(record.key)
-        if (floor := max(record.baseline("memory_limit"), (row and row.target.memory_limit) or 0)) > memory.floor:
+        coming = (row and row.target.memory_limit) or 0
+        if (floor := max(record.baseline("memory_limit"), record.least("memory_limit"), coming)) > memory.floor:
             changes["memory"] = memory.model_copy(update={"floor": floor})
     cpu = (record.baselines or {}).get("cpu_limit")
     # A policy's baseline may be lower, but it counts only from the first raise on, and never for a manual limit.

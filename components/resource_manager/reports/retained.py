@@ -117,6 +117,7 @@ def take_over(work: UnitOfWork, received: ResourceState) -> None:
     taken = replace(
         record,
         baselines=(record.baselines or {}) | theirs,
+        floors=record.floors | {name: floor for name, floor in (received.floors or {}).items() if name in theirs},
         desired=received.desired,
         generation=received.generation,
         synchronized=None,  # an old ledger's value may no longer fit the node

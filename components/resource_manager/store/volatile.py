@@ -208,6 +208,8 @@ class Live:
     """The workloads that get freed capacity first."""
     absent: Table[Key, float] = field(default_factory=Table)
     """Until when an absent or stopped workload is held."""
+    floor_ends: Table[int, float] = field(default_factory=Table)
+    """For the `until` of each floor, the same moment on the monotonic clock."""
     plans: Table[Key, WorkloadDemand] = field(default_factory=Table)
     """PolicyManager's plans, which say what each workload lacks and what it would give up."""
     borrowers: Table[Key, WorkloadDemand] = field(default_factory=Table)

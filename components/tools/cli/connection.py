@@ -225,13 +225,16 @@ def subscriptions_to(*messages: type[Message], qos: int = 1) -> tuple[Subscripti
     return tuple(Subscription(topic_of(one).filter(), qos) for one in messages)
 
 
-def node_of(overview: Overview) -> str:
-    """The only node that is known. Raises UsageError when there is none, or a choice."""
+def node_of(overview: Overview, workload: str) -> str:
+    """The only node that has a workload, or else the only node. Raises UsageError without exactly one."""
     known = overview.node_names
-    if len(known) == 1:
-        return known.pop()
+    having = {node for node in known if (node, _name_on(overview, node, workload)) in overview.workloads}
+    if len(having or known) == 1:
+        return (having or known).pop()
+    if having:
+        raise UsageError(f"{workload} is on several nodes; --node is one of {', '.join(sorted(having))}")
     if known:
-        raise UsageError(f"which node? --node is one of {', '.join(sorted(known))}")
+        raise UsageError(f"no node has a workload {workload}; see `piriscale status`, or add --node")
     for (component, node), status in overview.components.items():
         if component == Role.NODE_AGENT and not away(status):
             why = status.problem or "it has just started; try again"
@@ -239,11 +242,14 @@ def node_of(overview: Overview) -> str:
     raise UsageError("no node is known on this broker: start its node_agent, or name it with --node")
 
 
+def _name_on(overview: Overview, node: str, workload: str) -> str:
+    return workload if (node, workload) in overview.workloads else overview.measures.name_of(node, workload)
+
+
 def state_of(overview: Overview, named_node: str | None, workload: str) -> ResourceState:
     """The state of a workload, named as `scale` takes it. Raises CliError."""
-    node = node_of(overview) if named_node is None else named_node
-    name = workload if (node, workload) in overview.workloads else overview.measures.name_of(node, workload)
-    state = overview.workloads.get((node, name))
+    node = node_of(overview, workload) if named_node is None else named_node
+    state = overview.workloads.get((node, _name_on(overview, node, workload)))
     if state is None:
         raise CliError(
             f"{workload} is neither a workload on {node} nor the full id of a container there. If its container "

@@ -49,7 +49,7 @@ Configured = Annotated[Settings, _config(callback=load)]
 PerhapsConfigured = Annotated[Settings, _config(callback=load_if_there)]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON, for scripts.")]
 Scope = Annotated[str | None, typer.Option(help="Only this one.")]
-Node = Annotated[str | None, typer.Option("--node", "-n", help="Its node. Needed only if there are several.")]
+Node = Annotated[str | None, typer.Option("--node", "-n", help="Its node. Needed only if several have this name.")]
 Needs = Annotated[bool, typer.Option("--needs", help="Only what needs attention.")]
 Workload = Annotated[str, typer.Argument(help="Exact name of the container, or its full id.")]
 OneWorkload = Annotated[

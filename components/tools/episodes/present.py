@@ -14,6 +14,7 @@ from components.tools.overview.conditions import condition_of, describe_silent_s
 from components.tools.overview.decisions import refusal_of
 from components.tools.overview.diagnoses import some_of
 from components.tools.overview.episode import BY_HAND, Change, Episode
+from components.tools.overview.floors import describe_floors
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import on_limits, recurring_misses, unsupported
 from components.tools.overview.other_limits import ENDED_WITH_FULL_SHM
@@ -90,11 +91,12 @@ def _raised_limits(demand: WorkloadDemand) -> Limits:
 
 
 def notes_on_limits(overview: Overview, key: Key) -> list[Line]:
-    """What no raise can cure in a running container, whether or not it is late."""
+    """What a running container has on request, and what no raise can cure, whether or not it is late."""
     state = None if unsupported(overview, key) else overview.workloads.get(key)
     notes = [missing_limits(state.actual) if state and overview.is_service(key) else ""]
     notes += (one.text for one in on_limits(overview, key))
-    return [("note", text) for text in notes if text]
+    request = describe_floors(overview.workloads.get(key))
+    return [("request", request)] * bool(request) + [("note", text) for text in notes if text]
 
 
 def _note_on_ending(overview: Overview, key: Key) -> list[Line]:

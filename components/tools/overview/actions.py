@@ -6,9 +6,10 @@ from typing import Final, Self
 
 from cachetools import FIFOCache
 
-from components.tools.overview.decisions import changed, for_whom, is_observed, would
+from components.tools.overview.decisions import changed, for_how_long, for_whom, is_observed, would
 from components.tools.overview.instant import is_instant, is_listed, marks_of
 from components.tools.overview.newest import Key, RecentIds
+from components.tools.overview.words import joined
 from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
@@ -43,7 +44,7 @@ class Action:
     def of_request(cls, request: ScalingAction, at_ms: int, in_force: Limits | None = None) -> Self:
         """An action without a status so far. `in_force` counts if the request does not name the limits."""
         status = ScalingStatus(
-            **request.model_dump(include={"action_id", "node", "workload_id", "dry_run"}),
+            **request.model_dump(include={"action_id", "node", "workload_id", "dry_run", "for_s"}),
             state=TaskState.PENDING,
             phase=Phase.ACCEPTED,
             message="accepted, and not ended",
@@ -93,7 +94,8 @@ class Action:
     @property
     def change(self) -> str:
         """What it has changed, and for whom: "CPU 1.6 → 1, for camera"; empty: nothing."""
-        return for_whom(changed(self.before, self.after, self.target), self.status.cause)
+        change = for_whom(changed(self.before, self.after, self.target), self.status.cause)
+        return change and joined(change, for_how_long(self.status))
 
     @property
     def proposal(self) -> str:

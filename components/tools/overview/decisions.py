@@ -3,7 +3,7 @@
 from typing import Final
 
 from components.tools.overview.diagnoses import name_bottleneck
-from components.tools.overview.words import compared, joined, measure, number
+from components.tools.overview.words import compared, joined, lasting, measure, number
 from schemas.allocation import WorkloadDemand
 from schemas.diagnosis import Detail
 from schemas.enums import CauseType, Reason
@@ -34,6 +34,11 @@ def for_whom(change: str, cause: Cause | None) -> str:
         return change
     change += " (preallocation)" if cause.preallocation else ""
     return f"{change}, for {cause.for_workload}" if cause.for_workload else change
+
+
+def for_how_long(one: ScalingAction | ScalingStatus) -> str:
+    """Such as "for 10 min"; empty: the action has no duration."""
+    return f"for {lasting(one.for_s * 1000)}" if one.for_s else ""
 
 
 def name_of_cause(cause: Cause) -> str:

@@ -22,6 +22,7 @@ from components.tools.overview.conditions import (
     suffers_now,
 )
 from components.tools.overview.events import GRAVEST_FIRST, Level
+from components.tools.overview.floors import describe_floors
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import Overview
 from components.tools.overview.preallocation import preallocation_by_node
@@ -194,7 +195,17 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         },
         f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
         _trouble(condition, remarks),
-        dotted(condition.note, share.brief, share.preallocated, done, loans, strain, holds, share.not_borrowing),
+        dotted(
+            condition.note,
+            share.brief,
+            describe_floors(state),
+            share.preallocated,
+            done,
+            loans,
+            strain,
+            holds,
+            share.not_borrowing,
+        ),
         describe(state.desired),
         describe_actual(actual, state.desired),
         share,

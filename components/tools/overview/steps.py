@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Final, get_args
 
 from components.tools.overview.decisions import (
+    for_how_long,
     is_observed,
     name_of_cause,
     proposal_of,
@@ -233,7 +234,7 @@ def _of_action(one: _Action, why: str) -> _Words:
         case ScalingAction():
             before = f"{describe(one.current.only(set(one.target.by_name)))} →" if one.current else ""
             waits = f", waits up to {one.wait_s:g} s for capacity" if one.on_shortage is OnShortage.WAIT else ""
-            text = joined(before, describe(one.target), f"({name_of_cause(one.cause)}{waits})")
+            text = joined(before, describe(one.target), for_how_long(one), f"({name_of_cause(one.cause)}{waits})")
             text += f", for {one.cause.for_workload}" if one.cause.for_workload else ""
             text = listed(text, why_of(one.cause))
             return "dry run requested" if one.dry_run else "action requested", text, Level.BUSY

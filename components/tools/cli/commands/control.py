@@ -75,7 +75,7 @@ def _unmatched(overview: Overview, wanted: ScalingControl) -> str | None:
 def release(settings: Configured, workload: Workload, node: Node = None) -> None:
     """Forget the desired limits of a workload.
 
-    The limits in force stay. Drift is not corrected any more.
+    The limits in force stay, unless they are from `scale --for`. Drift is not corrected any more.
     """
     _must_be_name(workload, node)
     wanted = subscriptions_to(ResourceState, NodeInfo, NodeCapacity, NodeSnapshot)
@@ -97,7 +97,10 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
     if answer.desired is not None:
         text = f"{workload} on {node} is not released, {describe(answer.desired)} is still desired"
         raise CliError(f"{text}: an action or a correction is under way")
-    print(f"{workload} on {node} is released; its limits stay: {describe_actual(answer.actual)}{hidden}")
+    limits = f"its limits stay: {describe_actual(answer.actual)}"
+    if answer.floors:
+        limits = "what it had on request is taken back, and its other limits stay"
+    print(f"{workload} on {node} is released; {limits}{hidden}")
 
 
 def _answer(session: Session, cleared: Cleared) -> ResourceState | None:

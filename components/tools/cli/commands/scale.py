@@ -1,6 +1,7 @@
 """`scale` and `own`: publish one action, and show its phases until it ends."""
 
 import inspect
+import json
 import time
 import uuid
 from collections.abc import Callable
@@ -8,7 +9,7 @@ from typing import Annotated, Final
 
 import typer
 
-from components.common.messaging.manual_action import RESTORE_ID, action_of, warnings_about
+from components.common.messaging.manual_action import CREATED_ID, RESTORE_ID, action_of, warnings_about
 from components.common.messaging.releases import describe_mix
 from components.tools.cli.connection import Session, node_of, state_of, subscriptions_to
 from components.tools.cli.errors import (
@@ -26,7 +27,7 @@ from components.tools.cli.screen import console, remark, styled
 from components.tools.overview.words import joined
 from schemas.allocation import WorkloadDemand
 from schemas.enums import ActionOutcome, CauseType, Phase
-from schemas.limits import KINDS, ROOMS, Limits
+from schemas.limits import KINDS, ROOMS, Limits, mismatches
 from schemas.node import NodeInfo, NodeSnapshot
 from schemas.operations import ComponentStatus
 from schemas.resources import NodeCapacity, ResourceState
@@ -45,14 +46,14 @@ _FOLLOWED: Final = (ScalingStatus, ComponentStatus, NodeInfo, NodeCapacity)
 EXIT_OF: Final[dict[object, int]] = {ActionOutcome.COMPLETED: EXIT_OK, ActionOutcome.REJECTED: EXIT_REJECTED}
 
 
-def _seconds(wait: str) -> float:
+def _seconds(option: str, text: str) -> float:
     """Seconds of "500ms", "60s", "60", "5m" or "1h". Raises UsageError."""
     try:
-        seconds = parse_duration(wait)
+        seconds = parse_duration(text)
     except ValueError:
         seconds = 0.0
     if not 0 < seconds <= LONGEST_S:
-        raise UsageError(f"--wait {wait!r}: write a duration of at most a day, such as 500ms, 60s, 5m or 1h")
+        raise UsageError(f"{option} {text!r}: write a duration of at most a day, such as 500ms, 60s, 5m or 1h")
     return seconds
 
 
@@ -78,6 +79,13 @@ def scale(
         ),
     ],
     *,
+    duration: Annotated[
+        str | None,
+        typer.Option("--for", help="At least this CPU and memory for so long: 90s, 10m. No new baseline."),
+    ] = None,
+    created: Annotated[
+        bool, typer.Option("--created", help="Forget what was set, and return to the created limits.")
+    ] = False,
     node: Node = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
     wait: Annotated[str, typer.Option(help="How long this command waits for the end: 60s, 5m.")] = "60s",
@@ -94,22 +102,42 @@ def scale(
 
     Exit code: 0 done, 3 rejected, 4 failed or inconsistent, 5 timed out.
     """
-    wait_s = _seconds(wait)
+    wait_s, for_s = _seconds("--wait", wait), None if duration is None else _seconds("--for", duration)
     written = {KINDS[name].option: text for name, text in limits.items()}
-    how = {"workload": workload, "dry_run": dry_run, "on_shortage": on_shortage, "priority": priority}
-
-    def action(on_node: str) -> ScalingAction:
-        patience_s = max(wait_s - ANSWER_MARGIN_S, wait_s * 0.8)
-        fields = {**written, **how, "node": on_node, "wait_s": patience_s}
-        with UsageError.instead_of(ValueError):
-            return action_of(fields, f"cli-{uuid.uuid4().hex}", CauseType.CLI)
-
-    action(node or "unknown")  # mistakes first, before anything is connected
+    patience_s = max(wait_s - ANSWER_MARGIN_S, wait_s * 0.8)
+    how = {"dry_run": dry_run, "on_shortage": on_shortage, "priority": priority, "wait_s": patience_s}
+    if created and (for_s or any(written.values())):
+        raise UsageError("--created takes neither a limit nor --for; it returns all limits to the created ones")
+    if for_s and any(text for name, text in limits.items() if name not in ROOMS):
+        raise UsageError("--for works only with --cpu and --memory; set other limits with a command of their own")
+    with UsageError.instead_of(ValueError):  # mistakes first, before anything is connected
+        fields = {**written, **how, "workload": workload, "node": node or "unknown", "for_s": for_s}
+        action = action_of(fields, f"{CREATED_ID if created else 'cli-'}{uuid.uuid4().hex}", CauseType.CLI)
     for warning in warnings_about(written):
         remark(warning)
-    with Session(settings.broker, subscriptions_to(*_FOLLOWED)) as session:
-        chosen = action(node or node_of(session.overview()))
-        return _follow(session, chosen, wait_s, as_json=as_json)
+    of_workloads = (NodeSnapshot, ResourceState) if created or not node else ()
+    with Session(settings.broker, subscriptions_to(*_FOLLOWED, *of_workloads)) as session:
+        if created:
+            state = state_of(session.overview(), node, workload)
+            return _return_to_created(session, action, state, wait_s, as_json=as_json)
+        action = action.model_copy(update={"node": node or node_of(session.overview(), workload)})
+        return _follow(session, action, wait_s, as_json=as_json)
+
+
+def _return_to_created(
+    session: Session, action: ScalingAction, state: ResourceState, wait_s: float, *, as_json: bool
+) -> int:
+    """A limit that the container was created without has its present value in the target, and is lifted."""
+    created, desired = state.created_with or Limits(), state.desired or Limits()
+    changed = {*desired.by_name, *mismatches(created, state.actual or created)}
+    where = {"node": state.node, "workload_id": state.workload_id}
+    if not changed:
+        text = f"{state.workload_id} on {state.node} has no limit that piriscale has set; nothing to undo"
+        print(json.dumps({**where, "outcome": ActionOutcome.COMPLETED, "message": text}) if as_json else text)
+        return EXIT_OK
+    cause = Cause(type=CauseType.CLI, message="back to the created limits")
+    action = action.model_copy(update={**where, "target": desired.merged(created).only(changed), "cause": cause})
+    return _follow(session, action, wait_s, as_json=as_json)
 
 
 def own(settings: Configured, workload: Workload, node: Node = None) -> int:
@@ -124,8 +152,8 @@ def own(settings: Configured, workload: Workload, node: Node = None) -> int:
         if state.desired is None:
             text = f"{state.workload_id} on {state.node} has no desired limits; set some with `piriscale scale`"
             raise CliError(text)
-        # A manual action makes its target the baseline, which a loan or a preallocation must never become. So such
-        # limits are given back instead. Any action makes ResourceManager apply the other desired limits too.
+        # A manual action makes its target the baseline, which a loan, a preallocation or a request must never
+        # become. So such limits are given back instead. Any action also applies the other desired limits.
         loans = changes(overview, [(state.node, state.workload_id)], without_loans)
         returned = {one.name: min(one.before, one.target) if one.name in ROOMS else one.target for one in loans}
         action = ScalingAction(
@@ -139,6 +167,13 @@ def own(settings: Configured, workload: Workload, node: Node = None) -> int:
         return _follow(session, action, OWN_WITHIN_S, as_json=False)
 
 
+def _asked(action: ScalingAction) -> str:
+    if action.action_id.startswith(CREATED_ID):
+        return "the limits that it was created with"
+    target = describe(action.target)
+    return f"at least {target} for {action.for_s:g} s" if action.for_s else target
+
+
 def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: bool) -> int:
     """Publish an action and show its phases, until it ends or the time is up. Returns the exit code."""
     screen, began = console(), time.monotonic()
@@ -146,7 +181,7 @@ def _follow(session: Session, action: ScalingAction, wait_s: float, *, as_json: 
     statuses: dict[tuple[str, str], ComponentStatus] = {}
     show = ignore_broken_pipe()(screen.print)
     screen.quiet = as_json
-    show(f"{action.workload_id} on {action.node}: {describe(action.target)}")
+    show(f"{action.workload_id} on {action.node}: {_asked(action)}")
     try:
         session.submit(action, wait_s)
         for delivery in session.until(began + wait_s):

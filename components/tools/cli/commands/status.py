@@ -24,6 +24,7 @@ from components.tools.cli.policies import model_warnings, show_policies
 from components.tools.cli.screen import ROOM_HEADS, STYLE_OF_LEVEL, ago, console, printable, show_table, styled
 from components.tools.overview.attention import Need, all_clear, attention, grouped, notes
 from components.tools.overview.conditions import presence_of
+from components.tools.overview.floors import describe_floors
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import notes_on
 from components.tools.overview.overview import RETAINED, Overview
@@ -239,6 +240,7 @@ def _workload_lines(overview: Overview, screen: Console, listed: _Workloads) -> 
         note = row.holds or ("being scaled" if overview.actions.on(key) else "")
         note = dotted(
             baselines and f"baseline {baselines}",
+            describe_floors(overview.workloads[key]),
             _unmet_need(overview, key),
             ": ".join(filter(None, (row.share.cpu_note, _unsaid(overview, key, row.share.not_borrowing)))),
             row.share.preallocated,

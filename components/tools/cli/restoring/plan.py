@@ -49,7 +49,7 @@ def baselines(demand: WorkloadDemand, _loans: Iterable[Loan]) -> Mapping[str, in
 
 
 def without_loans(demand: WorkloadDemand, loans: Iterable[Loan]) -> Mapping[str, int]:
-    """The goal of `up --temporary`: nothing is borrowed, lent or preallocated.
+    """The goal of `up --temporary`: nothing is borrowed, lent, preallocated or on request.
 
     A limit that was raised for a measured need stays, except for the part that another workload has lent to it.
     """
@@ -60,6 +60,7 @@ def without_loans(demand: WorkloadDemand, loans: Iterable[Loan]) -> Mapping[str,
         not_its_own += sum(room(loan.lent) for loan in loans if loan.borrower == demand.workload_id)
         not_its_own += (demand.borrowed or 0) if name == CPU_LIMIT else 0
         limits[name] = max(limits[name] - not_its_own, min(limits[name], baseline[name]))
+        limits[name] = min(limits[name], (demand.without_request or Limits()).number(name) or limits[name])
         limits[name] += sum(room(loan.lent) for loan in loans if loan.lender == demand.workload_id)
     if is_lowest_weight(limits.get(WEIGHT)) and WEIGHT in baseline:
         limits[WEIGHT] = baseline[WEIGHT]
