@@ -23,7 +23,7 @@ from components.policy_manager.storage.journal import Journal
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """The component as it is configured.
 
-    Raises StorageError when its journal cannot be opened, and ModelError when a model of Pullpiri cannot be read.
+    Raises StorageError when its journal cannot be opened, and ManifestError for an unreadable model of Pullpiri.
     """
     settings = with_models(settings)
     path = settings.policy_manager.database or state_directory() / "policy_manager.sqlite3"

@@ -20,7 +20,7 @@ from components.resource_manager.store.ledger import Ledger
 def build(settings: Settings, post: Callable[[object], None]) -> Component:
     """Wire a ResourceManager to its ledger.
 
-    Raises StorageError when the file cannot be used, and ModelError when a model of Pullpiri cannot be read.
+    Raises StorageError when the file cannot be used, and ManifestError when a model of Pullpiri cannot be read.
     """
     settings = with_models(settings)
     path = settings.resource_manager.database or state_directory() / "resource_manager.sqlite3"

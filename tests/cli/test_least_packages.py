@@ -42,7 +42,7 @@ def broker_with_tls(certificates):
 
 def test_the_manual_has_the_lowest_versions_that_pip_accepts():
     assert LEAST.items() <= ALL.items()
-    assert ALL.keys() - LEAST.keys() == {"cryptography", "starlette", "textual", "uvicorn"}
+    assert ALL.keys() - LEAST.keys() == {"cryptography", "python-dotenv", "starlette", "textual", "uvicorn"}
 
 
 def test_all_components_but_the_page_run_and_scale(tmp_path, small, real_processes):

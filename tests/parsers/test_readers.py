@@ -5,7 +5,8 @@ from contextlib import suppress
 import pytest
 
 from components.common.labels import own_policy
-from components.common.pullpiri import places
+from components.common.manifests.places import ManifestError
+from components.common.pullpiri import models
 from components.common.pullpiri.models import read_models
 from components.common.settings import SettingsError, load_settings
 from components.common.settings.lookup import names_workload
@@ -178,6 +179,6 @@ MODEL = "kind: Model\nmetadata: {name: m}\nspec:\n  containers:\n  - name: c\n"
     *("a: &a {b: 1}\n«c§: {<<: [*a, *a]}\n»", "    resources: {limits: {cpu: «1»x}}", "«  - name: c§\n»"),
 )
 def test_a_model_of_pullpiri(tmp_path, shape):
-    (path := tmp_path / "model.yaml").write_text(filled(MODEL + shape, places.FILE_BYTES_MAX))
-    with suppress(places.ModelError):
+    (path := tmp_path / "model.yaml").write_text(filled(MODEL + shape, models.FILE_BYTES_MAX))
+    with suppress(ManifestError):
         assert read_models([path], lambda _warning: None)

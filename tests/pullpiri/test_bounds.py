@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from components.common.pullpiri.places import FILE_BYTES_MAX
+from components.common.pullpiri.models import FILE_BYTES_MAX
 
 pytestmark = pytest.mark.thorough  # they judge memory and CPU time
 
@@ -20,7 +20,7 @@ MORE_MEMORY_MAX = 100 * 2**20
 READER = f"""
 import json, logging, resource, sys, time
 from pathlib import Path
-from components.common.pullpiri.models import ModelError
+from components.common.pullpiri.models import ManifestError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import Settings
 
@@ -31,7 +31,7 @@ resource.setrlimit(resource.RLIMIT_AS, (size + {MORE_MEMORY_MAX},) * 2)
 resource.setrlimit(resource.RLIMIT_CPU, (int(time.process_time()) + {CPU_S_MAX},) * 2)
 try:
     labels = with_models(settings).model_labels
-except ModelError as error:
+except ManifestError as error:
     print(json.dumps(str(error)))
 else:
     print(json.dumps({{name: one.enabled for name, one in labels.items() if "*" not in name}}))
@@ -106,6 +106,7 @@ REFUSED = {
         model(f"a: &a {{}}\nb: &b [{listed('*a', 8000)}]", listed("{name: c#,<<: *b}", 1500)),
         "merge keys (<<) of this file expand",
     ),
+    "lists 300 deep": (model(f"a: [{listed('[' * 300 + ']' * 300, 100)}]"), "at most 128 levels"),
     "endless nesting": (model(f"a: {'[' * 30_000}{']' * 30_000}"), "nested too deeply"),
 }
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from components.common.manifests.places import ManifestError
 from components.common.pullpiri.models import Described, read_models
-from components.common.pullpiri.places import ModelError
 from tests.pullpiri.garage import NAVIGATION, POD, model
 
 
@@ -80,14 +80,14 @@ def test_memory_has_suffixes_or_is_bytes(file: Path, written: str, mib: int) -> 
     ],
 )
 def test_a_wrong_quantity_is_shown_with_file_line_and_field(file: Path, limits: str, told: str) -> None:
-    with pytest.raises(ModelError) as caught:
+    with pytest.raises(ManifestError) as caught:
         read(file, model(limits))
     assert str(caught.value).startswith(f"{file}:10: ")
     assert told in str(caught.value)
 
 
 def test_more_requested_than_allowed_is_a_mistake(file: Path) -> None:
-    with pytest.raises(ModelError, match=r"requests\.cpu 2000m is above limits\.cpu 1000m"):
+    with pytest.raises(ManifestError, match=r"requests\.cpu 2000m is above limits\.cpu 1000m"):
         read(file, model("{cpu: 1}", requests="{cpu: 2}"))
 
 
@@ -109,7 +109,7 @@ def test_more_requested_than_allowed_is_a_mistake(file: Path) -> None:
     ],
 )
 def test_a_model_that_is_none_says_what_it_lacks(file: Path, text: str, told: str) -> None:
-    with pytest.raises(ModelError) as caught:
+    with pytest.raises(ManifestError) as caught:
         read(file, text)
     assert str(caught.value).startswith(str(file))
     assert told in str(caught.value)
@@ -132,24 +132,24 @@ def test_the_same_model_may_be_there_twice_but_not_another_of_its_name(tmp_path:
     (tmp_path / "b.yaml").write_text(POD, encoding="utf-8")
     assert set(read_models([tmp_path])) == {"radio_tuner"}
     (tmp_path / "b.yaml").write_text(POD.replace("'1'", "'2'"), encoding="utf-8")
-    with pytest.raises(ModelError, match=r"b\.yaml:\d+: radio_tuner is described differently at .*a\.yaml:\d+"):
+    with pytest.raises(ManifestError, match=r"b\.yaml:\d+: radio_tuner is described differently at .*a\.yaml:\d+"):
         read_models([tmp_path])
 
 
 def test_a_path_that_is_not_there_is_a_mistake(tmp_path: Path) -> None:
-    with pytest.raises(ModelError, match="there is no such file or folder"):
+    with pytest.raises(ManifestError, match="there is no such file or folder"):
         read_models([tmp_path / "missing"])
 
 
 def test_a_huge_file_is_not_read(file: Path) -> None:
-    with pytest.raises(ModelError, match="more than 65536 bytes"):
+    with pytest.raises(ManifestError, match="more than 65536 bytes"):
         read(file, "#" * (64 * 1024 + 1))
 
 
 def test_a_pipe_that_nobody_writes_is_no_model(tmp_path: Path) -> None:
     pipe = tmp_path / "model.yaml"
     os.mkfifo(pipe)
-    with pytest.raises(ModelError, match="neither a file nor a folder"):
+    with pytest.raises(ManifestError, match="neither a file nor a folder"):
         read_models([pipe])
 
 
@@ -246,7 +246,7 @@ def test_a_named_file_without_a_model_is_told(file, caplog, text) -> None:
 
 def test_a_file_in_utf_16_is_refused_with_the_remedy(file) -> None:
     file.write_text(NAVIGATION, encoding="utf-16")
-    with pytest.raises(ModelError, match="save as UTF-8"):
+    with pytest.raises(ManifestError, match="save as UTF-8"):
         read_models([file])
 
 

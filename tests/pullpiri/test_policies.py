@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from components.common.pullpiri.places import ModelError
+from components.common.manifests.places import ManifestError
 from components.common.pullpiri.policies import with_models
 from components.common.settings import PolicySettings, Settings, load_settings
 from components.tools.cli.main import app
@@ -101,5 +101,5 @@ def test_an_agent_needs_no_models(folder: Path) -> None:
     configuration = folder.parent / "piriscale.toml"
     configuration.write_text("[pullpiri]\nmodels = ['/on/the/control/plane/only']\n", "utf-8")
     assert load_settings(configuration).pullpiri.models == (Path("/on/the/control/plane/only"),)
-    with pytest.raises(ModelError):
+    with pytest.raises(ManifestError):
         with_models(load_settings(configuration))

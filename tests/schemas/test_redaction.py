@@ -3,8 +3,8 @@
 import pytest
 
 from components.common.labels import own_policy
+from components.common.manifests.places import ManifestError
 from components.common.pullpiri.models import read_models
-from components.common.pullpiri.places import ModelError
 from components.common.settings import SettingsError, load_settings
 from schemas.codec import encode
 from schemas.labels import OwnPolicy
@@ -93,7 +93,7 @@ def test_a_mistake_in_the_configuration_is_told_without_the_secret(url, tmp_path
 def test_a_mistake_in_the_yaml_of_a_model_is_told_by_its_line_and_not_quoted(tmp_path):
     (file := tmp_path / "model.yaml").write_text('kind: Model\npiriscale.probe: ":80/?token=SECRET" oops')
 
-    with pytest.raises(ModelError, match="line 2") as error:
+    with pytest.raises(ManifestError, match="line 2") as error:
         read_models([file])
 
     assert "SECRET" not in str(error.value)

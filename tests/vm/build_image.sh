@@ -21,7 +21,7 @@ packages=(
 [ "$suite" != trixie ] || packages+=(
     python3-cryptography python3-msgpack python3-paho-mqtt python3-podman python3-prometheus-client python3-psutil
     python3-pydantic python3-rich python3-starlette python3-textual python3-typer python3-uvicorn python3-yaml
-    python3-cachetools python3-dateutil python3-jeepney python3-tenacity python3-urllib3 podman-compose
+    python3-cachetools python3-dateutil python3-dotenv python3-jeepney python3-tenacity python3-urllib3 podman-compose
 )
 readonly packages
 

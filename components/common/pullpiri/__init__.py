@@ -1,5 +1,6 @@
 """Beside Eclipse Pullpiri: `models` reads its models, `policies` takes their limits, `labels` their labels.
 
+`dialect` tells what Pullpiri would not read, and `misplaced` keeps a protection that stands in the wrong place.
 `policy_files` reads the CPU thresholds of its Policies, and `cpu_thresholds` keeps background jobs below them.
 
 Pullpiri's file formats and names belong here. `schemas/` reads what Pullpiri sends over the bus.

@@ -55,12 +55,12 @@ def with_model_labels(settings: Settings) -> Settings:
     """The settings with the labels of the models that this machine has. What it lacks is logged."""
     labels: dict[str, OwnPolicy] = {}
     for path in settings.pullpiri.models:
+        from components.common.manifests.places import ManifestError  # noqa: PLC0415 - loads YAML
         from components.common.pullpiri.models import read_models  # noqa: PLC0415 - loads YAML
-        from components.common.pullpiri.places import ModelError  # noqa: PLC0415 - loads YAML
 
         try:
             labels |= labels_by_name(read_models([path], lambda _warning: None).values())
-        except ModelError as error:
+        except ManifestError as error:
             _log.warning("the labels of these models are not read here: %s", error)
     return settings.labelled(labels)
 

@@ -6,12 +6,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-import yaml
-
 from components.common.labels import own_policy
 from components.common.labels.scope import combine, scope_to_member
+from components.common.manifests.places import ManifestError, Place, Tell, documents, to_log
+from components.common.pullpiri.dialect import check_texts, find, need
 from components.common.pullpiri.misplaced import Misplaced, misplaced_in, models_of_package
-from components.common.pullpiri.places import ModelError, Place, Tell, documents, to_log
 from components.common.pullpiri.policy_files import cpu_thresholds, is_policy
 from schemas.kinds import Setting
 from schemas.labels import OwnPolicy
@@ -23,9 +22,13 @@ KINDS: Final = ("Model", "Pod")
 """Documents of other kinds (Scenario, Package, Policy, ...) describe no containers."""
 
 ENDINGS: Final = (".yaml", ".yml")
+FILE_BYTES_MAX: Final = 64 * 1024
+"""A model has a few hundred bytes. Reading a megabyte takes seconds, and would delay the start."""
 
 _UNDERSTOOD: Final = {"cpu": re.compile(r"\d+(\.\d+)?"), "memory": re.compile(r"\d+(Ki|Mi|Gi|K|M|G)?")}
 """The formats that Pullpiri's own agent can read. It ignores other values, and sets no limit for them."""
+UNREADABLE: Final = "it cannot be read"
+"""How the warning about a label begins."""
 _NO_LABELS: Final = OwnPolicy(from_model=True)
 
 
@@ -46,24 +49,30 @@ class Described:
     """What the model's labels and annotations say about it."""
     placed: OwnPolicy | None = None
     """Its labels without the misplaced protections; None: there are no such."""
+    image: str = ""
+
+    def agrees_with(self, other: "Described") -> bool:
+        """Whether another copy of the model has the same limits and labels for it."""
+        return (self.limits, self.requests, self.labels) == (other.limits, other.requests, other.labels)
 
 
-def read_models(paths: Iterable[Path], tell: Tell = to_log) -> dict[str, Described]:
+def read_models(paths: Iterable[Path], tell: Tell = to_log, *, may_be_empty: bool = False) -> dict[str, Described]:
     """Every container that the models in these files and folders make, by name. Folders are read recursively.
 
-    Raises ModelError naming file, line and field; also when two models describe one container differently.
+    A path without a model is told, unless it `may_be_empty`.
+    Raises ManifestError naming file, line and field; also when two models describe one container differently.
     """
     found: dict[str, Described] = {}
     misplaced: dict[str, list[Misplaced]] = {}
     for path in paths:
-        every = [(one, _is_model(one)) for file in _files(path) for one in documents(file, tell)]
-        if not any(is_model or is_policy(one) for one, is_model in every):
+        every = [(one, _is_model(one)) for file in _files(path) for one in documents(file, FILE_BYTES_MAX, tell)]
+        if not may_be_empty and not any(is_model or is_policy(one) for one, is_model in every):
             tell(f"{path}: there is no document of kind {' or '.join(KINDS)} in it, so it sets no limits")
         for document, is_model in every:
             for one in _labelled(document) if is_model else ():
                 before = found.setdefault(one.workload, one)
-                if (before.limits, before.requests, before.labels) != (one.limits, one.requests, one.labels):
-                    raise ModelError(f"{one.place}: {one.workload} is described differently at {before.place}")
+                if not one.agrees_with(before):
+                    raise ManifestError(f"{one.place}: {one.workload} is described differently at {before.place}")
             for model, protection in (_misplaced_in_model if is_model else _misplaced_elsewhere)(document):
                 misplaced.setdefault(model, []).append(protection)
     protections = {model: _by_member(map(_with_its_scope, each)) for model, each in misplaced.items()}
@@ -73,14 +82,14 @@ def read_models(paths: Iterable[Path], tell: Tell = to_log) -> dict[str, Describ
 def read_cpu_thresholds(paths: Iterable[Path]) -> dict[str, int | None]:
     """The thresholds of the Policies in these files and folders. `read_models` gives the warnings about them."""
     files = (file for path in paths for file in _files(path))
-    return cpu_thresholds(one for file in files for one in documents(file, lambda _warning: None))
+    return cpu_thresholds(one for file in files for one in documents(file, FILE_BYTES_MAX, lambda _warning: None))
 
 
 def _misplaced_in_model(model: Place) -> Iterator[tuple[str, Misplaced]]:
-    metadata = model.need("metadata")
-    parts = filter(None, map(metadata.find, ("labels", "annotations")))
-    read = {node for part in parts if isinstance(part.node, yaml.MappingNode) for node in part.value_nodes()}
-    return ((metadata.need("name").text, one) for one in misplaced_in(model, read, protects=True))
+    metadata = need(model, "metadata")
+    parts = filter(None, (find(metadata, key) for key in ("labels", "annotations")))
+    read = {node for part in parts if part.is_map for node in part.value_nodes()}
+    return ((need(metadata, "name").text, one) for one in misplaced_in(model, read, protects=True))
 
 
 def _misplaced_elsewhere(document: Place) -> Iterator[tuple[str, Misplaced]]:
@@ -114,12 +123,12 @@ def _files(path: Path) -> list[Path]:
     if path.is_dir():
         return sorted(file for file in path.rglob("*") if file.suffix.lower() in ENDINGS and file.is_file())
     if not path.exists():
-        raise ModelError(f"{path}: there is no such file or folder")
+        raise ManifestError(f"{path}: there is no such file or folder")
     return [path]
 
 
 def _is_model(document: Place) -> bool:
-    kind = document.find("kind")
+    kind = find(document, "kind")
     if kind is None or (near := nearest(kind.text, KINDS)) is None:
         return False
     read = letters(kind.text) == letters(near)
@@ -131,8 +140,8 @@ def _is_model(document: Place) -> bool:
 
 def _labelled(model: Place) -> list[Described]:
     """The containers of a model, each with the labels that mean it."""
-    metadata = model.need("metadata")
-    containers = list(_containers(model, metadata.need("name").text))
+    metadata = need(model, "metadata")
+    containers = list(_containers(model, need(metadata, "name").text))
     labels = combine(*_labels(metadata, "labels"), *_labels(metadata, "annotations"), _NO_LABELS) or _NO_LABELS
     scoped = scope_to_member({one.workload: labels for one in containers})
     return [replace(one, labels=scoped[one.workload]) for one in containers]
@@ -140,33 +149,33 @@ def _labelled(model: Place) -> list[Described]:
 
 def _labels(metadata: Place, key: str) -> list[OwnPolicy | None]:
     """What `labels` or `annotations` say. A label that stands twice is a conflict, as between two places."""
-    part = metadata.find(key)
+    part = find(metadata, key)
     if part is None:
         return []
-    if not isinstance(part.node, yaml.MappingNode):
+    if not part.is_map:
         part.warn("this is no map, so Pullpiri drops the whole model; write KEY: VALUE on each line")
         return []
-    part.check_texts()
+    check_texts(part)
     texts = []
     for name, value in part.entries():
         texts.append((name, value.scalar))
         for why in ((own_policy({name: value.scalar}) or _NO_LABELS).unreadable or {}).values():
-            value.warn(f"it cannot be read: {why}")
+            value.warn(f"{UNREADABLE}: {why}")
     return [own_policy(dict(reversed(texts))), own_policy(dict(texts))]
 
 
 def _containers(model: Place, name: str) -> Iterator[Described]:
-    for container in model.need("spec").need("containers").each():
-        own = container.need("name")
+    for container in need(need(model, "spec"), "containers").each():
+        own = need(container, "name")
         workload = f"{name}_{own.text}"
         if not is_name(workload):
             allowed = f"letters, digits, '.', '_' and '-', at most {NAME_LENGTH_MAX}"
             raise own.wrong(f"{workload!r} cannot be a workload's name: {allowed}")
-        resources = container.find("resources")
-        if misplaced := container.find("limits"):
+        resources = find(container, "resources")
+        if misplaced := find(container, "limits"):
             misplaced.warn("it is ignored here; write it under resources")
         for key, _ in SETTINGS.values():
-            if resources is not None and (misplaced := resources.find(key)):
+            if resources is not None and (misplaced := find(resources, key)):
                 misplaced.warn("it is ignored here; write it under limits")
         limits, requests = (_quantities(resources, key) for key in ("limits", "requests"))
         for limit, (key, _) in SETTINGS.items():
@@ -174,20 +183,21 @@ def _containers(model: Place, name: str) -> Iterator[Described]:
             if resources is not None and least is not None and most is not None and least > most:
                 text = f"requests.{key} {shown(limit, requests)} is above limits.{key} {shown(limit, limits)}"
                 raise resources.wrong(text)
-        yield Described(workload, limits, requests, container.line, name)
+        image = container.get("image")
+        yield Described(workload, limits, requests, container.line, name, image=image.scalar if image else "")
 
 
 def _quantities(resources: Place | None, key: str) -> Limits:
     """Read `limits` or `requests`. Resources that no policy can bound, such as GPUs, are ignored."""
-    part = resources.find(key) if resources is not None else None
+    part = find(resources, key) if resources is not None else None
     if part is None:
         return Limits()
-    part.check_texts()
+    check_texts(part)
     return Limits(**{name: _quantity(part, setting) for name, setting in SETTINGS.items()})
 
 
 def _quantity(part: Place, setting: Setting) -> int | None:
-    place, understood = part.find(setting.key), _UNDERSTOOD.get(setting.key)
+    place, understood = find(part, setting.key), _UNDERSTOOD.get(setting.key)
     if place is None:
         return None
     text = place.text.strip()

@@ -2,6 +2,7 @@
 
 import logging
 import math
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING
 
 from components.common.labels.merging import bounds_in_labels
@@ -20,7 +21,7 @@ def with_models(settings: Settings) -> Settings:
     """The settings with a policy for each container of the configured models. These policies come first.
 
     A workload's `[[policy]]` takes precedence; the model fills in the missing values, in each mode of the vehicle.
-    Raises ModelError.
+    Raises ManifestError.
     """
     if not settings.pullpiri.models:
         return settings
@@ -33,11 +34,20 @@ def with_models(settings: Settings) -> Settings:
         for warning in warnings:
             _log.warning("%s", warning)
     _log.info("models of Pullpiri describe %d containers", len(found))
+    thresholds = read_cpu_thresholds(settings.pullpiri.models)
+    labels = labels_by_name(found.values())
+    return with_described(settings, found.values(), thresholds).labelled(labels, tuple(warnings))
+
+
+def with_described(
+    settings: Settings, found: Collection["Described"], thresholds: Mapping[str, int | None]
+) -> Settings:
+    """The settings with a policy for each of these containers. `thresholds` has those of Pullpiri's Policies."""
     modes = dict.fromkeys((None, *(policy.mode for policy in settings.policy)))
     written = [
         (given, one)
         for in_mode in (settings.model_copy(update={"mode": mode}) for mode in modes)
-        for one in found.values()
+        for one in found
         if (given := in_mode.policy_of(one.workload, one.labels.name or one.model)).mode == in_mode.mode
     ]
     own = [_filled(given, one, settings.pullpiri.max_factor) for given, one in written]
@@ -47,9 +57,7 @@ def with_models(settings: Settings) -> Settings:
         for policy, plain in zip(own, without_max, strict=True)
         if policy.max.cpu_limit != plain.max.cpu_limit
     )
-    settings = with_thresholds(settings, read_cpu_thresholds(settings.pullpiri.models), derived)
-    labels = labels_by_name(found.values())
-    return settings.model_copy(update={"policy": (*own, *settings.policy)}).labelled(labels, tuple(warnings))
+    return with_thresholds(settings, thresholds, derived).model_copy(update={"policy": (*own, *settings.policy)})
 
 
 def _filled(given: PolicySettings, one: "Described", factor: float | None) -> PolicySettings:

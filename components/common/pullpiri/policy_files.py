@@ -4,14 +4,14 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
-from components.common.pullpiri.places import ModelError, Place
+from components.common.manifests.places import ManifestError, Place
 from schemas.message import letters
 
 _THRESHOLD: Final = ("procedure", "trigger", "resourcethreshold", "cpu")
 
 
 def is_policy(document: Place) -> bool:
-    """Whether a document is of the kind Policy. Raises ModelError."""
+    """Whether a document is of the kind Policy. Raises ManifestError."""
     return (kind := _below(document, "kind")) is not None and kind.scalar == "Policy"
 
 
@@ -22,12 +22,12 @@ def cpu_thresholds(documents: Iterable[Place]) -> dict[str, int | None]:
     """
     copies: dict[str, list[Place]] = {}
     for document in documents:
-        with suppress(ModelError):
+        with suppress(ManifestError):
             if is_policy(document) and (named := _below(document, "metadata", "name")):
                 copies.setdefault(named.text, []).append(document)
     found = {}
     for name, each in copies.items():
-        with suppress(ModelError):
+        with suppress(ManifestError):
             first, *others = map(_threshold, each)
             if all(other == first for other in others):
                 found[name] = first
@@ -45,7 +45,7 @@ def _threshold(policy: Place) -> int | None:
 
 
 def _below(place: Place, *keys: str) -> Place | None:
-    """The value at this path; None: it is absent or null. Raises ModelError."""
+    """The value at this path; None: it is absent or null. Raises ManifestError."""
     for key in keys:
         found = [value for name, value in place.entries() if letters(name) == key]
         if len(found) > 1:

@@ -31,7 +31,7 @@ _DEPLOYMENT_SUFFIXES: Final = frozenset({".yaml", ".yml", ".json", ".container",
 """Suffixes of files that create containers. They hold labels, so people mistake them for the configuration."""
 _NOT_A_CONFIGURATION: Final = (
     "This must be piriscale's own configuration, such as piriscale.toml, and not a compose, Kubernetes or quadlet "
-    "file. To check the labels in such a file, create its containers, and then run `piriscale check` without it"
+    "file. To check the labels in such a file, run `piriscale check FILE` without -c"
 )
 
 

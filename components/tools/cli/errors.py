@@ -15,7 +15,12 @@ EXIT_TIMED_OUT: Final = 5
 EXIT_INTERRUPTED: Final = 130
 RESTART: Final = -1
 """Not an exit code: the command restarts in the same process, so that systemd sees no exit."""
-_PACKAGES: Final = {"dateutil": "python-dateutil", "paho": "paho-mqtt", "yaml": "pyyaml"}
+_PACKAGES: Final = {
+    "dateutil": "python-dateutil",
+    "dotenv": "python-dotenv",
+    "paho": "paho-mqtt",
+    "yaml": "pyyaml",
+}
 """The packages that are not named after their module."""
 
 

@@ -8,8 +8,8 @@ from pydantic import BaseModel
 from rich.console import Console
 
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
+from components.common.manifests.places import ManifestError
 from components.common.pullpiri.models import read_models
-from components.common.pullpiri.places import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.ranking import is_service
 from components.common.settings import PolicySettings, Settings
@@ -30,7 +30,7 @@ _EXCEPT: Final = {"restore_after_s": f" ({HEADROOM_S:g} for the CPU of a service
 def model_warnings(settings: Settings) -> list[str]:
     """The warnings about this machine's copies of Pullpiri's models."""
     warnings: list[str] = []
-    with suppress(ModelError):  # they may be on the control plane's machine only
+    with suppress(ManifestError):  # they may be on the control plane's machine only
         read_models(settings.pullpiri.models, warnings.append)
     return warnings
 
@@ -39,7 +39,7 @@ def show_policies(overview: Overview, screen: Console, keys: Iterable[Key], sett
     """Print a row for each workload that the configuration or a label names. Without rows, print nothing."""
     try:
         settings = with_models(settings)
-    except ModelError as error:  # they may be on the control plane's machine only
+    except ManifestError as error:  # they may be on the control plane's machine only
         screen.print(f"policies are shown without Pullpiri's models: {printable(str(error))}", style="dim")
     rows = []
     for node, name in keys:

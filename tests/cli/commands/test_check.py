@@ -68,15 +68,15 @@ def test_an_entry_is_unreachable_only_if_no_name_can_select_it(tmp_path, section
         ("web.container", "[Container]\nMemory=64m\nLabel=piriscale.class=service\n"),
     ],
 )
-def test_a_file_that_creates_containers_is_refused_with_the_way_to_check_its_labels(tmp_path, name, text):
+def test_a_manifest_as_the_configuration_is_refused_with_the_way_to_check_its_labels(tmp_path, name, text):
     (tmp_path / name).write_text(text, encoding="utf-8")
 
-    result = Configuration(tmp_path / name, 1).cli("check", str(tmp_path / name))
+    result = Configuration(tmp_path / name, 1).cli("check")
 
     said = " ".join(result.stderr.split())
     assert result.exit_code == 2
     assert "piriscale's own configuration" in said
-    assert "create its containers, and then run `piriscale check` without it" in said
+    assert "run `piriscale check FILE` without -c" in said
     assert "write it in quotes" not in said
 
 
@@ -85,7 +85,7 @@ def test_a_container_or_a_folder_as_the_argument_is_refused_with_what_it_is_for(
     result = written(tmp_path, SIMULATED).cli("check", str(tmp_path / name))
 
     assert result.exit_code == 2
-    assert "is not a file. Name piriscale's configuration, or nothing" in " ".join(result.stderr.split())
+    assert "is not a file. Name piriscale's configuration, the files" in " ".join(result.stderr.split())
 
 
 def test_a_configuration_is_read_whatever_its_file_is_called(tmp_path):

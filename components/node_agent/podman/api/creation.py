@@ -1,7 +1,7 @@
 """The limits with which a container was created. From version 5.1 on, Podman keeps them only in its command."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, Final
 
@@ -12,9 +12,9 @@ from schemas.units import parse_cpu, parse_memory
 FIRST_THAT_STORES: Final = (5, 1)
 """From this version on, an update replaces the limits that an inspection shows."""
 _CREATING: Final = ("run", "create")
-_SHORT_OPTION: Final = re.compile(r"-[ditPq]*(?P<letter>[mc])=?(?P<value>.*)")
+_SHORT_OPTION: Final = re.compile(r"-[ditPq]*(?P<letter>[mclp])=?(?P<value>.*)")
 """Options without a value may come first, as in `-dm 64m`."""
-_LONG_NAMES: Final = {"m": "--memory", "c": "--cpu-shares"}
+_LONG_NAMES: Final = {"m": "--memory", "c": "--cpu-shares", "l": "--label", "p": "--publish"}
 
 
 def created_by_command(stored: Limits, config: Mapping[str, Any]) -> Limits | None:
@@ -25,7 +25,7 @@ def created_by_command(stored: Limits, config: Mapping[str, Any]) -> Limits | No
     if (words := _podmans_words(config)) is None:
         return None
     try:
-        stated = _limits_in(_values_of_options(words))
+        stated = limits_in(dict(options_in(words)))
     except ValueError:
         return None
     # An update removes no limit. So what only the command has is not the container's, but that of its pod.
@@ -44,20 +44,21 @@ def _podmans_words(config: Mapping[str, Any]) -> Sequence[str] | None:
     return next((command[at + 1 :] for at, word in enumerate(command) if word in _CREATING), None)
 
 
-def _values_of_options(words: Sequence[str]) -> dict[str, str]:
-    """The last value of each option, by its long name."""
-    values = {}
+def options_in(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Each option of `podman run` by its long name, with its value."""
     for word, following in pairwise([*words, ""]):
         if short := _SHORT_OPTION.fullmatch(word):
-            values[_LONG_NAMES[short["letter"]]] = short["value"] or following
+            yield _LONG_NAMES[short["letter"]], short["value"] or following
         elif word.startswith("--"):
             option, _, value = word.partition("=")
-            values[option] = value or following
-    return values
+            yield option, value or following
 
 
-def _limits_in(values: Mapping[str, str]) -> Limits:
-    """Raises ValueError. A value of 0 means no limit, and all of Podman's units count in 1024s."""
+def limits_in(values: Mapping[str, str]) -> Limits:
+    """The limits that options set. Raises ValueError.
+
+    A value of 0 means no limit, and all of Podman's units count in 1024s.
+    """
     cpus, memory = (values.get(option, "0") for option in ("--cpus", "--memory"))
     quota = {"CpuQuota": values.get("--cpu-quota"), "CpuPeriod": values.get("--cpu-period")}
     return Limits(

@@ -21,10 +21,10 @@ def model_files(settings: Settings) -> dict[str, str]:
     """The file of each container that the models on this machine describe, by container name."""
     files: dict[str, str] = {}
     for path in settings.pullpiri.models:
+        from components.common.manifests.places import ManifestError  # noqa: PLC0415 - loads YAML
         from components.common.pullpiri.models import read_models  # noqa: PLC0415 - loads YAML
-        from components.common.pullpiri.places import ModelError  # noqa: PLC0415 - loads YAML
 
-        with suppress(ModelError):  # it is logged when the labels are read
+        with suppress(ManifestError):  # it is logged when the labels are read
             described = read_models([path], lambda _warning: None)
             files |= {name: one.place.rpartition(":")[0] for name, one in described.items()}
     return files

@@ -22,7 +22,6 @@ _PARTS_OF: Final = {"%": 100, "‰": 1000, "‱": 10_000}
 _SUFFIXES: Final = {**{suffix: 1024 ** (6 - at) for at, suffix in enumerate("EPTGMKB")}, "": 1}
 _SIZE: Final = re.compile("".join(rf"(?:\+?([0-9]++(?:\.[0-9]*+)?) *+{suffix} *+)?" for suffix in _SUFFIXES))
 """A sum such as "1G 512M", the largest part first."""
-_CONTINUED: Final = re.compile(r"(?<!\\)(\\\\)*\\\n")
 
 
 def _integer(text: str) -> int:
@@ -97,22 +96,47 @@ def parse(texts: Iterable[str]) -> Properties:
     """The properties that these files set. A later line replaces an earlier one."""
     names, found = {setting.key: name for name, setting in SETTINGS.items()}, Properties()
     for text in texts:
-        for key, value in _service_lines(text):
-            if name := names.get(key):
+        for _, section, key, value in assignments(text):
+            if section == "[Service]" and (name := names.get(key)):
                 with suppress(ValueError):
                     found[name] = SETTINGS[name].parse(value) if value else UNSET
     return found
 
 
-def _service_lines(text: str) -> Iterator[tuple[str, str]]:
-    lines = (line for line in re.split(r"\r\n?|\n", text) if not line.lstrip().startswith(("#", ";")))
+class Assignment(NamedTuple):
+    """A KEY=VALUE of a unit file."""
+
+    line: int
+    section: str
+    """With its brackets."""
+    key: str
+    value: str
+
+
+def assignments(text: str) -> Iterator[Assignment]:
+    """The assignments of a unit file, in their order."""
     section = ""
-    for line in (one.strip(_BLANKS) for one in _CONTINUED.sub(" ", "\n".join(lines)).split("\n")):
+    for number, line in _joined_lines(text):
         key, equals, value = line.partition("=")
         if line.startswith("["):
             section = line
-        elif equals and section == "[Service]":
-            yield key.strip(_BLANKS), value.strip(_BLANKS)
+        elif equals:
+            yield Assignment(number, section, key.strip(_BLANKS), value.strip(_BLANKS))
+
+
+def _joined_lines(text: str) -> Iterator[tuple[int, str]]:
+    """The lines without comments, each with its number. An odd number of backslashes continues a line."""
+    parts: list[str] = []
+    first = 0
+    for number, line in enumerate([*re.split(r"\r\n?|\n", text), ""], 1):
+        if line.lstrip().startswith(("#", ";")):
+            continue
+        first = first if parts else number
+        is_continued = (len(line) - len(line.rstrip("\\"))) % 2
+        parts.append(line[:-1] if is_continued else line)
+        if not is_continued:
+            yield first, " ".join(parts).strip(_BLANKS)
+            parts = []
 
 
 def as_line(name: str, value: int) -> str:

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from components.common.manifests.places import ManifestError
 from components.common.pullpiri.models import Described, read_models
-from components.common.pullpiri.places import ModelError
 from components.tools.cli.advice.spelling import UNKNOWN, Format, comment, lines, quantities
 from schemas.sizing import Recommendation
 
@@ -14,7 +14,7 @@ def model_blocks(chosen: Sequence[Recommendation], paths: Sequence[Path]) -> Ite
     """The lines for containers of models. `paths` has the models on this machine."""
     described: dict[str, Described] = {}
     for path in paths:
-        with suppress(ModelError):  # the agent may still know the file
+        with suppress(ManifestError):  # the agent may still know the file
             described |= read_models([path], lambda _warning: None)
     yield comment("to apply a changed model, `terminate` it and then `launch` it; `update` keeps the old limits")
     for one in chosen:

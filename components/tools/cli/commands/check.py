@@ -1,6 +1,7 @@
-"""`check`: validates a configuration without a broker, and shows what it means for this machine's containers."""
+"""`check`: validates a configuration without a broker, with manifests or with this machine's containers."""
 
 import json
+import sys
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
@@ -9,13 +10,14 @@ from pathlib import Path
 from typing import Annotated, Final
 
 import typer
+from rich.progress import track
 
 from components.common.first_run import allows_instant
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
 from components.common.labels.overridden import lifted
 from components.common.labels.scope import scope_to_member
+from components.common.manifests.places import ManifestError
 from components.common.pullpiri.cpu_thresholds import must_not_borrow, policy_at_risk
-from components.common.pullpiri.places import ModelError
 from components.common.pullpiri.policies import with_models
 from components.common.ranking import inferring_group, is_declared_service
 from components.common.settings import Settings
@@ -28,6 +30,10 @@ from components.node_agent.podman.api.rest import PodmanRest, default_url
 from components.node_agent.runtime import Container
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
+from components.tools.cli.gate import report
+from components.tools.cli.gate.reading import is_manifest, read_manifests
+from components.tools.cli.gate.rules import judge
+from components.tools.cli.label_texts import as_written
 from components.tools.cli.options import Json, load
 from components.tools.cli.oversized import beyond_node, size_of_node, without_room
 from components.tools.cli.screen import console, printable, show_table
@@ -37,15 +43,11 @@ from components.tools.overview.episode import BY_HAND
 from components.tools.overview.pullpiri import describe_risk
 from components.tools.overview.words import describe_unreadable, natural
 from schemas.labels import OwnPolicy
-from schemas.limits import KINDS, SETTINGS, Amount
+from schemas.limits import Amount
 
 ANSWER_WITHIN_S: Final = 6.0
 """How long Podman may take for each question."""
-_NO_LABELS: Final = {"from_model", "unreadable", "warnings"}
 _THRESHOLD_LABELS: Final = {"latency_ms", "fps_min", "throughput_min"}
-_UNITS: Final = {"startup_cpu": KINDS["cpu_limit"].unit} | {
-    f"{setting.key}_{end}": KINDS[name].unit for name, setting in SETTINGS.items() for end in ("min", "max")
-}
 
 
 @dataclass(frozen=True)
@@ -82,8 +84,12 @@ class Applied:
 
 def check(
     context: typer.Context,
-    file: Annotated[
-        Path | None, typer.Argument(help="piriscale's configuration (TOML). By default, that of -c.")
+    files: Annotated[
+        list[Path] | None,
+        typer.Argument(
+            metavar="[FILE]...",
+            help="Compose files, quadlets, kube YAML, Pullpiri's models, and piriscale's configuration (TOML).",
+        ),
     ] = None,
     config: Annotated[
         Path | None, typer.Option("--config", "-c", metavar="FILE", help="Configuration (TOML).")
@@ -92,19 +98,45 @@ def check(
     *,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 for a mistake in a label, too.")] = False,
 ) -> int:
-    """Check a configuration, and show what applies to each container.
+    """Check a configuration, and the files that create containers.
 
-    It needs no broker, and changes nothing. Labels are read from this machine's containers, so create those first.
-    Exit code: 0 valid; 1 valid, but with a warning, such as an entry that can never match; 2 not valid.
+    It needs no broker, and changes nothing. Without such files, it reads the labels of this machine's containers.
+    Exit code: 0 valid; 1 valid, but with a warning, such as a misspelt label in a file; 2 not valid.
     """
-    if file and config and file != config:
-        raise UsageError(f"name one configuration, not both {file} and {config}")
-    if file and (file.is_dir() or not file.exists()):
+    written = load(context, _configuration_among(files or [], config))
+    if manifests := list(filter(is_manifest, files or [])):
+        return _check_manifests(manifests, written, as_json=as_json)
+    return _check_machine(context, written, as_json=as_json, strict=strict)
+
+
+def _configuration_among(files: Sequence[Path], config: Path | None) -> Path | None:
+    for file in files:
+        if file.is_dir() or not (file.exists() or is_manifest(file)):
+            raise UsageError(
+                f"{file} is not a file. Name piriscale's configuration, the files that create containers, or "
+                "nothing to check the containers of this machine"
+            )
+    named = list(dict.fromkeys(filter(None, [*(file for file in files if not is_manifest(file)), config])))
+    if len(named) > 1:
         raise UsageError(
-            f"{file} is not a file. Name piriscale's configuration, or nothing to check only the labels"
+            f"name one configuration, not both {named[0]} and {named[1]}. Files that create containers end in "
+            ".yaml, .yml, .json, .container, .pod or .kube"
         )
-    written = load(context, file or config)
-    with UsageError.instead_of(ModelError, lead=f"{context.obj}: pullpiri.models: "):
+    return next(iter(named), None)
+
+
+def _check_manifests(files: Sequence[Path], written: Settings, *, as_json: bool) -> int:
+    bar = track(files, "reading", console=console(sys.stderr), transient=True, disable=not sys.stderr.isatty())
+    findings = read_manifests(bar, written)
+    for warning in (*written.unreachable, *written.warnings):
+        findings.tell(warning)
+    settings = judge(findings, written)
+    (report.print_json if as_json else report.print_report)(findings, settings)
+    return report.exit_code(findings)
+
+
+def _check_machine(context: typer.Context, written: Settings, *, as_json: bool, strict: bool) -> int:
+    with UsageError.instead_of(ManifestError, lead=f"{context.obj}: pullpiri.models: "):
         settings = with_models(written)
     warnings = [*settings.unreachable, *settings.warnings]
     notes = [note for note in settings.notes if note not in warnings]
@@ -232,7 +264,7 @@ def _applied(
         workload_id=name,
         policy=_match(written.policy, written.mode, name, own),
         thresholds=_match(written.monitoring.thresholds, written.mode, name, own),
-        labels=dict(_as_written(own)) if own else {},
+        labels=dict(as_written(own)) if own else {},
         watched=thresholds_for(settings, name, own) is not None and not (own and own.untouchable),
         remarks=[*(_remarks(settings, name, own) if own else ()), *_on_image(container), *oversized],
         inferred_dependencies=inferred,
@@ -267,16 +299,6 @@ def _match(entries: tuple[Entry, ...], mode: str | None, name: str, own: OwnPoli
     found = first_match(entries, mode, name, stable_name(own))
     numbers = (number for number, entry in enumerate(entries, 1) if entry is found)
     return None if found is None else Match(next(numbers), found.workload)
-
-
-def _as_written(own: OwnPolicy) -> Iterator[tuple[str, str]]:
-    """Each label without its prefix `piriscale.`, and its value as piriscale has understood it."""
-    values: Mapping[str, object] = own.model_dump(exclude=_NO_LABELS, exclude_none=True)
-    for field, value in values.items():
-        text = ",".join(value) if isinstance(value, tuple) else str(value)
-        if isinstance(value, bool | float):
-            text = text.lower().removesuffix(".0")
-        yield field.removeprefix("workload_").replace("_", "-"), text + _UNITS.get(field, "")
 
 
 def _remarks(settings: Settings, name: str, own: OwnPolicy) -> Iterator[str]:

@@ -1,0 +1,6 @@
+"""`check FILE...`: judges the manifests that create containers, without Podman or a broker.
+
+`reading` hands each file to the reader of its kind: `compose`, `quadlet`, `kube` or `pullpiri`. These only say
+what a file declares, in the terms of `declared`. `variables` fills in `${NAME}`. `rules` judges the containers of
+all kinds alike, and `report` prints the result.
+"""

@@ -1,0 +1,139 @@
+"""What manifests declare, whatever their kind, and what was found in them."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from components.common.labels import is_ours, own_policy
+from components.common.labels.scope import combine, scope_to_member
+from components.common.manifests.places import ManifestError
+from components.common.pullpiri.models import Described
+from schemas.labels import OwnPolicy
+from schemas.limits import Limits
+from schemas.redaction import redacted_text
+
+FILE_BYTES_MAX: Final = 2**20
+CONTAINERS_MAX: Final = 5000
+"""In all files together, without their replicas."""
+REPLICAS_MAX: Final = 100_000
+_TEXT_MAX: Final = 1000
+
+
+class Label(NamedTuple):
+    """A label or annotation as it is written."""
+
+    key: str
+    text: str
+    place: str
+    """File and line."""
+
+
+@dataclass(frozen=True)
+class Declared:
+    """A container as its manifest declares it."""
+
+    place: str
+    """File and line."""
+    service: str
+    """Its name in the manifest."""
+    workload: str
+    """The name that its container gets; that of the first, if it has replicas."""
+    limits: Limits
+    limits_go: str
+    """How a limit is written in this kind of manifest."""
+    labels: OwnPolicy | None = None
+    label_places: Mapping[str, str] = field(default_factory=dict)
+    """File and line, by the label's key."""
+    image: str = ""
+    replicas: int = 1
+    unit_limits: Limits = field(default_factory=Limits)
+    """The limits of its systemd unit."""
+    pod: str = ""
+    """A text that is equal for the members of one pod; empty: it is in none."""
+    has_network: bool = True
+    ports: Mapping[int, int] = field(default_factory=dict)
+    """Its own port for each port of the host that it publishes."""
+
+
+class Remark(NamedTuple):
+    """A mistake or a note."""
+
+    place: str
+    """File and line; empty: the text has them, or it is about all files."""
+    service: str
+    text: str
+
+    def __str__(self) -> str:
+        return ": ".join(filter(None, self))
+
+
+@dataclass
+class Findings:
+    """What the files declare, and what is wrong with them."""
+
+    containers: list[Declared] = field(default_factory=list)
+    models: dict[str, Described] = field(default_factory=dict)
+    """The containers of Pullpiri's models, from which policies are made."""
+    errors: list[str] = field(default_factory=list)
+    """Why files could not be read."""
+    mistakes: dict[Remark, None] = field(default_factory=dict)
+    notes: dict[Remark, None] = field(default_factory=dict)
+    """What could not be judged, or may be meant."""
+
+    def mistake(self, place: str, service: str, text: str) -> None:
+        """Add a mistake, unless it is known."""
+        self.mistakes[_remark(place, service, text)] = None
+
+    def note(self, place: str, service: str, text: str) -> None:
+        """Add a note, unless it is known."""
+        self.notes[_remark(place, service, text)] = None
+
+    def tell(self, warning: str) -> None:
+        """Add a mistake whose text begins with its place."""
+        self.mistake("", "", warning)
+
+    def add(self, one: Declared) -> None:
+        """Add a container. Raises ManifestError if there are too many."""
+        if len(self.containers) >= CONTAINERS_MAX:
+            raise ManifestError(f"{one.place}: more than {CONTAINERS_MAX} containers; check one node at a time")
+        self.containers.append(one)
+
+    def scope_to_members(self) -> None:
+        """Give the labels that name a member with `piriscale.container` only to that member of their pod."""
+        pods: dict[str, dict[str, OwnPolicy]] = {}
+        for one in self.containers:
+            if one.pod and one.labels:
+                pods.setdefault(one.pod, {})[one.workload] = one.labels
+        scoped = {
+            (pod, name): own for pod, all_of in pods.items() for name, own in scope_to_member(all_of).items()
+        }
+        self.containers = [
+            replace(one, labels=scoped.get((one.pod, one.workload), one.labels)) for one in self.containers
+        ]
+
+    def labelled(self, one: Declared, *sources: Iterable[Label]) -> Declared:
+        """A container with its labels, its annotations and those of its pod. In each, the last value counts."""
+        counting = [self._last(one.service, source) for source in sources]
+        policies = (own_policy({key: label.text for key, label in each.items()}) for each in counting)
+        places = {key: label.place for each in reversed(counting) for key, label in each.items()}
+        return replace(one, labels=combine(*policies), label_places=places)
+
+    def _last(self, service: str, labels: Iterable[Label]) -> dict[str, Label]:
+        found: dict[str, Label] = {}
+        for label in (one for one in labels if is_ours(one.key)):
+            if (before := found.get(label.key)) and before.text != label.text:
+                text = f"{label.key} has no effect, because {label.place} gives it another value; remove one"
+                self.mistake(before.place, service, text)
+            found[label.key] = label
+        return found
+
+
+def _remark(place: str, service: str, text: str) -> Remark:
+    return Remark(place, service[:_TEXT_MAX], redacted_text(text[:_TEXT_MAX]))
+
+
+def whole_number(text: str, most: int = REPLICAS_MAX) -> int:
+    """A number of replicas, or a port. Raises ValueError."""
+    if not (text.isascii() and text.isdigit() and len(text) <= len(str(most)) and int(text) <= most):
+        raise ValueError(f"{text[:40]!r} is not a whole number from 0 to {most}")
+    return int(text)
