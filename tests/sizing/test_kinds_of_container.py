@@ -85,3 +85,26 @@ def test_less_memory_comes_with_the_label_that_keeps_the_maximum(labels, falls):
     most = 4 * told.current.memory_limit
     assert told.recommended.memory_limit < told.current.memory_limit
     assert (told.memory_max, f"memory-max={most}Mi" in told.message) == (most if falls else None, falls)
+
+
+@pytest.mark.parametrize(
+    ("heap", "first_limit", "is_enlarged"),
+    [
+        pytest.param(JVM, 1024, True, id="started with a raise"),
+        pytest.param(JVM, 256, False, id="raised after its start"),
+        pytest.param(Heap(runtime="jvm", option="-Xmx200m", size=200), 1024, False, id="a fixed heap"),
+        pytest.param(None, 1024, False, id="no heap"),
+    ],
+)
+def test_a_heap_that_piriscale_has_enlarged_is_no_leak_and_the_advice_says_so(heap, first_limit, is_enlarged):
+    app = Observed()
+    deploy(app, "app", heap=heap)
+    app.sizing.baseline("hpc-1", "app", Limits(memory_limit=256))
+    app.run(10, memory=254, limits=Limits(memory_limit=256), runtime_id="first", age_ms=1000)
+    for second in range(1, 80):
+        limits = Limits(memory_limit=first_limit if second == 1 else 1024)
+        told = app.run(1, memory=100 + 10 * second, limits=limits, runtime_id="next", age_ms=1000 * second)
+
+    assert ("leak" not in told.message, "starting it with up to 1 GiB" in told.message) == (is_enlarged,) * 2
+    assert ("With its own heap it peaked at 254 MiB" in told.message) == is_enlarged
+    assert told.recommended.memory_limit > 890, "the first heap may have been too small"

@@ -139,7 +139,7 @@ def _note_memory_usage(state: State, workload: Workload, sample: ContainerUse, n
     limit = baseline.value if baseline and not baseline.manual else created.memory_limit if created else None
     in_force, floor = sample.limits.memory_limit or 0, workload.memory_floor
     if in_force and (workload.watched or in_force > (limit or in_force) or floor.rising):
-        floor.add(sample, now)
+        floor.add(sample, now, workload.report.heap if workload.report else None, limit)
     if limit is None or min(sample.usage.memory, in_force) <= limit:
         workload.above_created_since = None
     elif workload.above_created_since is None:

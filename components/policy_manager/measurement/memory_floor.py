@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from components.common.measurement.ramps import is_short_ramp
 from components.common.measurement.signs import DEFAULT_SIGNS
 from schemas.metrics import ContainerUse
+from schemas.node import Heap
 
 POINTS_MAX: Final = 96
 SHORTEST_S: Final = 2.0
@@ -38,6 +39,8 @@ STARVED_PERCENT: Final = 50.0
 QUEUE_S: Final = 60.0
 """Growth may be a queue if CPU was short for most of the last so many seconds of that growth."""
 SHORTAGES_MAX: Final = 16
+SIZES_HEAP_MS: Final = 3000
+"""The limit in a run's first sample has sized its heap, if the run is no older than this."""
 
 
 class Point(NamedTuple):
@@ -73,6 +76,9 @@ class MemoryFloor:
         self._points: list[Point] = []
         self._run = ("", 0)
         """The container's id, and its age in ms."""
+        self._first_limit = 0
+        self.enlarged_to = 0
+        """The raised limit from which this run took its heap; 0: it has no such heap."""
         self.rises: tuple[Rise, ...] = ()
         """Those that end with the newest sample, the longest first."""
         self.last_rises: tuple[Rise, ...] = ()
@@ -105,8 +111,11 @@ class MemoryFloor:
         short_s = sum(max(0, min(end, until) - max(start, since)) for since, until in self._cpu_shortages)
         return short_s > (end - start) / 2
 
-    def add(self, sample: ContainerUse, now: float) -> None:
-        """Add a sample, or the report of a kill."""
+    def add(self, sample: ContainerUse, now: float, heap: Heap | None = None, baseline: int | None = None) -> None:
+        """Add a sample, or the report of a kill.
+
+        A runtime fills whatever heap it gets. So if a raise has enlarged its heap, growth within that is no rise.
+        """
         if sample.oom_kills:
             if not sample.killed_by_other_limit:
                 self.kill, self.freed = Point(now, sample.limits.memory_limit or 0), None
@@ -119,6 +128,11 @@ class MemoryFloor:
         (container, age_ms), self._run = self._run, (sample.runtime_id, sample.age_ms or 0)
         if container != sample.runtime_id or self._run[1] < age_ms / 2:
             self.freed, self.rising, self._points = None, None, []
+            self._first_limit = (sample.limits.memory_limit or 0) if self._run[1] <= SIZES_HEAP_MS else 0
+        is_enlarged = heap is not None and heap.size is None and self._first_limit > (baseline or math.inf)
+        self.enlarged_to = self._first_limit * is_enlarged
+        if is_enlarged and sample.usage.memory <= self.enlarged_to:
+            self._points, self.last_rises, self.rises, self.rising = [], (), (), None
         self.add_usage(sample.usage.memory, now)
 
     def add_usage(self, used: int, now: float) -> None:

@@ -134,10 +134,23 @@ def _memory_advice(record: Profile) -> tuple[int, str]:
     if memory and record.heap is not None and memory < (own or math.inf):
         memory, remark = _with_heap(memory, own, record.heap)
         why = f"{why}; {remark}"
+    if record.heap is not None and usage.highest("heap_enlarged_to"):
+        why = f"{why}; {_enlarged_heap(usage, record.heap)}"
     reserved = record.deployment.memory_reservation or 0 if record.deployment else 0
     if 0 < memory < reserved:
         return reserved, f"{why}; Podman accepts no limit below its --memory-reservation"
     return memory, why
+
+
+def _enlarged_heap(usage: UsageHistogram, heap: Heap) -> str:
+    """A run that has failed for lack of heap looks like one that has failed for any other reason."""
+    runtime, option = _HEAP_OPTIONS.get(heap.runtime, (heap.runtime, "its option"))
+    limit, own_peak = usage.highest("heap_enlarged_to"), usage.highest("memory_with_own_heap")
+    before = f". With its own heap it peaked at {MEMORY.words(own_peak)}" if own_peak else ""
+    return (
+        f"piriscale itself enlarged its heap by starting it with up to {MEMORY.words(limit)}, and {runtime} fills "
+        f"the heap that it gets{before}. Unless its log shows a full heap, set {option} and use --reset"
+    )
 
 
 def _with_heap(memory: int, own: int | None, heap: Heap) -> tuple[int, str]:

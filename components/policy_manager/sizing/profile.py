@@ -58,6 +58,10 @@ class Window:
     """The highest memory limit under which it kept rereading its files from disk."""
     foreign_kills: int = 0
     """Kills by a parent's limit, or because the node ran out."""
+    heap_enlarged_to: int = 0
+    """The highest raised limit from which a run has taken its heap."""
+    memory_with_own_heap: int = 0
+    """The usage of the runs whose heap no raise had enlarged."""
     shared_memory: int = 0
     shm_full: bool = False
     """Whether its shared memory filled a /dev/shm of the default size."""

@@ -93,6 +93,7 @@ class Run:
             | self._learn_peaks(record, use, at)
             | self._learn_shortage(record, use, at)
             | self._learn_growth(record, use, at)
+            | self._learn_heap(record, use)
             | self._learn_shm(record, use, at)
         )
 
@@ -141,6 +142,13 @@ class Run:
             return False
         return True
 
+    def _learn_heap(self, record: Profile, use: ContainerUse) -> bool:
+        window, enlarged_to = record.usage.windows[-1], self._floor.enlarged_to
+        before, window.heap_enlarged_to = window.heap_enlarged_to, max(window.heap_enlarged_to, enlarged_to)
+        if record.heap is not None and not enlarged_to:
+            window.memory_with_own_heap = max(window.memory_with_own_heap, use.usage.memory)
+        return before != window.heap_enlarged_to
+
     def _learn_shm(self, record: Profile, use: ContainerUse, at: float) -> bool:
         window = record.usage.windows[-1]
         before = (window.shared_memory, window.shm_full, record.died_of_sigbus)
@@ -153,7 +161,7 @@ class Run:
         floor, before = self._floor, (record.leak_mib, record.cache_grows)
         self._cache.add_usage(max(0, self.working_set_mib - use.usage.memory), at)
         record.cache_grows = self._cache.rising is not None
-        floor.add(use, at)
+        floor.add(use, at, record.heap, record.baseline.memory_limit)
         if rise := floor.fatal if use.oom_kills else floor.rising:
             record.leak_mib, record.leak_s = round(rise.mib_per_s * rise.seconds), round(rise.seconds)
             record.leak_held_back = not record.background and floor.lacked_cpu(rise.start.at, rise.end.at)

@@ -25,6 +25,7 @@ MIGRATIONS: Final = (
     "SELECT 1",  # and `leaks`, `leak_killed`
     "SELECT 1",  # and `leak_held_back`
     "SELECT 1",  # and `earlier`
+    "SELECT 1",  # and `heap_enlarged_to`, `memory_with_own_heap`
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
 PROFILE: Final = TypeAdapter(Profile)

@@ -108,6 +108,26 @@ def data_that_is_loaded_and_held(start, draw):
     return account(stage)["outgrown"]
 
 
+def a_heap_that_failed_runs_have_enlarged(start, draw):
+    """Its database is away, so each run fails after it has filled its heap. The last one has not failed yet."""
+    stage, app = service(start, memory=JVM_MIB, heap_percent=90)
+    for _ in range(2):
+        grow(stage, app, app.full_mib - 10, 300, FAST_STEP_S)
+        stage.wait(5)
+        stage.fail(app, 1)
+        stage.wait(1)
+        stage.start_again(app)
+    grow(stage, app, app.full_mib - 10, draw.uniform(25, 20, 30))
+    return account(stage)["leak"]
+
+
+def a_leak_beside_a_heap(start, draw):
+    stage, app = service(start, memory=JVM_MIB, heap_percent=90)
+    app.full_mib = 4 * JVM_MIB
+    grow(stage, app, 1150, draw.uniform(25, 20, 30))
+    return account(stage)["leak"]
+
+
 def a_leak(start, draw):
     stage, app = service(start)
     grow(stage, app, round(draw.uniform(240, 225, 250)), draw.uniform(3, 2, 4))
@@ -162,6 +182,8 @@ PAIRS = [
             a_leak_whose_maximum_is_its_created_limit,
             {"leak": True, "outgrown": False, "keep its maximum": True},
         ),
+        Scene(a_heap_that_failed_runs_have_enlarged, answer=False),
+        Scene(a_leak_beside_a_heap, answer=True),
         Scene(a_load_that_does_not_fit_its_maximum, answer=True),
     ),
     Pair(
