@@ -90,7 +90,8 @@ def _is_replaceable(file: Path) -> bool:
 
 def _default_name(settings: Settings) -> str:
     """Vehicles that were flashed alike have one node name, and simulated ones share a machine."""
-    origin = f"{(machine_id() or '').partition('-')[0]} {settings.database_of(Role.POLICY_MANAGER).resolve()}"
+    first_card = (machine_id() or "").partition("-")[0]
+    origin = f"{first_card} {settings.broker.port} {settings.database_of(Role.POLICY_MANAGER).resolve()}"
     digest = hashlib.sha256(os.fsencode(origin)).hexdigest()[:DIGEST_LENGTH]
     name = settings.broker.topic_prefix.replace("/", "-") or settings.node_agent.node
     return f"{name[: NAME_LENGTH_MAX - DIGEST_LENGTH - 1]}-{digest}"

@@ -55,13 +55,3 @@ Workload = Annotated[str, typer.Argument(help="Exact name of the container, or i
 OneWorkload = Annotated[
     str | None, typer.Argument(metavar="WORKLOAD", help="Only this workload. The same as --workload.")
 ]
-Data = Annotated[
-    Path | None,
-    typer.Option(
-        "--data",
-        metavar="FOLDER",
-        exists=True,
-        file_okay=False,
-        help="Read only this data folder, such as a copy from a vehicle. It is not changed.",
-    ),
-]

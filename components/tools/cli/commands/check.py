@@ -1,7 +1,6 @@
 """`check`: validates a configuration without a broker, with manifests or with this machine's containers."""
 
 import json
-import sys
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, suppress
@@ -10,7 +9,6 @@ from pathlib import Path
 from typing import Annotated, Final
 
 import typer
-from rich.progress import track
 
 from components.common.first_run import allows_instant
 from components.common.labels.merging import policy_for, stable_name, thresholds_for
@@ -30,12 +28,16 @@ from components.node_agent.podman.api.rest import PodmanRest, default_url
 from components.node_agent.runtime import Container
 from components.node_agent.simulated import populated
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, UsageError
+from components.tools.cli.fleet.rows import Fleet
+from components.tools.cli.fleet.stored import FleetData, add_stored_vehicles
 from components.tools.cli.gate import report
+from components.tools.cli.gate.needs import judge_needs
 from components.tools.cli.gate.reading import is_manifest, read_manifests
 from components.tools.cli.gate.rules import judge
 from components.tools.cli.label_texts import as_written
 from components.tools.cli.options import Json, load
 from components.tools.cli.oversized import beyond_node, size_of_node, without_room
+from components.tools.cli.progress import with_progress
 from components.tools.cli.screen import console, printable, show_table
 from components.tools.episodes.deployed import describe_switch
 from components.tools.overview.diagnoses import some_of
@@ -97,15 +99,19 @@ def check(
     as_json: Json = False,
     *,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 for a mistake in a label, too.")] = False,
+    data: FleetData = None,
 ) -> int:
     """Check a configuration, and the files that create containers.
 
     It needs no broker, and changes nothing. Without such files, it reads the labels of this machine's containers.
+    With --data, it compares the maxima in the files with what the fleet has needed.
     Exit code: 0 valid; 1 valid, but with a warning, such as a misspelt label in a file; 2 not valid.
     """
     written = load(context, _configuration_among(files or [], config))
     if manifests := list(filter(is_manifest, files or [])):
-        return _check_manifests(manifests, written, as_json=as_json)
+        return _check_manifests(manifests, written, data or (), as_json=as_json)
+    if data:
+        raise UsageError("--data is compared with the files that create containers; name those too")
     return _check_machine(context, written, as_json=as_json, strict=strict)
 
 
@@ -125,12 +131,14 @@ def _configuration_among(files: Sequence[Path], config: Path | None) -> Path | N
     return next(iter(named), None)
 
 
-def _check_manifests(files: Sequence[Path], written: Settings, *, as_json: bool) -> int:
-    bar = track(files, "reading", console=console(sys.stderr), transient=True, disable=not sys.stderr.isatty())
-    findings = read_manifests(bar, written)
+def _check_manifests(files: Sequence[Path], written: Settings, data: Sequence[Path], *, as_json: bool) -> int:
+    findings = read_manifests(with_progress(files, "reading files"), written)
     for warning in (*written.unreachable, *written.warnings):
         findings.tell(warning)
     settings = judge(findings, written)
+    if data:
+        add_stored_vehicles(fleet := Fleet(), data)
+        judge_needs(findings, settings, fleet)
     (report.print_json if as_json else report.print_report)(findings, settings)
     return report.exit_code(findings)
 

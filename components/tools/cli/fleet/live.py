@@ -7,8 +7,8 @@ from typing import Final
 from broker.bus import Subscription
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.connection import Session
-from components.tools.cli.fleet.progress import with_progress
 from components.tools.cli.fleet.rows import Fleet
+from components.tools.cli.progress import with_progress
 from schemas.codec import decode
 from schemas.message import Message, is_name
 from schemas.resources import NodeCapacity

@@ -131,7 +131,7 @@ class Row:
         leaks = f"likely a memory leak in {some_of(sorted(self.leaking))}" if self.leaking else ""
         return listed(
             leaks and f"{leaks}: {'if it is one, no limit is safe' if self._only_leaks else 'not covered'}",
-            "too little data: less than an hour in all" if self.observed_s < ENOUGH_S else "",
+            "too little data" if self.observed_s < ENOUGH_S else "",
         )
 
 

@@ -16,8 +16,8 @@ from components.tools.cli.bundles.layout import HISTORY, SIZING, STATE, BundleEr
 from components.tools.cli.bundles.reading import manifest_in, manifest_of, unpacked
 from components.tools.cli.bundles.state import read_state
 from components.tools.cli.errors import CliError
-from components.tools.cli.fleet.progress import with_progress
 from components.tools.cli.fleet.rows import Fleet
+from components.tools.cli.progress import with_progress
 from components.tools.cli.screen import remark
 from schemas.sizing import Recommendation
 from schemas.topics import address_of, topic_of

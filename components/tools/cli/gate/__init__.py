@@ -2,5 +2,5 @@
 
 `reading` hands each file to the reader of its kind: `compose`, `quadlet`, `kube` or `pullpiri`. These only say
 what a file declares, in the terms of `declared`. `variables` fills in `${NAME}`. `rules` judges the containers of
-all kinds alike, and `report` prints the result.
+all kinds alike, `needs` compares them with a fleet's data, and `report` prints the result.
 """
