@@ -7385,6 +7385,10 @@ components:
           maxLength: 4096
           type: string
           description: why a background job may not borrow
+        removed:
+          description: 'the CPU and memory limits that another program has removed, as they were; absent: none'
+          allOf:
+          - $ref: '#/components/schemas/Limits'
         baselines:
           maxProperties: 16
           patternProperties:

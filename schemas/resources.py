@@ -235,6 +235,9 @@ class ResourceState(Message):
     )
     instant: Limits | None = Field(None, description="the desired limits whose last change was an instant one")
     not_borrowing: Text | None = Field(None, description="why a background job may not borrow")
+    removed: Limits | None = Field(
+        None, description="the CPU and memory limits that another program has removed, as they were; absent: none"
+    )
     baselines: dict[Name, Baseline] | None = Field(
         None,
         max_length=16,

@@ -63,6 +63,12 @@ def describe_actual(actual: Limits | None, desired: Limits | None = None) -> str
     return ", ".join(KINDS[name].words(getattr(actual, name)) for name in shown)
 
 
+def describe_removal(removed: Limits) -> str:
+    """Such as "another program has removed its memory limit of 64 MiB"."""
+    limits = (f"its {KINDS[name].noun} limit of {KINDS[name].plain(one)}" for name, one in removed.numbers.items())
+    return f"another program has removed {' and '.join(limits)}"
+
+
 def describe_amount(amount: Amount) -> str:
     """An amount: "2 CPU, 2 GiB"."""
     return ", ".join(kind.words(kind.room(amount)) for kind in ROOMS.values())

@@ -137,6 +137,8 @@ class NodeRecord:
     processors: Processors | None = None
     former_names: tuple[str, ...] = ()
     """The broker still retains reports under these names."""
+    unobserved: bool = False
+    """Whether the history was told that its agent is away, and not yet that it is back."""
 
     @property
     def reported(self) -> bool:
@@ -187,6 +189,8 @@ class WorkloadRecord:
     """What requests with a duration have asked for, by name. A floor ends with its baseline. See `floors.py`."""
     left_in_force: dict[str, int] = field(default_factory=dict)
     """Limits in force that are neither desired nor the owner's. A release or a lost ledger has left them."""
+    removed: Limits | None = None
+    """The CPU and memory limits that another program has removed in this run, with the values that they had."""
     highest_desired: Limits | None = None
     """The highest value that each scaled limit was desired to have. Podman may still have stored it."""
     predates_ledger: bool = False
@@ -346,6 +350,7 @@ class WorkloadRecord:
             "not_borrowing": self.not_borrowing,
             "instant": equal_part(self.instant, self.desired),
             "baselines": self.baselines or None,
+            "removed": self.removed,
             "floors": self.floors or None,
             "created_with": self.created_with if self.managed or self._differs_from_created else None,
         }

@@ -181,7 +181,7 @@ def test_a_node_that_is_away_is_forgotten_when_its_info_is_deleted(kept: Resourc
         f"resources/state/{NODE}/nav",
         f"resources/capacity/{NODE}",
     }
-    assert len(kept.last) == 3
+    assert len([one for one in kept.last if isinstance(one, Cleared)]) == 3
     assert kept.validate("a-2", cpu=2600).reason is Reason.UNKNOWN_NODE
     kept.retained.clear()
     kept.reopen()

@@ -127,6 +127,8 @@ def _handle_drift(
         record = work.save(replace(record, reason=None, message=text))
         if before is not SyncState.DRIFT_DETECTED:
             work.count(work.live.drifts, record.node, cause)
+            if same_start:
+                work.notice(*record.key, f"another program has changed its limits: {text}")
     if report_only:
         return record
     by_others = same_start or record.confirmed_start == NO_START
@@ -239,6 +241,7 @@ def _report_contest(
     work: UnitOfWork, record: WorkloadRecord, wrong: list[str], contest: Contest
 ) -> WorkloadRecord:
     """Report that the drift is not corrected, why not, and how to end the contest."""
+    is_new = record.reason is not Reason.CONTESTED
     record = work.save(record, SyncEvent.REAPPEARED if _report_heals(record) else SyncEvent.DRIFTED)
     if record.sync_state is not SyncState.DRIFT_DETECTED:
         return record
@@ -249,4 +252,6 @@ def _report_contest(
         "Either stop the other "
         f"program and run `piriscale own {record.name}`, or run `piriscale release {record.name}`"
     )
+    if is_new:
+        work.notice(*record.key, f"{Reason.CONTESTED}: {message}")
     return work.save(replace(record, reason=Reason.CONTESTED, message=message))

@@ -8,7 +8,7 @@ from components.resource_manager.records import NO_START, WorkloadRecord, replac
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from schemas.limits import KINDS, ROOMS, Limits
 from schemas.node import ContainerReport, Parent, UnitReport
-from schemas.wording import override_remedy
+from schemas.wording import describe_removal, override_remedy
 
 Edits = Iterator[tuple[str, str]]
 """Each changed limit's name, and the change in words."""
@@ -32,6 +32,21 @@ def follow_updates(work: UnitOfWork, record: WorkloadRecord, in_force: Limits) -
         return record
     record, assumed = baselines.without(record, edited), work.ledger.replaces_lost
     return baselines.set_by_owner(record, in_force.only(edited), work.now.epoch_ms, assumed=assumed)
+
+
+def follow_removals(work: UnitOfWork, record: WorkloadRecord, container: ContainerReport) -> WorkloadRecord:
+    """Note the limits that have vanished from a running container. A desired one is drift instead."""
+    if not container.running or record.start != (container.runtime_id, container.started_at):
+        return replace(record, removed=None) if record.removed else record
+    if container.actual is None:
+        return record
+    lacking = set(ROOMS).difference(container.actual.by_name, record.desired_limits.by_name)
+    lost = record.in_force.only(lacking.intersection(record.baselines or ()))
+    if not lost.empty:
+        work.notice(*record.key, describe_removal(lost))
+    removed = (record.removed or Limits()).only(lacking).merged(lost)
+    kept = None if removed.empty else removed
+    return record if kept == record.removed else replace(record, removed=kept)
 
 
 def follow_increases(work: UnitOfWork, record: WorkloadRecord) -> WorkloadRecord:

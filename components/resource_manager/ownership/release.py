@@ -20,7 +20,7 @@ def release_on_request(work: UnitOfWork, key: Key) -> None:
         text = f"it keeps its limits, but the desired ones ({record.desired}) are no longer enforced"
         work.notice(*key, f"released by `piriscale release` or another MQTT client: {text}")
         record = release(work, _leave_to_owner(record, work.now.epoch_ms))
-    work.publish(record)
+    work.publish(record if key in work.live.cleared else replace(record, removed=None))
 
 
 def _may_release(work: UnitOfWork, record: WorkloadRecord) -> bool:

@@ -248,6 +248,7 @@ def _follow_owner(work: UnitOfWork, record: WorkloadRecord, container: Container
         record = replace(record, predates_ledger=is_older)
     assumed = creation.has_unknown_past(work, record, container)
     record = edits.release_edited(work, creation.release_if_recreated(work, record, container), container)
+    record = edits.follow_removals(work, record, container)
     if container.running and container.actual is not None:
         record = edits.follow_updates(work, record, container.actual)
     return creation.take_first_baselines(work, record, container, assumed=assumed)

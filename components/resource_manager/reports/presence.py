@@ -65,6 +65,9 @@ def on_agent_status(work: UnitOfWork, status: ComponentStatus) -> None:
 
 def mark_node_unobserved(work: UnitOfWork, node: str, text: str) -> None:
     """Mark the limits of all containers of a node as unknown."""
+    if (known := work.ledger.nodes.get(node)) and not known.unobserved:
+        work.ledger.nodes[node] = replace(known, unobserved=True)
+        work.notice(node, None, text)
     for record in work.ledger.workloads_of(node):
         if not record.dormant:
             mark_unobserved(work, record, text)
@@ -164,6 +167,9 @@ def note_heartbeat(work: UnitOfWork, node: str, stamp: Stamp) -> None:
         work.live.agents[node] = replace(
             work.agent(node), heartbeat=Heartbeat(work.now.monotonic, stamp), silent=False
         )
+        if work.node(node).unobserved and work.agent(node).connected:
+            work.ledger.nodes[node] = replace(work.node(node), unobserved=False)
+            work.notice(node, None, f"the agent of {node} is back")
 
 
 def _latest_stamp(work: UnitOfWork, node: str) -> Stamp:

@@ -71,6 +71,8 @@ _MIGRATIONS: Final = (
     "CREATE TABLE IF NOT EXISTS forgotten (node TEXT PRIMARY KEY, boot_id INTEGER NOT NULL) WITHOUT ROWID",
     # Workloads have the floors of requests. Actions may set or end floors, or return to the created limits.
     "SELECT 1",
+    # Workloads have the limits that another program has removed, and nodes say whether their agent is away.
+    "SELECT 1",
 )
 KEEP_CLOSED_MS: Final = 24 * 3600 * 1000
 """How long a closed row is kept to answer repeated requests."""

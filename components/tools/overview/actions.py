@@ -6,13 +6,14 @@ from typing import Final, Self
 
 from cachetools import FIFOCache
 
-from components.tools.overview.decisions import changed, for_how_long, for_whom, is_observed, would
+from components.tools.overview.decisions import BY_PEOPLE, changed, for_how_long, for_whom, is_observed, would
 from components.tools.overview.instant import is_instant, is_listed, marks_of
 from components.tools.overview.newest import Key, RecentIds
-from components.tools.overview.words import joined
+from components.tools.overview.words import joined, listed
 from schemas.enums import ActionOutcome, CauseType, Phase, TaskState
 from schemas.limits import Limits
 from schemas.scaling import ScalingAction, ScalingStatus
+from schemas.wording import describe
 
 OPEN_MAX: Final = 10_000
 """As many as ActionController takes."""
@@ -69,6 +70,12 @@ class Action:
         return self.status.phase in WAITING
 
     @property
+    def has_not_begun(self) -> bool:
+        """Whether a person has asked for it, and it cannot have changed a limit yet."""
+        is_early = self.waiting or self.status.phase is Phase.VALIDATING
+        return is_early and self.status.cause.type in BY_PEOPLE and not self.status.dry_run
+
+    @property
     def completed(self) -> bool:
         """Whether it has set its limits."""
         return self.status.outcome is ActionOutcome.COMPLETED and not self.status.dry_run
@@ -94,8 +101,18 @@ class Action:
     @property
     def change(self) -> str:
         """What it has changed, and for whom: "CPU 1.6 → 1, for camera"; empty: nothing."""
-        change = for_whom(changed(self.before, self.after, self.target), self.status.cause)
+        # After a failure, a limit whose earlier value is not known has most likely stayed as it was.
+        asked = self.target if self.completed else self.target.only(self.before.by_name)
+        change = for_whom(changed(self.before, self.after, asked), self.status.cause)
         return change and joined(change, for_how_long(self.status))
+
+    @property
+    def summary(self) -> str:
+        """What it has changed; after a failure or a dry run also what it asked for. Empty: that was unreadable."""
+        if self.completed:
+            return self.change or for_whom(f"stays {describe(self.after)}", self.status.cause)
+        asked = "" if self.target.empty else f"asked {describe(self.target)}"
+        return listed(asked, self.change) if self.change else for_whom(asked, self.status.cause)
 
     @property
     def proposal(self) -> str:
@@ -121,12 +138,16 @@ class Actions:
         if request.action_id not in self._ended and request.action_id not in self._open:
             self._requested.setdefault(request.action_id, Action.of_request(request, now_ms, in_force))
 
-    def update(self, status: ScalingStatus, now_ms: int) -> Action | None:
+    def update(self, status: ScalingStatus, now_ms: int, in_force: Limits | None = None) -> Action | None:
         """Note an action's progress. Returns the action when it ends, unless it only records instant changes."""
         if status.action_id in self._ended:
             return None
         known = self._open.get(status.action_id)
-        action = Action.of_status(status, now_ms, known or self._requested.pop(status.action_id, None))
+        earlier = known or self._requested.pop(status.action_id, None)
+        action = Action.of_status(status, now_ms, earlier)
+        if earlier and in_force and earlier.has_not_begun and action.has_not_begun:
+            # It may have waited behind other changes, or have named its workload by another name.
+            action = replace(action, current=in_force)
         if not status.final:
             if known or len(self._open) < OPEN_MAX:
                 self._put(action)

@@ -35,7 +35,7 @@ from schemas.operations import ComponentStatus
 from schemas.performance import PerfState, WatchedBy
 from schemas.resources import ResourceState
 from schemas.topics import Role
-from schemas.wording import describe, describe_actual, for_people, override_remedy
+from schemas.wording import describe, describe_actual, describe_removal, for_people, override_remedy
 
 UNEQUAL_LONG_MS: Final = 1_500
 """During an action, desired and actual may differ for this long."""
@@ -158,6 +158,9 @@ def remarks_on(overview: Overview, key: Key, now_ms: int) -> Iterator[Remark]:
     unit = overview.measures.report_of(key).unit
     if state and unit and unit.scaled and (remedy := override_remedy(unit, state.desired)):
         yield Remark("override", remedy, "an override hides a unit's limit")
+    if state is not None and state.removed is not None:
+        remedy = f"set it again with `piriscale scale {key[1]}`, or accept that with `piriscale release {key[1]}`"
+        yield Remark("unbounded", f"{describe_removal(state.removed)}; {remedy}", "a limit was removed")
     if state is not None and state.policy is not None:
         yield from _on_labels(state.policy)
 

@@ -33,7 +33,7 @@ from schemas.limits import Limits
 from schemas.message import Message
 from schemas.metrics import Strain
 from schemas.node import UpdateReply, UpdateRequest
-from schemas.operations import ComponentStatus, DeadLetter
+from schemas.operations import ComponentStatus, DeadLetter, Notice
 from schemas.performance import (
     Ending,
     PerfDegraded,
@@ -145,6 +145,9 @@ def _event_of_system(message: Decoded, now_ms: int) -> Event | None:
         case Cleared(message=kind) if kind in (ScalingControl, VehicleMode):
             ends = "the mode" if kind is VehicleMode else "every pause"
             return Event(now_ms, Level.WARN, "control", f"{message.address} was deleted, which ends {ends}")
+        case Notice() if message.node is not None:  # the others end a mode or a pause, which is told above
+            text = for_people(message.message)[:TEXT_MAX]
+            return Event(now_ms, Level.WARN, "state", text, message.node, message.workload_id)
         case DeadLetter():
             text = f"{message.component} could not use {message.topic}: {joined(message.reason, message.message)}"
             return Event(now_ms, Level.WARN, "deadletter", text[:TEXT_MAX])

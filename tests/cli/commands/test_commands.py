@@ -267,11 +267,11 @@ def test_history_tells_how_scalings_ended_the_latest_first(system: Configuration
     assert "→ 0.7 " in shown
 
 
-def test_history_where_there_is_no_journal_says_where_to_look(alone: Configuration) -> None:
+def test_history_where_none_is_kept_says_where_to_look(alone: Configuration) -> None:
     result = alone.cli("history")
 
     assert result.exit_code == 1
-    assert "run this on their machine" in result.stderr
+    assert "run this where `up` or the dashboard runs" in result.stderr
 
 
 def _retained_of(node: str) -> list[Message]:

@@ -85,7 +85,7 @@ def release(settings: Configured, workload: Workload, node: Node = None) -> None
         node, workload = state.node, state.workload_id
         unit = overview.measures.report_of((node, workload)).unit
         hidden = f"\n{printable(override_remedy(unit, None))}" if unit and unit.overrides else ""
-        if state.desired is None:
+        if state.desired is None and state.removed is None:
             print(f"{workload} on {node} has no desired limits; nothing to release{hidden}")
             return
         answer = _answer(session, Cleared(ResourceState, {"node": node, "workload_id": workload}))
