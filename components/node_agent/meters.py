@@ -117,6 +117,11 @@ class MemoryUse:
     dirtied: int = 0
     """The pages that the whole machine has written to files."""
 
+    @property
+    def names(self) -> int:
+        """The part of `reclaimable` that holds the names and inodes of files."""
+        return self.reclaimable - self.cache
+
 
 class WorkingSet:
     """The memory that one run needs: what cannot be reclaimed, plus the page cache that it reads again.
@@ -166,13 +171,15 @@ class RecentPeaks:
     That mark includes page cache, and the cache may be gone by the next observation: a recorder deletes its oldest
     file. A process gets memory by page faults, and cache needs none. So while a run's cache changes, a peak counts
     only as far as faults explain it. After 256 faults, a mark that is 40 MiB above the usage counts as 1 MiB.
-    The same holds for the kernel's cache of file names.
+    The same holds for the kernel's cache of file names. If that was growing, it may have doubled its pace until it
+    was dropped. So it explains that much of the mark, whatever the faults are.
     """
 
     def __init__(self) -> None:
         self._last = MemoryUse(0, faults=0)
         self._largest = Peaks(keep_s=REMEMBERED_S)
         self._cache_changed_at = -math.inf
+        self._names_may_reach = 0
         self.possible: float = math.inf
         """The most bytes, without cache, that the run can have used between the last two observations."""
 
@@ -183,7 +190,11 @@ class RecentPeaks:
             self._cache_changed_at = now
         self.possible = _possible(last, use) if now - self._cache_changed_at <= REMEMBERED_S else math.inf
         if use.highest > last.highest:
-            needed = max(needed, int(min(use.highest - use.reclaimable, self.possible)))
+            reclaimable = max(use.reclaimable, use.cache + self._names_may_reach)
+            needed = max(needed, int(min(use.highest - reclaimable, self.possible)))
+        if use is not last:
+            grown = use.names - last.names
+            self._names_may_reach = use.names + 2 * grown if grown > 0 and last.highest else 0
         self._last = use
         return self._largest.add(needed, now)
 

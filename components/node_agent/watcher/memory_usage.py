@@ -15,6 +15,8 @@ NEGLIGIBLE: Final = 1024 * 1024
 """Kernel memory up to this size is within the error of the kernel's counters."""
 NAME_BYTES: Final = 512
 """The most that the kernel's cache takes for the name of one file."""
+CREDIT_KEPT: Final = 0.75
+"""The share of the recent growth of a run's cache that still counts at the next reading."""
 
 Read = Callable[[str], bytes]
 """Returns the file with this name from the cgroup's directory, or raises OSError."""
@@ -35,7 +37,8 @@ class KernelMemoryV1:
     """The part of one run's kernel memory that is no cache. Cgroup v1 has only one number for both.
 
     When a cache of names and inodes grows, the machine's counters of such caches grow with it. Growth that they
-    do not show is something else, such as the buffers of Unix sockets.
+    do not show is something else, such as the buffers of Unix sockets. But those counters also miss the growth
+    of one cache while another is dropped. So a cache that has just grown explains as much again.
     """
 
     def __init__(self, skips: int = 0) -> None:
@@ -45,7 +48,7 @@ class KernelMemoryV1:
         """
         self._skips = skips
         self._last: tuple[int, int, int] | None = None
-        self._pinned = self._skipped = 0
+        self._pinned = self._skipped = self._credit = 0
         self.cache = 0
         """The rest of the kernel memory at the last reading."""
 
@@ -61,7 +64,8 @@ class KernelMemoryV1:
         grown = kernel - kernel_before
         # New names first fill the gaps in the slab, and only then enlarge it.
         as_cache = max(0, slab - slab_before, (names - names_before) * NAME_BYTES)
-        pinned = self._pinned + (max(0, grown - as_cache) if grown > 0 else grown)
+        pinned = self._pinned + (max(0, grown - as_cache - self._credit) if grown > 0 else grown)
+        self._credit = int(CREDIT_KEPT * self._credit) + max(0, min(grown, as_cache))
         self._last, self._pinned = (kernel, slab, names), max(0, pinned, kernel - slab)
         counted = self._pinned if self._pinned > NEGLIGIBLE else 0
         self.cache = kernel - counted

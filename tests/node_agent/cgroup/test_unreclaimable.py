@@ -92,6 +92,15 @@ def test_kernel_memory_on_cgroup_v1_is_cache_only_if_the_machines_caches_grew(tm
     assert [measured(1, 500, 0), measured(41, slab_mib, names), measured(1, 500, 0)] == [0, usage, 0]
 
 
+@pytest.mark.parametrize(("calm_readings", "usage"), [(0, 0), (20, 69)], ids=["names go on", "sockets, later"])
+def test_names_stay_cache_while_another_cache_of_the_machine_is_dropped(tmp_path, calm_readings, usage):
+    kernel = KernelMemoryV1()
+    for kernel_mib, slab_mib in [(1, 500), (71, 570), *[(71, 570)] * calm_readings, (141, 400)]:
+        (tmp_path / "meminfo").write_text(f"SReclaimable: {slab_mib * 1024} kB\n")
+        measured = kernel.measure(lambda _, mib=kernel_mib: b"%d" % (mib * MIB), str(tmp_path / "meminfo"))
+    assert measured // MIB == usage
+
+
 @pytest.mark.parametrize(("calm_readings", "usage"), [(2, 30), (3, 40)])
 def test_skipped_readings_of_the_machine_are_few_and_end_with_any_real_growth(tmp_path, calm_readings, usage):
     kernel = KernelMemoryV1(skips=2)

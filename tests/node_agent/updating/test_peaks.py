@@ -93,6 +93,15 @@ def test_file_names_that_the_kernel_has_dropped_are_no_peak():
     assert peaks.seen(MemoryUse(2 * MIB, highest=64 * MIB, faults=500), 1.0) == 2 * MIB
 
 
+@pytest.mark.parametrize(("names_before", "peak_mib"), [(50, 2), (60, 72)], ids=["growing names", "a real peak"])
+def test_nor_are_the_growing_names_of_a_program_with_many_page_faults(names_before, peak_mib):
+    peaks = RecentPeaks()
+    for now, (names, highest) in enumerate([(names_before, names_before + 2), (60, 62), (0, 72)]):
+        use = MemoryUse(2 * MIB, names * MIB, highest=highest * MIB, faults=100 * FAULTS_PER_MIB * now)
+        peak = peaks.seen(use, now)
+    assert peak == peak_mib * MIB
+
+
 @pytest.mark.parametrize(
     ("unwritten", "reads", "active", "mib"),
     [(30, 1, 0, 3), (30, 3, 0, 253), (30, 1, 120, 253), (0, 1, 0, 253)],
