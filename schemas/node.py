@@ -165,7 +165,7 @@ class Deployment(Frozen):
         " (a pod's infra container); later releases may add others"
     )
     name: Stated | None = Field(None, description="the model, compose project, unit, or Ankaios workload")
-    member: Stated | None = Field(None, description="its name in the model, or its compose service")
+    member: Stated | None = Field(None, description="its name in the model or kube YAML, or its compose service")
     file: Text | None = Field(None, description="the model's or project's file on its node; absent: not known")
     generated_name: bool | None = Field(None, description="true: Podman or `compose run` named it; no successor")
     cpu_period_us: Count | None = Field(None, description="set if it has --cpu-period or --cpu-quota, not --cpus")

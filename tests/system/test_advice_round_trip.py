@@ -92,7 +92,8 @@ def test_real_programs_run_with_the_advice_of_each_format(own_podman, tmp_path, 
     assert advised["job"]["cpu_limit"] == 100
     assert all(advised[name]["memory_limit"] < 100 for name in ("nginx", "redis", "postgres")), "it saves memory"
     for name in AMPLE:
-        assert through_quadlet(generator, tmp_path, lines[name, "quadlet"]) == lines[name, "podman"].split()
+        flags = [flag for flag in lines[name, "podman"].split() if not flag.startswith("--label")]
+        assert through_quadlet(generator, tmp_path, lines[name, "quadlet"]) == flags
         assert through_model(tmp_path, lines[name, "pullpiri"]) == advised[name]
 
     workshop.compose_up("b.yaml")

@@ -1,5 +1,6 @@
 """Each format of `recommend` fits the place that it is pasted into, and says if the node is too small."""
 
+import csv
 import re
 import subprocess
 import sys
@@ -12,7 +13,7 @@ from components.common.pullpiri.models import read_models
 from components.tools.cli.advice.fit import Nodes
 from components.tools.cli.advice.pasting import print_to_paste
 from components.tools.cli.advice.spelling import Format, lines
-from components.tools.cli.advice.tables import print_table
+from components.tools.cli.advice.tables import print_csv, print_table
 from schemas.limits import Amount, Limits
 from schemas.node import Deployment
 from schemas.resources import NodeCapacity, ResourceState
@@ -149,9 +150,9 @@ def test_pullpiri_gets_only_its_models_each_with_its_place(printed, tmp_path):
     assert (pasted.limits, pasted.requests) == (ADVISED, Limits(cpu_limit=350, memory_limit=32))
 
 
-@pytest.mark.parametrize("form", [Format.PODMAN, Format.QUADLET, Format.COMPOSE, Format.PULLPIRI])
+@pytest.mark.parametrize("form", [form for form in Format if form is not Format.CSV])
 def test_the_lack_of_the_node_and_a_remark_for_all_are_each_said_once(printed, form):
-    advised = [advice(name, tool=form.value) for name in ("a", "b")]
+    advised = [advice(name, tool="podman" if form is Format.KUBE else form.value) for name in ("a", "b")]
     text = printed(form, advised, cpu=600)
     assert (text.count("do not fit hpc-1: it lacks 0.1 CPU"), text.count("too little data")) == (1, 1)
     assert "fit" not in printed(form, advised, cpu=700)
@@ -162,6 +163,35 @@ def test_the_advice_for_one_workload_must_fit_beside_the_baselines_of_the_others
     print_to_paste(Format.PODMAN, [one], nodes([one, other], cpu=1000), ())
     out, err = capsys.readouterr()
     assert (out, "it lacks 0.35 CPU" in err) == ("--cpus=0.35 --memory=96m\n", True)
+
+
+def falling(name, current, memory_max, **deployment):
+    update = {"current": Limits(memory_limit=current), "memory_max": memory_max}
+    return advice(name, **deployment).model_copy(update=update)
+
+
+@pytest.mark.parametrize(("second", "labels"), [(1024, {"piriscale.memory-max": "1024Mi"}), (None, None)])
+def test_replicas_keep_their_maximum_only_if_their_shared_limit_falls(printed, second, labels):
+    advised = [
+        falling(f"web_{n}", 256, most, tool="compose", member="web") for n, most in enumerate((1024, second))
+    ]
+    assert yaml.safe_load(printed(Format.COMPOSE, advised))["services"]["web"].get("labels") == labels
+
+
+@pytest.mark.parametrize(("form", "tool"), [(Format.KUBE, "systemd"), (Format.PULLPIRI, "pullpiri")])
+def test_the_label_of_a_pod_lowers_the_maximum_of_no_other_member(capsys, form, tool):
+    sizes = {"car-map": (128, 512), "car-db": (1000, None), "bus-db": (9000, None)}
+    advised = [falling(name, *sizes[name], tool=tool, member=name[4:]) for name in sizes]
+    print_to_paste(form, advised[:1], nodes(advised), ())
+    assert yaml.safe_load(capsys.readouterr().out)["metadata"] == {"labels": {"piriscale.memory-max": "4000Mi"}}
+    print_to_paste(form, advised[1:], nodes(advised), ())
+    assert "memory-max" not in capsys.readouterr().out
+
+
+def test_csv_has_the_maximum_to_keep(capsys):
+    advised = [falling("a", 256, 1024), advice("b")]
+    print_csv(advised, nodes(advised))
+    assert [row["memory_max_mib"] for row in csv.DictReader(capsys.readouterr().out.splitlines())] == ["1024", ""]
 
 
 def test_the_table_has_a_remark_for_all_once(capsys):

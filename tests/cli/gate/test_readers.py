@@ -54,6 +54,11 @@ SAME = {
         "c.yaml": "services: {web: {extends: {file: base/b.yaml, service: b}}}",
         "base/b.yaml": LABELLED + "  b: {extends: web}",
     },
+    "extends, as only podman-compose takes it": {
+        "c.yaml": LABELLED + "    ports: '80:80'\n    extends: {file: base/b.yaml, service: b}",
+        "base/b.yaml": "b: {extends: empty}\nempty:",
+        "networks.yaml": "networks: {can: {}}",
+    },
     "include": {"c.yaml": "include: [c.yaml, {path: [base/b.yaml]}]", "base/b.yaml": LABELLED},
     "our own name": {
         "c.yaml": LABELLED + "    depends_on: {piriscale-metrics: {}}\n"

@@ -411,7 +411,8 @@ class Catalog:
             with suppress(UnknownContainerError):
                 container = replace(container, address=_address(self._rest.inspect(owner)))
         further = combine(container.further_labels, self._pod_labels(body), self._of_model(container))
-        deployment = deployment_of(container, body, self._model_files.get(container.name))
+        model_file = self._model_files.get(container.name)
+        deployment = deployment_of(container, body, model_file, self._played_pod(container, body))
         container = replace(container, further_labels=further, deployment=deployment)
         with self._lock:
             if first := self._starts.get(container.id):
@@ -422,6 +423,18 @@ class Catalog:
             self._setups[container.id] = _setup_from(body)
             self._complete &= changes == self._changes  # a slow answer may have replaced a newer one
         return container
+
+    def _played_pod(self, container: Container, body: Mapping[str, Any]) -> str:
+        """The name of the pod of a member that no command has created, as with `podman kube play`; else empty."""
+        if not container.pod or container.infra or (body.get("Config") or {}).get("CreateCommand"):
+            return ""
+        earlier = self._starts.get(container.id)
+        if earlier and earlier.deployment and (member := earlier.deployment.member):  # a restart must not wait
+            return earlier.name.removesuffix(f"-{member}")
+        try:
+            return str(self._rest.pod(container.pod).get("Name") or "")
+        except UnknownContainerError:
+            return ""
 
     def _as_created(self, container: Container, body: Mapping[str, Any]) -> Container:
         """Take the updates out of `created_with`, where Podman has stored them there."""

@@ -30,10 +30,17 @@ def model_files(settings: Settings) -> dict[str, str]:
     return files
 
 
-def deployment_of(container: Container, body: Mapping[str, Any], model_file: str | None) -> Deployment:
-    """The deployment of a container, given its `containers/{id}/json`."""
+def deployment_of(
+    container: Container, body: Mapping[str, Any], model_file: str | None, played_pod: str = ""
+) -> Deployment:
+    """The deployment of a container, given its `containers/{id}/json`.
+
+    `played_pod` is the name of its pod, if `podman kube play` may have created it.
+    """
     command = (body.get("Config") or {}).get("CreateCommand") or ()
     tool, name, member, file = _creator(container, command, model_file)
+    if played_pod and not member and container.name.startswith(f"{played_pod}-"):
+        member = container.name.removeprefix(f"{played_pod}-")
     flags = {word.partition("=")[0] for word in command}
     return Deployment(
         tool=tool,

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import yaml
 
+from components.tools.cli.advice import maxima
 from components.tools.cli.advice.fit import Nodes, combined
 from components.tools.cli.advice.spelling import UNKNOWN, comment, cpus, mebibytes, quota_us
 from schemas.limits import Limits
@@ -82,6 +83,8 @@ def _override_file(members: Sequence[Recommendation], nodes: Nodes) -> Iterator[
         yield from (f"  {comment(f'{one.workload_id}: {one.message}')}" for one in replicas)
         limits = combined(replicas, max)  # the replicas of a service share one set of limits
         keys = _keys(limits, replicas[0].deployment or UNKNOWN, _part(written, name))
+        if maximum := maxima.of_replicas(replicas):  # a map merges with a list of labels too
+            keys["labels"] = {maxima.LABEL: maximum}
         yield indent(yaml.dump({name: keys}, Dumper=_Dumper, sort_keys=False), "  ").rstrip()
 
 

@@ -25,7 +25,7 @@ class Nodes:
         """`heard`: the retained messages."""
         self._capacities = {one.node: one for one in heard if isinstance(one, NodeCapacity)}
         self._running = {key_of(one) for one in heard if isinstance(one, ResourceState) and one.actual is not None}
-        self._advised = [one for one in heard if isinstance(one, Recommendation)]
+        self.advised = [one for one in heard if isinstance(one, Recommendation)]
 
     def runs(self, one: Recommendation) -> bool:
         """Whether its container runs. That is assumed where nothing is known of the node."""
@@ -41,7 +41,7 @@ class Nodes:
         applied = set(map(key_of, chosen))
         limits = [
             one.current.merged(one.recommended) if key_of(one) in applied else one.current
-            for one in self._advised
+            for one in self.advised
             if one.node == node and self.runs(one)
         ]
         most = self._capacities[node].grantable.less(kept_for_host(self._capacities[node]))

@@ -5,20 +5,26 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from components.tools.cli.advice import maxima
 from components.tools.cli.advice.compose import override_files
 from components.tools.cli.advice.fit import Nodes
+from components.tools.cli.advice.pods import is_played, pod_patches
 from components.tools.cli.advice.pullpiri import model_blocks
 from components.tools.cli.advice.remarks import without_common_remarks
 from components.tools.cli.advice.spelling import UNKNOWN, Format, comment, lines
 from schemas.sizing import Recommendation
 
-_SOURCES: Final = {Format.COMPOSE: "a compose project", Format.PULLPIRI: "a Pullpiri model"}
+_SOURCES: Final = {
+    Format.COMPOSE: "a compose project",
+    Format.KUBE: "`podman kube play`",
+    Format.PULLPIRI: "a Pullpiri model",
+}
 """The formats that are only for the containers which their tool created."""
 
 
 def print_to_paste(form: Format, chosen: Sequence[Recommendation], nodes: Nodes, models: Sequence[Path]) -> None:
     """Print the advice with its reasons as comments. `models` has Pullpiri's files on this machine."""
-    own = [one for one in chosen if form in _SOURCES and (one.deployment or UNKNOWN).tool == form.value]
+    own = [one for one in chosen if form in _SOURCES and _is_from(form, one)]
     shown, common = without_common_remarks(own or chosen)
     warnings = list(nodes.warnings(shown))
     notes = [*warnings, common]
@@ -26,23 +32,28 @@ def print_to_paste(form: Format, chosen: Sequence[Recommendation], nodes: Nodes,
         body = _plain_lines(form, shown)
         notes.append(f"no container here is known to be from {_SOURCES[form]}" if form in _SOURCES else "")
     else:
-        body = override_files(shown, nodes) if form is Format.COMPOSE else model_blocks(shown, models)
+        body = _own_lines(form, shown, nodes, models)
         left_out = len(chosen) - len(own)
         notes.append(f"left out, because they are not from {_SOURCES[form]}: {left_out}" if left_out else "")
-    is_whole_file = bool(own) and form is Format.COMPOSE
+    is_whole_file = bool(own) and form is not Format.PULLPIRI
     stands_alone = len(chosen) == 1 and not is_whole_file  # as in `podman run $(piriscale recommend ...)`
     for line in (*map(comment, filter(None, notes)), *body):
         print(line, file=sys.stderr if stands_alone and line.startswith("#") else sys.stdout)
     if not stands_alone and not sys.stdout.isatty():  # nobody may read the file before it is applied
-        for warning in (*warnings, *_lost_maxima(shown)):
+        for warning in warnings:
             print(warning, file=sys.stderr)
 
 
-def _lost_maxima(chosen: Sequence[Recommendation]) -> Iterator[str]:
-    for one in chosen:
-        if one.memory_max:
-            label = f"piriscale.memory-max={one.memory_max}Mi"
-            yield f"{one.workload_id} on {one.node}: its maximum falls too; keep it with the label {label}"
+def _is_from(form: Format, one: Recommendation) -> bool:
+    return is_played(one) if form is Format.KUBE else (one.deployment or UNKNOWN).tool == form.value
+
+
+def _own_lines(
+    form: Format, chosen: Sequence[Recommendation], nodes: Nodes, models: Sequence[Path]
+) -> Iterator[str]:
+    if form is Format.COMPOSE:
+        return override_files(chosen, nodes)
+    return pod_patches(chosen, nodes) if form is Format.KUBE else model_blocks(chosen, nodes, models)
 
 
 def _plain_lines(form: Format, chosen: Sequence[Recommendation]) -> Iterator[str]:
@@ -50,4 +61,4 @@ def _plain_lines(form: Format, chosen: Sequence[Recommendation]) -> Iterator[str
         deployment = one.deployment or UNKNOWN
         unit = f" ({deployment.name})" if deployment.tool in ("quadlet", "systemd") else ""
         yield comment(f"{one.workload_id} on {one.node}{unit}: {one.message}")
-        yield lines(form, one.recommended, deployment)
+        yield lines(form, one.recommended, deployment, maxima.of_container(one))

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import Final
 
+from components.tools.cli.advice.maxima import LABEL
 from components.tools.cli.screen import printable
 from schemas.limits import Limits
 from schemas.node import Deployment
@@ -20,6 +21,7 @@ class Format(StrEnum):
     QUADLET = "quadlet"
     PODMAN = "podman"
     COMPOSE = "compose"
+    KUBE = "kube"
     PULLPIRI = "pullpiri"
     CSV = "csv"
 
@@ -37,22 +39,35 @@ def cpus(millicores: int) -> str:
     return f"{millicores / MILLICORES_PER_CPU:.3f}".rstrip("0").rstrip(".")
 
 
-def lines(form: Format, limits: Limits, deployment: Deployment = UNKNOWN) -> str:
-    """The lines for one container, which agree with the other options of its `deployment`."""
-    if form is Format.PULLPIRI:
-        return "\n".join(("resources:", *quantities("limits", limits)))
-    if form is Format.COMPOSE:
+def lines(form: Format, limits: Limits, deployment: Deployment = UNKNOWN, maximum: str = "") -> str:
+    """The lines for one container, which agree with the other options of its `deployment`.
+
+    `maximum` is the value of its label memory-max; empty: it gets none.
+    """
+    if form in (Format.KUBE, Format.PULLPIRI):
+        found, label = "\n".join(("resources:", *quantities("limits", limits))), f"\n{metadata(maximum)}"
+    elif form is Format.COMPOSE:
         keys = (
             ("cpus", limits.cpu_limit and cpus(limits.cpu_limit)),
             ("mem_limit", mebibytes(limits.memory_limit)),
         )
-        return "\n".join(f"{key}: {value}" for key, value in keys if value)
-    # Quadlet has no key for CPU, and Memory= only from Podman 5.5 on.
-    return ("[Container]\nPodmanArgs=" if form is Format.QUADLET else "") + " ".join(_flags(limits, deployment))
+        found = "\n".join(f"{key}: {value}" for key, value in keys if value)
+        label = f"\nlabels:\n  {LABEL}: {maximum}"
+    elif form is Format.QUADLET:  # it has no key for CPU, and Memory= only from Podman 5.5 on
+        found = f"[Container]\nPodmanArgs={' '.join(_flags(limits, deployment))}"
+        label = f"\nLabel={LABEL}={maximum}"
+    else:
+        found, label = " ".join(_flags(limits, deployment)), f" --label={LABEL}={maximum}"
+    return found + label if maximum else found
+
+
+def metadata(maximum: str) -> str:
+    """The label memory-max, for the top of a pod or model."""
+    return f'metadata:\n  labels:\n    {LABEL}: "{maximum}"'
 
 
 def quantities(key: str, limits: Limits) -> Iterator[str]:
-    """The lines of `limits` or `requests` in a Pullpiri model. It drops a model that has an unquoted number."""
+    """The lines of `limits` or `requests` in a pod or model. Pullpiri drops a model with an unquoted number."""
     yield f"  {key}:"
     if limits.cpu_limit:
         yield f'    cpu: "{cpus(limits.cpu_limit)}"'

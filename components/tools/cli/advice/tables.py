@@ -22,15 +22,17 @@ _CONVERTED: Final = re.compile(
 
 
 def print_csv(chosen: Sequence[Recommendation], nodes: Nodes) -> None:
-    """One row for each workload. The last column has what its node lacks."""
+    """One row for each workload. `node_lacks` has what its node lacks."""
     writer = csv.writer(sys.stdout, lineterminator="\n")
     heads = ("node", "workload", "observed_s", "current_millicores", "current_mib")
-    writer.writerow((*heads, "recommended_millicores", "recommended_mib", "message", "node_lacks"))
+    writer.writerow(
+        (*heads, "recommended_millicores", "recommended_mib", "message", "node_lacks", "memory_max_mib")
+    )
     lacks = {node: as_text(nodes.lack_in_words(node, chosen)) for node in {one.node for one in chosen}}
     for one in chosen:
         limits = (each.number(name) for each in (one.current, one.recommended) for name in ROOMS)
         names = (as_text(one.node), as_text(one.workload_id))
-        writer.writerow((*names, one.observed_s, *limits, as_text(one.message), lacks[one.node]))
+        writer.writerow((*names, one.observed_s, *limits, as_text(one.message), lacks[one.node], one.memory_max))
     for warning in nodes.warnings(chosen):
         print(warning, file=sys.stderr)
 

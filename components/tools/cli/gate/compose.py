@@ -33,7 +33,8 @@ _LIMITS: Final = {
 
 def is_compose(document: Place) -> bool:
     """Whether a document belongs to a compose file."""
-    return "kind" not in (keys := document.by_key()) and ("services" in keys or "include" in keys)
+    keys = document.by_key()
+    return "kind" not in keys and any(key in keys for key in ("services", "include", "networks", "volumes"))
 
 
 def projects_of(files: Sequence[Place]) -> list[list[Place]]:
@@ -94,7 +95,7 @@ class Project:
         for document in files:  # it grows
             for entry in included.each() if (included := document.get("include")) else ():
                 paths = entry.get("path") if entry.is_map else entry
-                for path in paths.each() if paths and paths.is_list else filter(None, [paths]):
+                for path in _one_or_more(paths) if paths else ():
                     other = [one for one in self._load(path) if one.file.resolve() not in seen]
                     seen |= {one.file.resolve() for one in other}
                     files += other
@@ -118,10 +119,11 @@ class Project:
             name, file = (extends.get("service"), extends.get("file")) if extends.is_map else (extends, None)
             homes = self._load(file) if file else [document, *self._given]
             wanted = self._text(name) if name else ""
-            if (home := next((one for one in homes if one.get("services", wanted)), None)) is None:
+            found = [(home, base) for home in homes if (base := _services_of(home).get(wanted))]
+            if not found:
                 raise extends.wrong(f"there is no service {wanted!r} to extend")
-            document = home
-            layers.insert(0, _map_at(home, "services")[wanted])
+            document = found[0][0]
+            layers.insert(0, found[0][1])
         return layers
 
     def _declared(self, project: str, name: str, layers: Sequence[Place]) -> Declared:
@@ -135,7 +137,9 @@ class Project:
             replicas=self._replicas(name, layers),
             pod=project,
             has_network=self._loosely(_last(layers, "network_mode")) != "none",
-            ports=published(self._port(port) for ports in _values(layers, "ports") for port in ports.each()),
+            ports=published(
+                self._port(port) for ports in _values(layers, "ports") for port in _one_or_more(ports)
+            ),
         )
         if file := _last(layers, "label_file"):
             self._findings.note(file.line, name, "the labels in a label_file are not checked")
@@ -217,6 +221,15 @@ class Project:
 
 def _map_at(document: Place, key: str) -> dict[str, Place]:
     return found.by_key() if (found := document.get(key)) else {}
+
+
+def _services_of(document: Place) -> dict[str, Place]:
+    """A file that is only extended may have its services at the top."""
+    return _map_at(document, "services") or document.by_key()
+
+
+def _one_or_more(place: Place) -> Iterator[Place]:
+    return place.each() if place.is_list else iter([place])
 
 
 def _values(layers: Sequence[Place], *path: str) -> list[Place]:
