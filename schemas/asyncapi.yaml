@@ -4716,7 +4716,7 @@ components:
         member:
           maxLength: 128
           type: string
-          description: its name in the model, or its compose service
+          description: its name in the model or kube YAML, or its compose service
         file:
           maxLength: 4096
           type: string
