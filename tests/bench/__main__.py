@@ -22,6 +22,7 @@ BENCHMARKS = {
     "idle-services": "compare.idle_services",
     "soak": "soak",
     "crowd": "crowd",
+    "requests": "timed_requests",
     "fleet": "fleet",
 }
 """By name: the module whose `run` measures it."""

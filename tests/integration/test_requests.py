@@ -7,6 +7,7 @@ import pytest
 from components.common.messaging.manual_action import CREATED_ID, RESTORE_ID
 from components.resource_manager.manager import ResourceManager
 from components.resource_manager.store.ledger import Ledger
+from components.tools.cli.restoring.plan import changes, without_loans
 from components.tools.episodes.present import notes_on_limits
 from schemas.codec import Cleared
 from schemas.enums import CauseType
@@ -125,6 +126,15 @@ def test_memory_stays_while_it_is_used_and_returns_although_its_peak_is_known(ma
     car.need("web", memory=20)
     car.idle(65)
     assert limits(car) == CREATED, car.history()
+
+
+def test_memory_comes_as_near_to_a_manual_baseline_as_the_agent_allows(make):
+    car = make()
+    car.need("web", memory=70)
+    ask(car, None, memory_limit=80)
+    ask(car, 5)
+    car.wait(10)
+    assert (car.memory("web"), needs(car)) == (128, []), car.history()
 
 
 def test_a_new_request_replaces_the_time_and_the_value_of_the_limits_that_it_names(make):
@@ -249,6 +259,13 @@ def test_restore_and_release_undo_it(make, labels, command):
         car.publish(Cleared(ResourceState, {"node": NODE, "workload_id": "web"}))
     car.wait(2)
     assert (during(car, 10), state(car).floors) == ({CREATED}, None), car.history()
+
+
+def test_a_temporary_run_gives_it_back_when_it_ends(make):
+    car = make()
+    ask(car)
+    planned = changes(overview_of(car), [(NODE, "web")], without_loans)
+    assert {one.name: one.target for one in planned} == {"cpu_limit": 200, "memory_limit": 64}
 
 
 def test_the_maximum_of_a_mode_cuts_it_until_the_mode_ends(make):

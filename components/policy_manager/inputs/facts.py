@@ -346,7 +346,8 @@ class Facts:
         if (peak := self.usage.memory.since(self.now - tuning.STALE_S)) is None:
             is_stopped = self.running_since == self.now
             return baseline if is_stopped else None
-        if peak < baseline:
+        margin = self.margin_mib if self.account(MEMORY_LIMIT).by_hand else 0  # a created limit needs none
+        if peak + margin < baseline:
             return self._with_margin(peak, baseline)
         limit, need = self.limits[MEMORY_LIMIT], max(peak + self.margin_mib, self.memory_limit_for(peak))
         while limit // 2 >= need:
