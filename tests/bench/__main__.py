@@ -24,6 +24,7 @@ BENCHMARKS = {
     "crowd": "crowd",
     "requests": "timed_requests",
     "fleet": "fleet",
+    "samples": "samples",
 }
 """By name: the module whose `run` measures it."""
 
