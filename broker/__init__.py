@@ -8,7 +8,8 @@ of contract tests checks both:
   sent again: old metrics must not look fresh.
 - A frame over the broker's quota is sent again later. One that makes the broker disconnect is dropped and told.
 - A component acknowledges a message after its effect is committed. Otherwise the message comes again.
-- Under a flood each sender keeps its share (`thinning`).
+- Under a flood each of the `senders` keeps its share (`thinning`), even above the rate that paho can read
+  (`narrowing`). The components of one process receive each sample once (`sharing`).
 - A lost connection is retried (`backoff`). A wrong password, a refused subscription or a second instance
   (`takeover`) is final. A TLS error is not (`tls`): a vehicle's clock may be wrong at first.
 

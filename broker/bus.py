@@ -143,7 +143,7 @@ class Identity:
     def received_as(self, whole_topic: str, prefix: TopicPrefix) -> tuple[str | None, bool]:
         """`topic` and `foreign` of a delivery. The topic is None if it is neither foreign nor below the prefix."""
         topic = prefix.strip(whole_topic)
-        if not any(matches(each, whole_topic) for each in self._foreign_filters):
+        if not (self._foreign_filters and any(matches(each, whole_topic) for each in self._foreign_filters)):
             return topic, False
         ours = topic and any(matches(each.filter, topic) for each in self.subscriptions if not each.foreign)
         return (topic, False) if ours else (whole_topic, True)

@@ -4,6 +4,7 @@ import asyncio
 import logging
 import ssl
 import time
+from collections import deque
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -14,15 +15,16 @@ from paho.mqtt.reasoncodes import ReasonCode
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
 from broker.backoff import pause_after
-from broker.bus import BusCounts, Connected, Deliver, Delivery, Identity
+from broker.bus import BusCounts, Connected, Deliver, Delivery, Identity, Subscription
 from broker.frames import TopicPrefix
+from broker.intake import Intake
 from broker.limits import BrokerLimits
-from broker.link import Broken, Connack, Disconnect, Link, Packet, Puback, Suback
+from broker.link import Broken, Connack, Disconnect, Link, Packet, Puback, Suback, Unsuback
 from broker.loop import apart
+from broker.narrowing import BEHIND_S, EVERY_SAMPLE, quiet_senders
 from broker.options import BrokerOptions
 from broker.paho_client import PahoClient, explained
 from broker.takeover import taken_over
-from broker.thinning import OverloadFilter
 from broker.tls import tls_trouble
 from broker.window import SendQueue
 from schemas.codec import Frame
@@ -66,11 +68,6 @@ def refused(options: BrokerOptions, error: BaseException | None) -> End | None:
     return End(f"the broker {options} refuses us: {why}") if why else None
 
 
-def _sheddable(item: object) -> str | None:
-    """The topic of a QoS 0 message that is not retained. Nothing else may be dropped."""
-    return item.topic if isinstance(item, Delivery) and not item.qos and not item.retained else None
-
-
 class Connection:
     """Does the MQTT handshake, delivers received messages, and sends queued frames. Runs on the event loop."""
 
@@ -99,7 +96,14 @@ class Connection:
         self._counts = counts
         self._deliver = deliver
         self._prefix = TopicPrefix(options.topic_prefix)
-        self._filter = OverloadFilter(counts.thinned)
+        self._intake = Intake(deliver, counts.thinned)
+        wide = (one for one in identity.subscriptions if EVERY_SAMPLE in one.filter)
+        self._wide = () if identity.persistent else tuple(one for one in wide if not (one.foreign or one.optional))
+        """The subscriptions to everybody's samples."""
+        self._narrowed: tuple[int | None, tuple[Subscription, ...]] | None = None
+        """The packet id of the UNSUBSCRIBE whose answer ends the backlog, and what stands in for `_wide`."""
+        self._subacks_matter: deque[bool] = deque()
+        """For each later SUBSCRIBE without an answer, whether the connection is useless if it is refused."""
         self._limits = BrokerLimits()
         self._answered = self._session_present = self._paused = False
         self._birth_ticket: int | None = None
@@ -182,6 +186,7 @@ class Connection:
         """Close if open. Without DISCONNECT the broker publishes the will."""
         if not self.ended.done():
             self.ended.set_result(end)
+        self._intake.close()
         if self._link is not None:
             self._link.close()
 
@@ -189,13 +194,17 @@ class Connection:
         if self.granted_at is None:
             self._on_broken(Broken(timed_out=True))
 
-    def _on_packets(self, packets: list[Packet], behind: bool) -> None:
+    def _on_packets(self, packets: list[Packet]) -> None:
         """Handle what was read. Invalid data ends this connection and has no other effect."""
         try:
             items = [self._delivery(each) if isinstance(each, MQTTMessage) else each for each in packets]
-            for item in self._filter.keep(items, _sheddable) if behind else items:
+            behind_since = self._link.behind_since if self._link else None
+            self._intake.begin([one for one in items if isinstance(one, Delivery)], is_behind=bool(behind_since))
+            for item in items:
                 if not self.ended.done():
                     self._on_item(item)
+            if behind_since and time.monotonic() - behind_since >= BEHIND_S:
+                self._narrow()
         except ValueError as error:
             self._on_broken(Broken(invalid=str(error)))
         self.write()
@@ -203,13 +212,17 @@ class Connection:
     def _on_item(self, item: object) -> None:
         match item:
             case Delivery():
-                self._deliver(item)
+                self._intake.take(item)
             case Puback():
                 self._on_puback(item)
             case Connack():
                 self._on_connack(item)
+            case Suback() if self._subacks_matter:
+                self._on_later_suback(item)
             case Suback():
                 self._on_suback(item)
+            case Unsuback():
+                self._widen(item)
             case Disconnect():
                 self._on_disconnect(item)
             case Broken():
@@ -262,6 +275,31 @@ class Connection:
             self._client.subscribe(wanted)
         else:
             self._begin()
+
+    def _narrow(self) -> None:
+        """Subscribe only to the quiet senders; see `broker.narrowing`."""
+        intake = self._intake
+        if self._wide and self._narrowed is None and intake.sent and self.granted_at is not None:
+            quiet = quiet_senders(intake.senders.heard_at, intake.sent)
+            self._narrowed = self._exchange(self._wide, quiet), quiet
+
+    def _widen(self, unsuback: Unsuback) -> None:
+        if self._narrowed is not None and self._narrowed[0] == unsuback.packet_id and self._link is not None:
+            self._exchange(self._narrowed[1], self._wide)
+            self._narrowed = self._link.behind_since = None
+            self._intake.sent.clear()
+
+    def _exchange(self, old: tuple[Subscription, ...], new: tuple[Subscription, ...]) -> int | None:
+        """Replace subscriptions to samples without a gap. Returns the packet id of the UNSUBSCRIBE."""
+        if new:
+            options = partial(SubscribeOptions, retainHandling=SubscribeOptions.RETAIN_DO_NOT_SEND)
+            self._client.subscribe([(one.below(self._prefix), options(0, one.no_local)) for one in new])
+            self._subacks_matter.append(new is self._wide)
+        return self._client.unsubscribe([one.below(self._prefix) for one in old])[1] if old else None
+
+    def _on_later_suback(self, suback: Suback) -> None:
+        if self._subacks_matter.popleft() and any(one.is_failure for one in suback.reasons):
+            self.finish(End(f"the broker {self._options} refuses to renew the subscription to samples"))
 
     def _on_suback(self, suback: Suback) -> None:
         if self.granted_at is not None or len(suback.reasons) != len(self._identity.subscriptions):

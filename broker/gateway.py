@@ -10,7 +10,7 @@ retained messages until the private broker is full, and cannot tell a sender why
 import logging
 import secrets
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final, Self
@@ -117,6 +117,8 @@ class Gateway:
         self.thinned = Thinned()
         """The guests' messages that were dropped under a flood."""
         self.problem: str | None = None
+        self.shortcut: Callable[[Frame], bool] = lambda _: False
+        """Publishes a sample on the private broker in a cheaper way, or returns False; see `broker.sharing`."""
         self._prefix = TopicPrefix(private.topic_prefix)
         self._remedy = guests.remedy(private.host)
         status = partial(
@@ -226,7 +228,9 @@ class Gateway:
             self.thinned.note(delivery.topic)
             return
         self._bytes += size
-        self._private.publish(Frame(delivery.topic, delivery.payload, qos=0))
+        topic = self._prefix.strip(delivery.topic)
+        if not (topic and self.shortcut(Frame(topic, delivery.payload, qos=0))):
+            self._private.publish(Frame(delivery.topic, delivery.payload, qos=0))
 
     def _refuse(self, delivery: Delivery) -> None:
         """Answer a guest's message. It may have been retained, which a subscriber cannot see, so undo that too."""

@@ -17,10 +17,9 @@ from paho.mqtt.reasoncodes import ReasonCode
 
 from broker.paho_client import PahoClient
 
-READ_MAX: Final = 250
-"""Packets that are read in one go. Then the other connections and the components have their turn."""
-BEHIND_AFTER: Final = 1000
-"""After this many packets without a pause in the stream, more arrives than we can handle."""
+READ_MAX: Final = 100
+READ_BYTES_MAX: Final = 1024 * 1024
+"""Packets and bytes that are read in one go. Then the other connections and the components have their turn."""
 HURRY_FROM: Final = 50
 HURRY_S: Final = 1.0
 """After so many packets at once, no read is delayed for this long: the broker stops at 100 unacknowledged ones."""
@@ -54,6 +53,13 @@ class Suback:
 
 
 @dataclass(frozen=True)
+class Unsuback:
+    """The answer to UNSUBSCRIBE."""
+
+    packet_id: int
+
+
+@dataclass(frozen=True)
 class Puback:
     """The answer to PUBLISH."""
 
@@ -79,7 +85,7 @@ class Broken:
     """What was wrong with the broker's last packet."""
 
 
-Packet = MQTTMessage | Connack | Suback | Puback | Disconnect | Broken
+Packet = MQTTMessage | Connack | Suback | Unsuback | Puback | Disconnect | Broken
 
 
 class Received:
@@ -92,12 +98,13 @@ class Received:
         client.on_message = lambda _client, _data, message: note(message)
         client.on_connect = lambda _client, _data, flags, *told: note(Connack(flags.session_present, *told))
         client.on_subscribe = lambda _client, _data, _id, *told: note(Suback(*told))
+        client.on_unsubscribe = lambda _client, _data, packet_id, *_: note(Unsuback(packet_id))
         client.on_disconnect = lambda _client, _data, *told: note(_end(*told))
         self._on_puback: Callable[..., None] = lambda _client, _data, *told: note(Puback(*told))
 
     def read(self, at_most: int) -> bool:
-        """Read until nothing more comes. Returns False if it stopped after `at_most` reads instead."""
-        client, packets = self._client, self.packets
+        """Read until nothing more comes. Returns False if it stopped at a limit instead."""
+        client, packets, size = self._client, self.packets, 0
         client.on_publish = self._on_puback  # not while writing: paho would report each QoS 0 frame as answered
         try:
             for _ in range(at_most):
@@ -108,6 +115,9 @@ class Received:
                     )  # in place of the plain end that paho has reported
                 if client.socket() is None or (len(packets) == before and not client.has_unread()):
                     return True
+                size += sum(len(one.payload) for one in packets[before:] if isinstance(one, MQTTMessage))
+                if size >= READ_BYTES_MAX:
+                    break
         finally:
             client.on_publish = None
         return False
@@ -128,19 +138,21 @@ def _end(flags: DisconnectFlags, reason: ReasonCode, told: Properties | None) ->
 class Link:
     """Drives a connected client until `close`. All methods run on the event loop.
 
-    `on_packets` gets what was read, and whether we are behind. It is also called when a full socket has drained.
+    `on_packets` gets what was read. It is also called when a full socket has drained.
     """
 
-    def __init__(self, client: PahoClient, on_packets: Callable[[list[Packet], bool], None]) -> None:
+    def __init__(self, client: PahoClient, on_packets: Callable[[list[Packet]], None]) -> None:
         self.congested = False
         """Whether the broker reads too slowly."""
+        self.behind_since: float | None = None
+        """Since when there has always been more to read, in monotonic seconds; None: all is read."""
         self._loop = asyncio.get_running_loop()
         self._client = client
         self._on_packets = on_packets
         self._received = Received(client)
         opened: Any = client.socket()
         self._descriptor: int | None = opened.fileno()
-        self._without_pause = self._in_a_row = 0
+        self._in_a_row = 0
         self._read_at = 0.0
         self._hurry_until = 0.0
         self.read_after_s = 0.0
@@ -176,7 +188,7 @@ class Link:
         self._unwatch()
         self._client.close()
         self._client.on_socket_close = self._client.on_socket_register_write = None
-        self._on_packets = lambda _packets, _behind: None
+        self._on_packets = lambda _packets: None
 
     def _flush_soon(self) -> None:
         self._loop.call_soon(self.flush)
@@ -187,7 +199,7 @@ class Link:
         self.keep_alive()
 
     def _hand_over(self) -> None:
-        self._on_packets(self._received.take(), False)
+        self._on_packets(self._received.take())
 
     def _read(self) -> None:
         self._next_read = None
@@ -197,8 +209,8 @@ class Link:
         packets = self._received.take()
         if len(packets) >= HURRY_FROM:
             self._hurry_until = time.monotonic() + HURRY_S
-        self._without_pause = 0 if drained else self._without_pause + len(packets)
-        self._on_packets(packets, self._without_pause >= BEHIND_AFTER)
+        self.behind_since = None if drained else self.behind_since or time.monotonic()
+        self._on_packets(packets)
         if drained:
             self._gather(packets)
         else:

@@ -1,21 +1,15 @@
-"""Drops QoS 0 messages under overload, so that one sender cannot crowd out the others.
+"""QoS 0 messages that wait under overload. Their `senders` take turns, so that none can crowd out the others."""
 
-The newest messages of each topic are kept, and each sender gets its share. The first two levels of a topic
-identify the sender: `metrics/hpc-1` is one node, with everything that runs on it.
-"""
-
-import time
-from collections import Counter
-from collections.abc import Callable
-from typing import Final, TypeVar
+from collections import Counter, OrderedDict, deque
+from typing import Final, Generic, TypeVar
 
 T = TypeVar("T")
 
-PER_TOPIC: Final = 8
-"""How many messages of one topic are kept per `SHARE_S` under overload. Each read keeps its newest ones."""
-PER_SENDER: Final = 128
-"""How many messages of one sender are kept per `SHARE_S` while more data waits to be read."""
-SHARE_S: Final = 0.1
+MESSAGE_WEIGHT: Final = 1024
+"""What a message weighs beside its bytes. A weight stands for both memory and work."""
+SENDER_WEIGHT_MAX: Final = 1024 * 1024
+"""What may wait of one sender: about 1,000 small messages. Its newest one always may."""
+WEIGHT_MAX: Final = 8 * SENDER_WEIGHT_MAX
 TOPICS_MAX: Final = 2048
 """Drops are counted for at most this many topics. Above that, only the topics with the most drops are kept."""
 TOPICS_KEPT: Final = 256
@@ -24,7 +18,7 @@ TOPIC_SHOWN: Final = 512
 
 
 class Thinned:
-    """Counts dropped messages, in total and by topic. With too many topics, it keeps those with the most drops."""
+    """Counts dropped messages, in total and by the sender's topic. Of too many, it keeps the noisiest."""
 
     def __init__(self) -> None:
         self.total = 0
@@ -38,34 +32,51 @@ class Thinned:
             self.by_topic = Counter(dict(self.by_topic.most_common(TOPICS_KEPT)))
 
 
-class OverloadFilter:
-    """Chooses which messages are kept while more data arrives than we can handle."""
+def weight_of(topic: str, payload: bytes) -> int:
+    """The weight of a message."""
+    return MESSAGE_WEIGHT + len(topic) + len(payload)
+
+
+class FairQueue(Generic[T]):
+    """Each sender's items in their order. Whoever has the most waiting loses its oldest. Losses are counted."""
 
     def __init__(self, thinned: Thinned) -> None:
         self._thinned = thinned
-        self._began = -SHARE_S
-        self._per_topic = Counter[str]()
-        self._per_sender = Counter[str]()
+        self._waiting: OrderedDict[str, deque[tuple[T, int]]] = OrderedDict()
+        self._weights = Counter[str]()
+        self.weight = 0
 
-    def keep(self, items: list[T], sheddable: Callable[[T], str | None]) -> list[T]:
-        """The items to keep. `sheddable` gives the topic of an item that may be dropped, else None."""
-        per_topic, per_sender, now = self._per_topic, self._per_sender, time.monotonic()
-        if now - self._began >= SHARE_S:
-            self._began = now
-            per_topic.clear()
-            per_sender.clear()
-        kept = []
-        for item in reversed(items):
-            if (topic := sheddable(item)) is not None:
-                if per_topic[topic] >= PER_TOPIC or per_sender[sender := sender_of(topic)] >= PER_SENDER:
-                    self._thinned.note(topic)
-                    continue
-                per_topic[topic] += 1
-                per_sender[sender] += 1
-            kept.append(item)
-        return kept[::-1]
+    def put(self, sender: str, item: T, weight: int) -> None:
+        """Add an item."""
+        self._waiting.setdefault(sender, deque()).append((item, weight))
+        self._weights[sender] += weight
+        self.weight += weight
+        self._trim(sender, max(SENDER_WEIGHT_MAX, weight))
+        if self.weight > WEIGHT_MAX:
+            self.trim_all(3 * WEIGHT_MAX // 4 // len(self._waiting))  # a quarter is then free for a while
 
+    def take(self, weight: int) -> list[T]:
+        """The next items, until they reach this weight."""
+        taken, until = [], max(0, self.weight - weight)
+        while self.weight > until:
+            self._waiting.move_to_end(sender := next(iter(self._waiting)))
+            taken.append(self._pop(sender))
+        return taken
 
-def sender_of(topic: str) -> str:
-    """The assumed sender of a message on this topic, such as `metrics/hpc-1`."""
-    return "/".join(topic.split("/", 2)[:2])
+    def trim_all(self, weight: int) -> None:
+        """Leave each sender at most this weight."""
+        for sender in list(self._waiting):
+            self._trim(sender, weight)
+
+    def _trim(self, sender: str, weight: int) -> None:
+        while self._weights[sender] > weight:
+            self._pop(sender)
+            self._thinned.note(sender)
+
+    def _pop(self, sender: str) -> T:
+        item, weight = self._waiting[sender].popleft()
+        self._weights[sender] -= weight
+        self.weight -= weight
+        if not self._waiting[sender]:
+            del self._waiting[sender], self._weights[sender]
+        return item

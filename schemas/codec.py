@@ -7,12 +7,14 @@ to be answered), or a `Malformed` (for the dead letters).
 import gc
 import json
 import math
+import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import lru_cache
+from operator import itemgetter
 from typing import Any, Final
 
 import msgpack
+from cachetools import FIFOCache
 from pydantic import ValidationError
 from pydantic_core import from_json
 
@@ -30,6 +32,9 @@ NESTING_MAX: Final = 16
 HEAD_BYTES: Final = 64
 TEXT_LENGTH_MAX: Final = 1024
 """The maximum length of the text in a `BadRequest` or `Malformed`, so that it always fits into the answer."""
+DECODED_BYTES_MAX: Final = 2 * MESSAGE_BYTES_MAX
+"""The payloads whose messages are cached. A message takes up to 50 times the memory of its payload."""
+_ENTRY_BYTES: Final = 1024
 
 _KINDS: Final = {str, int, float, bool, type(None), dict, list}
 """The types that JSON has too. MessagePack also has binary values, timestamps and extension types."""
@@ -182,8 +187,18 @@ def decode(address: str, payload: bytes) -> Decoded:
         return _refused(topic, address, payload, body, error)
 
 
-decode_once: Final = lru_cache(maxsize=48)(decode)
-"""Components in one process receive the same messages close together. This cache parses each only once."""
+_DECODED: Final[FIFOCache[tuple[str, bytes], tuple[Decoded, int]]] = FIFOCache(DECODED_BYTES_MAX, itemgetter(1))
+_DECODING: Final = threading.Lock()
+
+
+def decode_once(address: str, payload: bytes) -> Decoded:
+    """Like `decode`. Components in one process receive the same messages close together, so these are cached."""
+    with _DECODING:
+        if (found := _DECODED.get((address, payload))) is None:
+            found = decode(address, payload), len(address) + len(payload) + _ENTRY_BYTES
+            if found[1] <= DECODED_BYTES_MAX:
+                _DECODED[address, payload] = found
+    return found[0]
 
 
 def _unpack_whole(payload: bytes, kind: type[Message]) -> tuple[dict[str, Any], Wire]:

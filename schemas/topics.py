@@ -4,6 +4,7 @@ Subscriptions, the ACL, the AsyncAPI document and the page of messages come from
 Each message type has one topic, so the message determines its address.
 """
 
+import re
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
@@ -247,12 +248,21 @@ def address_of(message: Message) -> str:
     return topic.address(vars(message)) if topic.fields else topic.template
 
 
-@lru_cache(maxsize=16_384)
+_OF_SAMPLES: Final = re.compile(r"metrics/[^/]*/app/")
+_TEMPLATES: Final = tuple((topic, topic.template.split("/")) for topic in TOPICS)
+_ADDRESS_LENGTH_MAX: Final = 512
+"""No topic of the registry is longer. So the cache below is bounded in size."""
+
+
 def lookup(address: str) -> tuple[Topic, Mapping[str, str]] | None:
     """The registry row of a concrete topic and the field values in it; None for an unknown topic."""
+    return _lookup(address) if len(address) <= _ADDRESS_LENGTH_MAX else None
+
+
+@lru_cache(maxsize=4096)
+def _lookup(address: str) -> tuple[Topic, Mapping[str, str]] | None:
     levels = address.split("/")
-    for topic in TOPICS:
-        template = topic.template.split("/")
+    for topic, template in _TEMPLATES:
         if len(template) != len(levels):
             continue
         values: dict[str, str] = {}
@@ -276,3 +286,8 @@ def may_be_retained(address: str) -> bool:
 def is_control(address: str) -> bool:
     """Whether the topic carries the mode or the pauses."""
     return address.startswith("control/")
+
+
+def is_sample(address: str) -> bool:
+    """Whether a topic or a filter is one of applications' samples."""
+    return _OF_SAMPLES.match(address) is not None

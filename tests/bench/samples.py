@@ -110,7 +110,9 @@ def run(scale: Scale, progress: Progress) -> Report:
                 ours, bare = under(load, up, seconds)
                 us = 1e6 / (load.per_s * load.samples)
                 what = f"{way}: a sample in {load.form}, {load.samples:,} in a message"
-                report.add(what, (ours - at_rest) * us, "µs", baseline=bare * us, most=4 if load.samples == 1 else None)
+                report.add(
+                    what, (ours - at_rest) * us, "µs", baseline=bare * us, most=4 if load.samples == 1 else None
+                )
             grown = psutil.Process(up.pid).memory_info().rss / 2**20
             report.add(f"{way}: memory afterwards", grown, "MiB", baseline=mib, most=1.25)
             if lost := left_out(up):

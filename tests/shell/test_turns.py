@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from broker.bus import Delivery
 from broker.loop import on_loop
 from components.common.component import Instant, Output
 from components.common.database.storage import Database, StorageError
@@ -109,12 +108,3 @@ def test_an_observer_does_not_wait_while_the_broker_would_stop_sending(monkeypat
         stage.probe.observes_only = True
         on_loop(lambda: list(map(stage.bus.deliver, THREE * 20)))
         until(lambda: len(stage.bus.acked) == 60, "acknowledged")
-
-
-def test_an_order_with_qos_0_keeps_its_place_when_the_turn_is_over(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shell, "TURN_S", 0)
-    order = Delivery("control/mode", b'{"mode": "parking"}', qos=0)
-    with running(Probe()) as stage:
-        on_loop(lambda: list(map(stage.bus.deliver, [order, *THREE])))
-        until(lambda: len(stage.bus.acked) >= 3, "acknowledged")
-        assert stage.bus.acked[0] == order

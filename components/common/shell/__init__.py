@@ -10,8 +10,8 @@ A turn takes all that has arrived for one component:
 3. Its messages leave in their order, and then the acknowledgements.
 4. Blocking work begins in a few threads (`calls`). Results come back through `handle`.
 
-Metrics that do not fit into a turn wait in `fair`, where senders alternate. Components that only observe get their
-turn 30 ms later, so that they delay no scaling.
+Components that only observe get their turn 30 ms later, so that they delay no scaling. `noise` names the senders
+of a flood.
 
 `shell` ticks one component and ends it. `status` holds its client id, birth and will, and settles which of two
 machines keeps a node's name. `run` joins several components in a process: if one stops for good, all do, unless it

@@ -16,18 +16,16 @@ from broker.loop import apart, loop, on_loop, soon
 from components.common.component import Component, Instant
 from components.common.shell.calls import Calls
 from components.common.shell.dispatch import Dispatcher, clock
-from components.common.shell.fair import FairQueue, Noise
 from components.common.shell.logs import about
+from components.common.shell.noise import Noise
 from components.common.shell.outbox import Log
 from components.common.shell.status import OwnStatus, identity_of
 from schemas.enums import ConnectionState
 from schemas.message import Wire
-from schemas.topics import Role, is_control
+from schemas.topics import Role
 
 _log = logging.getLogger(__name__)
 
-TURN_S: Final = 0.005
-"""A component handles waiting metrics for this long; then another component has its turn."""
 OBSERVER_DELAY_S: Final = 0.03
 """Messages for a component that only observes wait this long. Most scalings have ended by then."""
 OBSERVER_WAITING_MAX: Final = 50
@@ -87,7 +85,6 @@ class Shell:
         self._status = OwnStatus(component.role, component.instance, boot_id, component.machine, configuration)
         if warnings and component.role is Role.POLICY_MANAGER:  # all read the same file, so one of them tells
             self._status.doubts = f"configuration: {'; '.join(warnings)}"
-        self._metrics = FairQueue()
         identity = identity_of(component, self._status, wire, topic_prefix)
         try:
             self.bus = connect(identity, self._arrived)
@@ -99,7 +96,7 @@ class Shell:
         self.counters = self._dispatcher.counters
         self._events: deque[tuple[BusEvent, Instant | None]] = deque()
         self._turn_due = False
-        self.noise = Noise(self.bus.counts.thinned, self._metrics.thinned)
+        self.noise = Noise(self.bus.counts.thinned)
         self._pause_s = TICK_S
         self._next_tick: asyncio.TimerHandle | None = None
         self.busy_since: float | None = None
@@ -208,21 +205,13 @@ class Shell:
             soon(partial(loop().call_later, after_s, turn) if after_s else turn)
 
     def _take_all(self) -> None:
-        """Handle what has arrived, in its order. When the turn's time is over, QoS 0 messages wait.
-
-        An order must keep its place even with QoS 0, or an old one could pass for a new one.
-        """
+        """Handle what has arrived, in its order. The bus delivers only a little at a time, even under a flood."""
         self._turn_due = False
-        until = time.monotonic() + (OBSERVER_DELAY_S if self.component.observes_only else TURN_S)
         for _ in range(len(self._events)):
             event, arrived_at = self._events.popleft()
             match event:
                 case _ if self._stopping:
                     pass  # what is not acknowledged comes again
-                case Delivery(topic=topic) if is_control(topic):
-                    self._take(event, arrived_at)
-                case Delivery(qos=0) if self._metrics or time.monotonic() >= until:
-                    self._metrics.put(event)
                 case Delivery():
                     self._take(event, arrived_at)
                 case Connected():
@@ -230,21 +219,13 @@ class Shell:
                     self._dispatcher.connected(event)
                 case Disconnected():
                     self._lost(event)
-        self._take_metrics()
-
-    def _take_metrics(self) -> None:
-        until = time.monotonic() + TURN_S
-        while self._metrics and not self._stopping:
-            if time.monotonic() >= until:
-                self._want_turn(0.0)
-                return
-            self._take(self._metrics.take())
+        self._after_item()
 
     def _take(self, delivery: Delivery, arrived_at: Instant | None = None) -> None:
         self._dispatcher.delivered(delivery, arrived_at)
         if self._status.gives_way is not None:
             self._stop_for_good(self._status.gives_way, replaced=True)
-        self._after_item()
+        self._renew_if_asked()
 
     def _posted(self, item: object) -> None:
         self._posts -= 1

@@ -19,6 +19,7 @@ from pydantic import ValidationError
 
 from broker.access import component_identity
 from broker.options import BrokerOptions
+from broker.sharing import SharedSamples
 from broker.statistics import BrokerStatistics
 from components import __version__
 from components.common.settings import Settings
@@ -235,7 +236,10 @@ def _with_gateway(connect: Connect, settings: Settings, roles: Sequence[Role]) -
     from components.tools.cli.gateway import counting_floods, gateway_of  # an agent alone does not load it
 
     gateway = gateway_of(settings)
-    return counting_floods(connect, gateway) if gateway else connect, gateway
+    shared = SharedSamples(counting_floods(connect, gateway) if gateway else connect, Role.MONITORING_SERVER)
+    if gateway is not None:
+        gateway.shortcut = shared.publish
+    return shared.connect, gateway
 
 
 def _first_usable_options(settings: Settings, roles: Sequence[Role]) -> BrokerOptions:

@@ -1,0 +1,117 @@
+"""The components of one process receive each sample of an application only once.
+
+Receiving a message costs more than judging it. So the carrier's connection brings the samples for all components
+that subscribe to them, and the gateway's samples do not come back from the broker. Everything else is unchanged:
+each component has its own connection, and every sample is published on the broker.
+"""
+
+import logging
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from broker.bus import Bus, BusEvent, Connected, Deliver, Delivery, Disconnected, Identity
+from broker.loop import loop, on_loop
+from broker.thinning import weight_of
+from schemas.codec import MESSAGE_BYTES_MAX, Frame
+from schemas.topics import is_sample, lookup
+
+_log = logging.getLogger(__name__)
+
+HELD_MAX: Final = 128 * 1024
+"""A reader gets its samples at once when they weigh this much. `decode_once` still has them then."""
+
+
+class _Reader:
+    """A component that gets its samples from the carrier. They wait as long as its other messages would."""
+
+    def __init__(self, deliver: Deliver, after_s: float) -> None:
+        self._deliver = deliver
+        self._after_s = after_s
+        self._held: list[Delivery] = []
+        self._weight = 0
+
+    def hold(self, sample: Delivery) -> None:
+        if not self._held:
+            loop().call_later(self._after_s, self._release)
+        self._held.append(sample)
+        self._weight += weight_of(sample.topic, sample.payload)
+        if self._weight >= HELD_MAX:
+            self._release()
+
+    def deliver(self, event: BusEvent) -> None:
+        """An event of its own connection comes after the samples that may have caused it."""
+        self._release()
+        self._deliver(event)
+
+    def _release(self) -> None:
+        held, self._held, self._weight = self._held, [], 0
+        for sample in held:
+            self._deliver(sample)
+
+
+class SharedSamples:
+    """Makes the buses of a process. `carrier` is the principal of a component that subscribes to all samples."""
+
+    def __init__(self, connect: Callable[[Identity, Deliver], Bus], carrier: str) -> None:
+        self._connect = connect
+        self._principal = carrier
+        self._carrier: tuple[Bus, Deliver] | None = None
+        self._is_connected = False
+        self._readers: dict[str, _Reader] = {}
+        self._spare_identity: Identity | None = None
+        self._spare: Bus | None = None
+
+    def connect(self, identity: Identity, deliver: Deliver) -> Bus:
+        """A bus, not started yet. The carrier must come first: a component before it reads for itself."""
+        samples = tuple(one for one in identity.subscriptions if not one.foreign and is_sample(one.filter))
+        others = tuple(one for one in identity.subscriptions if one not in samples)
+        if identity.principal == self._principal:
+            own = (*others, *(replace(one, no_local=True) for one in samples))
+            bus = self._connect(replace(identity, subscriptions=own), partial(self._on_carrier, deliver))
+            self._carrier = bus, deliver
+            return bus
+        if not samples or self._carrier is None:
+            return self._connect(identity, deliver)
+        reader = _Reader(deliver, identity.read_after_s)
+        bus = self._connect(replace(identity, subscriptions=others), reader.deliver)
+        on_loop(partial(self._readers.update, {identity.client_id: reader}))
+        self._spare_identity = Identity(f"{identity.client_id}-samples", samples, principal=identity.principal)
+        return bus
+
+    def publish(self, frame: Frame) -> bool:
+        """Publish a sample as the carrier, and hand it to this process. False: the caller must publish it.
+
+        That holds for all that a broker might answer with a disconnection, too. Call this on the event loop.
+        """
+        is_plain = len(frame.payload) <= MESSAGE_BYTES_MAX and is_sample(frame.topic) and lookup(frame.topic)
+        if self._carrier is None or not (self._is_connected and is_plain):
+            return False
+        bus, deliver = self._carrier
+        try:
+            bus.publish(frame)
+        except ValueError:  # it is above this broker's limit
+            return False
+        self._on_carrier(deliver, Delivery(frame.topic, frame.payload, qos=0))
+        return True
+
+    def _on_carrier(self, deliver: Deliver, event: BusEvent) -> None:
+        deliver(event)
+        if isinstance(event, Delivery):
+            self._share(event)
+            return
+        self._is_connected = isinstance(event, Connected)
+        if isinstance(event, Disconnected) and event.fatal and self._spare is None and self._spare_identity:
+            _log.info("the other components now receive the samples themselves")
+            self._spare = self._connect(self._spare_identity, self._on_spare)
+            self._spare.start()
+
+    def _on_spare(self, event: BusEvent) -> None:
+        if isinstance(event, Delivery) and not self._is_connected:
+            self._share(event)
+
+    def _share(self, delivery: Delivery) -> None:
+        if is_sample(delivery.topic):
+            for reader in self._readers.values():
+                reader.hold(delivery)
