@@ -236,6 +236,11 @@ class AppMetrics(Message):
         return (*self._earlier, self)
 
     @property
+    def alone(self) -> Self:
+        """The sample without the earlier ones of its payload, for whoever keeps it."""
+        return self.model_construct(**vars(self)) if self._earlier else self
+
+    @property
     def dropped(self) -> tuple[str, ...]:
         """What could not be used of its payload, each with cause and remedy."""
         return self._dropped
@@ -248,7 +253,7 @@ class AppMetrics(Message):
     @property
     def measured(self) -> bool:
         """Whether the message has any measurement."""
-        return bool(self.values) or any(getattr(self, name) is not None for name in NAMED)
+        return bool(self.values) or (self.latency_ms, self.throughput, self.fps) != (None, None, None)
 
     @property
     def measures(self) -> dict[str, float]:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgpack
 
-from schemas.message import ID_LENGTH_MAX, LARGEST_INTEGER, Wire, nearest
+from schemas.message import ID_LENGTH_MAX, LARGEST_INTEGER, NAME_LENGTH_MAX, Wire, nearest
 from schemas.metrics import MEASURES, NAMED, UNREAD_MAX, VALUES_MAX, AppMetrics, AppValue, from_pullpiri, stamp_ms
 from schemas.operations import RejectReason
 from schemas.payload_text import PADDING, number_of, text_of
@@ -22,6 +22,8 @@ SAMPLES_MAX: Final = 1000
 STAMPS: Final = ("ts", "timestamp", "time")
 
 _KNOWN: Final = frozenset((*AppMetrics.model_fields, *STAMPS))
+_OPTIONAL: Final = ("id", "source", *STAMPS)
+_DECODER: Final = json.JSONDecoder(strict=False)
 _OF_PRINTF: Final = re.compile(r"(?<=[:,\[])\s*[+-]?(nan|inf)(?=\s*[,}\]])", re.IGNORECASE)
 """C's printf writes these words, which JSON lacks."""
 _PACKED_MAPS_AND_ARRAYS: Final = frozenset((*range(0x80, 0xA0), *range(0xDC, 0xE0)))
@@ -91,8 +93,9 @@ class _Reader:
         common = self.common(body)
         if common is None:
             return None
-        for name in [name for name in body if name not in _KNOWN][: 2 * UNREAD_MAX]:
-            self._unknown(_shown(name), body[name])
+        if not body.keys() <= _KNOWN:
+            for name in [name for name in body if name not in _KNOWN][: 2 * UNREAD_MAX]:
+                self._unknown(_shown(name), body[name])
         measures = {name: self.number(name, body[name]) for name in NAMED if name in body}
         return AppMetrics.model_validate({**common, **measures, "values": self._values(body.get("values"))})
 
@@ -106,6 +109,8 @@ class _Reader:
         if body.get("v", 1) != 1:
             self._drop("v is the version of the format: send 1, or leave it out")
             return None
+        if body.keys().isdisjoint(_OPTIONAL):
+            return {**self._named, "ts": None, "wire": self._wire}
         texts = {name: self._text(name, body[name]) for name in ("id", "source") if body.get(name) is not None}
         stamp = next((self._stamp(name, body[name]) for name in STAMPS if body.get(name) is not None), None)
         return {**self._named, **texts, "ts": stamp, "wire": self._wire}
@@ -132,7 +137,9 @@ class _Reader:
             if len(values) == VALUES_MAX:
                 self._drop(f"values has more than {VALUES_MAX} numbers, and only the first are read: send fewer")
                 break
-            if (number := self.number(f"values.{_shown(name)}", value, signed=True)) is not None:
+            if len(str(name)) > NAME_LENGTH_MAX:
+                self._drop(f"a name in values has more than {NAME_LENGTH_MAX} characters: shorten it")
+            elif (number := self.number(f"values.{_shown(name)}", value, signed=True)) is not None:
                 values[_encodable(name)] = number
         return values
 
@@ -192,14 +199,14 @@ def _unpack(payload: bytes) -> Any:
 
 
 def _parse(text: str) -> Any:
-    if (number := number_of(text)) is not None:
+    if not text.startswith(("{", "[")) and (number := number_of(text)) is not None:
         return number
     if not text:
         raise ValueError("it is empty")
     try:
-        return json.loads(text, strict=False)
+        return _DECODER.decode(text)
     except ValueError:
-        return json.loads(_OF_PRINTF.sub("NaN", text), strict=False)
+        return _DECODER.decode(_OF_PRINTF.sub("NaN", text))
 
 
 def _finite(value: Any) -> float | None:

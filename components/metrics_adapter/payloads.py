@@ -6,6 +6,7 @@ Each becomes records in the shape of Telegraf's JSON, so that one path finds a n
 import json
 import math
 import re
+import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
@@ -15,6 +16,9 @@ from schemas.payload_text import number_of, text_of
 
 PAYLOAD_MAX: Final = 256 * 1024
 DEPTH_MAX: Final = 12
+PATHS_BYTES_MAX: Final = 8 * 1024 * 1024
+"""The memory for the records of one message. Each number repeats the keys above it, so they outgrow the text."""
+_NUMBER_BYTES, _RECORD_BYTES = 50, 400
 _COLLECTD: Final = re.compile(r"(\d{9,}+\.?\d*+|N):(\S++)", re.IGNORECASE | re.ASCII)
 _WORD: Final = r"(?:[^\\,= \n]|\\.)++"
 _STRING: Final = r'"(?:[^"\\]++|\\.)*+"'
@@ -45,6 +49,17 @@ class PayloadRecord:
         """The number at `path`. Telegraf's `fields.x` may also be written `x`, or `MEASUREMENT.x`."""
         tried = (path, f"fields.{path}", f"fields.{path.removeprefix(f'{self.name}.')}")
         return next((self.numbers[one] for one in tried if one in self.numbers), None)
+
+
+class _Budget:
+    def __init__(self) -> None:
+        self._left = PATHS_BYTES_MAX
+
+    def spend(self, size: int) -> None:
+        self._left -= size
+        if self._left < 0:
+            limit = f"the limit of {PATHS_BYTES_MAX >> 20} MiB"
+            raise SourceError(f"a message's numbers and their paths pass {limit}; send fewer, or shorten the keys")
 
 
 def records_in(payload: bytes, topic: str) -> list[PayloadRecord]:
@@ -92,6 +107,7 @@ def _collectd_numbers(values: str) -> list[float]:
 def _json(text: str) -> list[PayloadRecord]:
     """The records of one JSON document or of several in a row. A batch is a record, and so is each member."""
     records, decoder, gap, at = [], json.JSONDecoder(), re.compile(r"\s*"), 0
+    budget = _Budget()
     while at < len(text):
         try:
             document, at = decoder.raw_decode(text, at)
@@ -100,12 +116,16 @@ def _json(text: str) -> list[PayloadRecord]:
         at = gap.match(text, at).end()  # type: ignore[union-attr]  # the pattern matches everywhere
         batch = document.get("metrics") if isinstance(document, dict) else document
         members = [one for one in batch if isinstance(one, dict)] if isinstance(batch, list) else []
-        records += [_record(one) for one in (document, *members)]
+        records += [_record(one, budget) for one in (document, *members)]
     return records
 
 
-def _record(document: Any) -> PayloadRecord:
-    numbers = dict(_numbers(document, ()))
+def _record(document: Any, budget: _Budget) -> PayloadRecord:
+    budget.spend(_RECORD_BYTES)
+    numbers = {}
+    for path, number in _numbers(document, ()):
+        budget.spend(_NUMBER_BYTES + sys.getsizeof(path))
+        numbers[path] = number
     if not isinstance(document, dict):
         return PayloadRecord(numbers)
     tags = document.get("tags")

@@ -5,13 +5,12 @@ All but the gauge are computed from the increase since the last scrape, over all
 
 import math
 from collections import defaultdict
-from functools import lru_cache
 from typing import Final
 
 from components.common.component import Instant
 from components.metrics_adapter.histogram import Observations, quantile
 from components.metrics_adapter.processes import Processes, Seen
-from components.metrics_adapter.scrape import SERIES_MAX, Labels, Series, start_time
+from components.metrics_adapter.scrape import Labels, Series, start_time
 from components.metrics_adapter.selection import DISTRIBUTIONS, Scraped, choose_metric, select
 from components.metrics_adapter.slow_series import describe_slow, slow_labels
 from components.metrics_adapter.source import (
@@ -167,7 +166,6 @@ def _observations(buckets: Series, sums: Series) -> list[Observations]:
     ]
 
 
-@lru_cache(maxsize=SERIES_MAX)
 def _series_and_bound(labels: Labels) -> tuple[Labels, float]:
     others = dict(labels)
     try:

@@ -5,12 +5,14 @@ lines are only cut into name, labels and value here. It parses the labels of the
 """
 
 import re
+import threading
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from typing import Final
 
+from cachetools import LRUCache, cached
 from prometheus_client.parser import text_string_to_metric_families
 
 from components.common.settings.sources import METRIC_PATTERN
@@ -21,6 +23,9 @@ SERIES_MAX: Final = 10_000
 """The most lines that one metric may have."""
 LABELS_LENGTH_MAX: Final = 2048
 """prometheus_client's time grows with the square of the length of a line."""
+LABELS_BYTES_MAX: Final = 12 * 1024 * 1024
+"""The memory for parsed labels. It holds `SERIES_MAX` series with four labels each."""
+PAIRS_REMEMBERED: Final = 1024
 _STRING: Final = r'"(?:[^"\\\n]++|\\.)*+"'
 _LINE: Final = re.compile(
     rf"\n[ \t]*+(?:#[ \t]++(TYPE|UNIT)[ \t]++)?({METRIC_PATTERN}|{_STRING}|)(?=[{{ \t])"
@@ -131,9 +136,20 @@ def _type_of(name: str, declared: str | None) -> str:
     return "counter" if name.endswith(("_total", *_PARTS)) else "gauge"
 
 
-@lru_cache(maxsize=SERIES_MAX)
+def _bytes_of(labels: Labels) -> int:
+    """Roughly the memory of an entry of the cache, whose key holds each character again."""
+    return 300 + sum(170 + 2 * len(name + value) for name, value in labels)
+
+
+@lru_cache(PAIRS_REMEMBERED)
+def _shared(pair: tuple[str, str]) -> tuple[str, str]:
+    """The series of a metric repeat most labels. Each is then kept only once."""
+    return pair
+
+
+@cached(LRUCache(LABELS_BYTES_MAX, _bytes_of), key=str, lock=threading.Lock())
 def _labels(text: str) -> Labels:
     if len(text) > LABELS_LENGTH_MAX:
         raise ValueError
     (family,) = text_string_to_metric_families(f"series{text} 0")
-    return tuple(sorted(family.samples[0].labels.items()))
+    return tuple(map(_shared, sorted(family.samples[0].labels.items())))

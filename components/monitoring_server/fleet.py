@@ -25,8 +25,10 @@ _log = logging.getLogger(__name__)
 
 WORKLOADS_MAX: Final = 100_000
 WORKLOADS_OF_NODE_MAX: Final = 2_000
-"""A client that may publish for one node cannot invent more workloads than this. Listed ones get as many more."""
+"""A client that may publish for one node cannot invent more workloads than this."""
 NODES_MAX: Final = 10_000
+AGENTS_FACTOR: Final = 2
+"""What an agent reports may pass these limits by this factor. So invented names never take its place."""
 NODES_NAMED: Final = 4
 _NO_MORE: Final = ", and the limit is reached: others are not watched; check the names below metrics/"
 SILENT_S: Final = 300.0
@@ -111,11 +113,11 @@ class Fleet:
         for node in self.nodes.values():
             yield from node.workloads.values()
 
-    def node(self, name: str) -> Node | None:
+    def node(self, name: str, *, of_agent: bool = True) -> Node | None:
         """The node with this name. A new one is created, unless there are too many: then None."""
         found = self.nodes.get(name)
         if found is None:
-            if len(self.nodes) >= NODES_MAX:
+            if len(self.nodes) >= NODES_MAX * (AGENTS_FACTOR if of_agent else 1):
                 self.refused.inc()
                 return None
             found = self.nodes[name] = Node(name)
@@ -123,8 +125,8 @@ class Fleet:
 
     def admit(self, node: Node, name: str, now: float) -> Workload | None:
         """A new workload; None when there are too many."""
-        is_full = len(node.workloads) >= WORKLOADS_OF_NODE_MAX * (2 if name in node.listed else 1)
-        if self.workloads >= WORKLOADS_MAX or is_full:
+        factor = AGENTS_FACTOR if name in node.listed else 1
+        if self.workloads >= WORKLOADS_MAX * factor or len(node.workloads) >= WORKLOADS_OF_NODE_MAX * factor:
             self.refused.inc()
             if node.name not in self._full and len(self._full) < NODES_MAX:
                 self._full.add(node.name)

@@ -212,7 +212,7 @@ class MonitoringServer(Component):
             message = message.model_copy(update={"node": present})
         settled = now.monotonic >= self._settled_at
         self._unmatched.check(message, now.monotonic, self._agents if settled else None, topic_suffix)
-        node = self.fleet.node(message.node)
+        node = self.fleet.node(message.node, of_agent=False)
         if node is None:
             return []
         name = node.aliases.name_of(message.workload_id)  # only applications use aliases

@@ -9,6 +9,7 @@ from components.common.settings import Settings
 from components.monitoring_server.fleet import WORKLOADS_OF_NODE_MAX
 from components.monitoring_server.server import MonitoringServer
 from schemas.metrics import AppMetrics
+from schemas.node import ContainerReport, NodeSnapshot
 from tests.monitoring_server.driver import refused
 
 
@@ -58,3 +59,18 @@ def test_that_there_is_no_room_at_all_is_a_problem(monkeypatch: pytest.MonkeyPat
         server.handle(AppMetrics(node=f"n{number}", workload_id="nav", latency_ms=1), Instant(1.0, 1))
 
     assert str(server.problem).startswith("2 workloads of ")
+
+
+@pytest.mark.parametrize("bound", ["WORKLOADS_MAX", "NODES_MAX"])
+def test_what_an_agent_lists_has_room_after_invented_nodes_have_taken_it_all(monkeypatch, bound) -> None:
+    monkeypatch.setattr(f"components.monitoring_server.fleet.{bound}", 5)
+    server, now = MonitoringServer(Settings(), lambda: "id"), Instant(1.0, 1)
+    for number in range(20):
+        server.handle(AppMetrics(node=f"invented{number}", workload_id="nav", latency_ms=1), now)
+
+    listed = (ContainerReport(workload_id="nav", running=True),)
+    server.handle(NodeSnapshot(node="real", boot_id=1, seq=1, trigger="START", containers=listed), now)
+    server.handle(AppMetrics(node="real", workload_id="nav", latency_ms=1), now)
+
+    assert server.fleet.find("real", "nav") is not None
+    assert server.fleet.workloads == 6

@@ -122,6 +122,7 @@ def test_workloads_and_nodes_are_bounded_and_what_found_no_room_is_counted(
 ) -> None:
     monkeypatch.setattr(fleet, "WORKLOADS_MAX", 2)
     monkeypatch.setattr(fleet, "NODES_MAX", 2)
+    monkeypatch.setattr(fleet, "AGENTS_FACTOR", 1)
     monitor = MonitorDriver(ANY)
     for workload in "abcd":
         monitor.latency(1, workload=workload)

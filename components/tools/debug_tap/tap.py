@@ -12,12 +12,14 @@ from components.common.component import Component, Instant, Output
 from components.common.metrics import counter
 from components.tools.debug_tap.rendering import render
 from schemas.codec import Frame
-from schemas.topics import DEBUG_PREFIX, OBSERVABLE, Role, lookup
+from schemas.topics import DEBUG_PREFIX, OBSERVABLE, Role, is_sample, lookup
 
 PER_TOPIC_PER_S: Final = 100
 """A scaling has about seven statuses, and a busy node has several scalings a second."""
 SAMPLES_PER_TOPIC_PER_S: Final = 2
 """Samples come ten times a second just when the node is short of CPU. Nobody reads that fast."""
+SAMPLES_PER_APPLICATION_PER_S: Final = 150
+"""An application that invents names of metrics gets no more copies than one with all 67 that are read."""
 TOPICS_MAX: Final = 20_000
 """Topics whose messages are counted at a time; with more, the next second begins early."""
 
@@ -102,7 +104,10 @@ class DebugTap(Component):
             self._second_ends_at = now.monotonic + 1
         self._offered[topic] += 1
         most = SAMPLES_PER_TOPIC_PER_S if topic.startswith("metrics/") else PER_TOPIC_PER_S
-        return self._offered[topic] <= most
+        if self._offered[topic] > most or not is_sample(topic):
+            return self._offered[topic] <= most
+        self._offered[application := "/".join((*topic.split("/", 4)[:4], "#"))] += 1
+        return self._offered[application] <= SAMPLES_PER_APPLICATION_PER_S
 
 
 def _repeat(topic: str, payload: bytes) -> list[Output]:

@@ -42,7 +42,8 @@ class Measures:
         match message:
             case AppMetrics():
                 key = (message.node, message.workload_id)
-                return self.apps.put(key, _completed(message, self.apps.get(key)), now_ms)
+                newest = _completed(message.alone, self.apps.get(key))
+                return self.apps.put(key, newest, now_ms, always=key in self.uses)  # what an agent lists has room
             case NodeMetrics():
                 return self.loads.put(message.node, message, now_ms)
             case NodeSnapshot():

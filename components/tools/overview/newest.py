@@ -23,9 +23,9 @@ class ExpiringMap(dict[K, V]):
     def __init__(self) -> None:
         self._received_ms: dict[K, int] = {}
 
-    def put(self, key: K, value: V, now_ms: int) -> bool:
+    def put(self, key: K, value: V, now_ms: int, *, always: bool = False) -> bool:
         """Keep a value. Returns whether there was room."""
-        if room := key in self or len(self) < WORKLOADS_MAX:
+        if room := always or key in self or len(self) < WORKLOADS_MAX:
             self[key], self._received_ms[key] = value, now_ms
         return room
 
