@@ -91,8 +91,7 @@ def burst(broker, started, frames):
         assert on_loop(lambda: all(map(sender.bus.publish, (*frames, Frame("end", b"end")))))
     finally:
         os.kill(broker.pid, signal.SIGCONT)
-    listener.wait_messages(b"end")
-    total = sum(frame.topic.startswith("metrics/") for frame in frames) + 1
+    total = len(frames) + 1
     eventually(lambda: len(listener.messages) + listener.bus.counts.thinned.total >= total, "all is accounted for")
     return listener
 
