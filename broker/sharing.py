@@ -19,7 +19,7 @@ from schemas.topics import is_sample, lookup
 
 _log = logging.getLogger(__name__)
 
-HELD_MAX: Final = 128 * 1024
+HELD_MAX: Final = 64 * 1024
 """A reader gets its samples at once when they weigh this much. `decode_once` still has them then."""
 
 

@@ -35,6 +35,8 @@ TEXT_LENGTH_MAX: Final = 1024
 DECODED_BYTES_MAX: Final = 2 * MESSAGE_BYTES_MAX
 """The payloads whose messages are cached. A message takes up to 50 times the memory of its payload."""
 _ENTRY_BYTES: Final = 1024
+_SAMPLE_BYTES: Final = 32
+"""What each sample of an array counts in addition, since it takes far more."""
 
 _KINDS: Final = {str, int, float, bool, type(None), dict, list}
 """The types that JSON has too. MessagePack also has binary values, timestamps and extension types."""
@@ -195,7 +197,9 @@ def decode_once(address: str, payload: bytes) -> Decoded:
     """Like `decode`. Components in one process receive the same messages close together, so these are cached."""
     with _DECODING:
         if (found := _DECODED.get((address, payload))) is None:
-            found = decode(address, payload), len(address) + len(payload) + _ENTRY_BYTES
+            message = decode(address, payload)
+            samples = len(message.samples) if isinstance(message, AppMetrics) else 0
+            found = message, len(address) + len(payload) + _ENTRY_BYTES + samples * _SAMPLE_BYTES
             if found[1] <= DECODED_BYTES_MAX:
                 _DECODED[address, payload] = found
     return found[0]
