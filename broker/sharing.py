@@ -70,7 +70,7 @@ class SharedSamples:
         if identity.principal == self._principal:
             own = (*others, *(replace(one, no_local=True) for one in samples))
             bus = self._connect(replace(identity, subscriptions=own), partial(self._on_carrier, deliver))
-            self._carrier = bus, deliver
+            self._carrier, self._is_connected = (bus, deliver), False
             return bus
         if not samples or self._carrier is None:
             return self._connect(identity, deliver)
@@ -90,11 +90,12 @@ class SharedSamples:
             return False
         bus, deliver = self._carrier
         try:
-            bus.publish(frame)
+            is_sent = bus.publish(frame)  # not if the carrier has stopped
         except ValueError:  # it is above this broker's limit
             return False
-        self._on_carrier(deliver, Delivery(frame.topic, frame.payload, qos=0))
-        return True
+        if is_sent:
+            self._on_carrier(deliver, Delivery(frame.topic, frame.payload, qos=0))
+        return is_sent
 
     def _on_carrier(self, deliver: Deliver, event: BusEvent) -> None:
         deliver(event)

@@ -236,7 +236,7 @@ class AppMetrics(Message):
         return (*self._earlier, self)
 
     @property
-    def alone(self) -> Self:
+    def alone(self) -> "AppMetrics":
         """The sample without the earlier ones of its payload, for whoever keeps it."""
         return self.model_construct(**vars(self)) if self._earlier else self
 

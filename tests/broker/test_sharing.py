@@ -58,6 +58,6 @@ def test_what_is_no_plain_sample_is_left_to_the_gateway(stage):
 
 def test_the_others_still_get_samples_when_a_second_instance_displaces_the_carrier(stage):
     stage.shared._carrier[0].stop()  # Mosquitto 2.0.11 gives no reason for a take-over, so the event is made here
-    on_loop(lambda: stage.shared._on_carrier(lambda _: None, Disconnected("taken over", fatal=True)))
     assert not on_loop(lambda: stage.shared.publish(Frame(SAMPLE, b"guest", qos=0)))
+    on_loop(lambda: stage.shared._on_carrier(lambda _: None, Disconnected("taken over", fatal=True)))
     eventually(lambda: stage.outside.say(SAMPLE, b"owner") or stage.samples("page"), "the page gets samples")
