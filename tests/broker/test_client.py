@@ -171,7 +171,7 @@ class TestLoop:
                 client.bus.publish(Frame(f"large/{number}", bytes(MESSAGE_BYTES_MAX), qos=0))
         finally:
             os.kill(broker.pid, signal.SIGCONT)
-        listener.wait(lambda: len(listener.messages) == 150)
+        listener.wait(lambda: len(listener.messages) + listener.bus.counts.thinned.total == 150)
 
 
 def test_no_payload_waits_for_the_garbage_collector(broker: RunningBroker, started: Started) -> None:
