@@ -6,7 +6,6 @@ from components.common.labels.merging import policy_for, thresholds_for
 from components.common.settings import PolicySettings, Settings
 from schemas.enums import WorkloadClass
 from schemas.labels import OwnPolicy
-from schemas.scaling import PRIORITY_DEFAULT
 
 
 class Rank(NamedTuple):
@@ -21,12 +20,16 @@ class Rank(NamedTuple):
     """Whether it has missed a threshold of its own, and needs or holds a raise. It stays so when that helps."""
     needs_cpu: int = 0
     """The millicores that it needs above its baseline at present, without its headroom."""
+    has_priority: bool = False
+    """Whether its owner has written its priority, which then always counts."""
+    is_watched: bool = True
 
     def yields_to(self, other: "Rank") -> bool:
         """Whether its usage does not block the other's raise, if it has no CPU limit or they share a set."""
-        is_unlabelled = not self.is_service and self.priority <= max(PRIORITY_DEFAULT, other.priority)
+        is_unlabelled = not self.is_service and (not self.has_priority or self.priority <= other.priority)
         has_evidence = other.is_service and not other.is_protected and (other.is_late or self.is_greedy)
-        return not self.is_protected and (self.priority < other.priority or (is_unlabelled and has_evidence))
+        is_outranked = self.priority < other.priority and (other.is_watched or other.has_priority)
+        return not self.is_protected and (is_outranked or (is_unlabelled and has_evidence))
 
 
 def is_service(workload_class: WorkloadClass | None, *, has_metric: bool) -> bool:

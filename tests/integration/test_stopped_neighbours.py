@@ -190,6 +190,21 @@ def test_a_manual_action_gets_the_extra_of_a_hold():
     car.until(lambda: car.cpu("front") == 1000, 2)
 
 
+@pytest.mark.parametrize(("written", "is_served"), [("40", False), ("50", False), ("10", True), (None, True)])
+def test_a_container_without_a_limit_keeps_its_usage_if_its_owner_has_written_a_higher_priority(
+    written, is_served
+):
+    car = Services()
+    car.runtime.add("sleeps", Limits(cpu_limit=700))
+    car.add("loose", None, needs=700, **({"priority": written} if written else {}))
+    del car.needs["loose"]
+    front = car.serve("front", labels=SERVICE | {"priority": "10"}, load=0.04, threshold_ms=100)
+    car.wait(5)
+    front.load = 0.6
+    car.wait(4)
+    assert {car.cpu("front") >= 600 for _ in car.run(2)} == {is_served}, car.history()
+
+
 @pytest.mark.parametrize(("threshold_ms", "is_served"), [(100, True), (None, False)], ids=["late", "held back"])
 def test_a_steady_usage_without_a_limit_yields_only_to_a_service_that_is_late(threshold_ms, is_served):
     car = Services()

@@ -97,6 +97,11 @@ class PolicySettings(Section):
     """When a service with a threshold gets more CPU; None: when it is held back if it has the class, else late."""
 
     @property
+    def has_priority(self) -> bool:
+        """Whether a label or a policy names the priority."""
+        return "priority" in self.model_fields_set
+
+    @property
     def background(self) -> bool:
         """Whether its owner agrees that it yields to everybody."""
         return self.workload_class is WorkloadClass.BACKGROUND

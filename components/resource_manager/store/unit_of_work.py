@@ -9,7 +9,7 @@ from typing import Final
 from prometheus_client import Counter
 
 from components.common.component import Instant, Output
-from components.common.labels.merging import policy_for
+from components.common.labels.merging import policy_for, thresholds_for
 from components.common.ranking import Rank, is_declared_service
 from components.common.settings import PolicySettings, ResourceManagerSettings, Settings
 from components.resource_manager.capacity import Share, allocated, greedy, limits_together
@@ -95,7 +95,11 @@ class UnitOfWork:
         if found is None or (found.mode, found.labels) != (self.settings.mode, record.policy):
             policy = policy_for(self.settings, record.name, record.policy)
             is_service = is_declared_service(self.settings, record.name, record.policy)
-            rank = Rank(policy.priority, is_service, record.policy is not None and record.policy.untouchable)
+            is_protected = record.policy is not None and record.policy.untouchable
+            is_watched = thresholds_for(self.settings, record.name, record.policy) is not None
+            rank = Rank(
+                policy.priority, is_service, is_protected, has_priority=policy.has_priority, is_watched=is_watched
+            )
             found = self.live.policies[record.key] = FoundPolicy(self.settings.mode, record.policy, policy, rank)
         return found
 
