@@ -19,6 +19,12 @@ def fills(before: ContainerUse | None, after: ContainerUse, span_s: float, limit
     return reaches_limit_soon(after.usage.memory, grown, max(span_s, SHORTEST_SPAN_S), limit)
 
 
+def fills_same_limit(before: ContainerUse, after: ContainerUse, span_s: float) -> bool:
+    """Whether it fills a memory limit that both samples have. A change of its CPU must not hide that."""
+    limit = after.limits.memory_limit
+    return limit is not None and limit == before.limits.memory_limit and fills(before, after, span_s, limit)
+
+
 class Growth:
     """Tracks whether a container's memory keeps growing while it is above its threshold, under one limit.
 

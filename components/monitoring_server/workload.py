@@ -10,7 +10,7 @@ from components.monitoring_server.episode import Episode
 from components.monitoring_server.evidence import Recent
 from components.monitoring_server.held_back import HeldBack
 from components.monitoring_server.lasting import GREEDY_S, STARVING_S, Stretch, starves, takes_all
-from components.monitoring_server.memory import Growth, fills
+from components.monitoring_server.memory import Growth, fills, fills_same_limit
 from components.monitoring_server.miss_rate import Missed, MissRate
 from components.monitoring_server.pace import FIRST_SAMPLE_S, NEVER, Pace
 from components.monitoring_server.recurrence import Recurrence
@@ -158,17 +158,17 @@ class Workload:
             self.starving.add(now, span, shown=starves(use))
         if not self.windows:
             return False
-        if changed:
-            # This sample was partly measured under the old limits, so it is discarded too.
+        if before is not None and changed:
+            # This sample was partly measured under the old limits, so it is discarded too, unless memory runs out.
             self.note_new_limits(now)
-            return self.pending_kills is not None
-        self._add_cpu(use, span, now)
+            if not fills_same_limit(before, use, span):
+                return self.pending_kills is not None
+        else:
+            self._add_cpu(use, span, now)
         if self.memory_window is not None and limits.memory_limit:
             self._add_memory(self.memory_window, before, use, span, now)
-        if self._recurrence is not None and self.app_windows and not self._repeats_throttling(use):
-            burst = self._recurrence.add_use(use, now, self.rules.signs.cpu_in(use))
-            if self._show_burst(burst, now):
-                return True
+        if self._add_to_recurrence(use, now):
+            return True
         if self.episode is None and self.pending_kills is None and all(map(_is_calm, self.windows)):
             self.recent = None
             return False
@@ -178,6 +178,11 @@ class Workload:
     def _repeats_throttling(self, use: ContainerUse) -> bool:
         """If no CFS period has ended since its last sample, the agent repeats the rates and omits the counts."""
         return use.cpu_throttled_ms is None and self.throttled_ms > 0
+
+    def _add_to_recurrence(self, use: ContainerUse, now: float) -> bool:
+        if self._recurrence is None or not self.app_windows or self._repeats_throttling(use):
+            return False
+        return self._show_burst(self._recurrence.add_use(use, now, self.rules.signs.cpu_in(use)), now)
 
     def _add_evidence(self, use: ContainerUse, now: float, span_s: float) -> None:
         self.recent = self.recent or Recent()
