@@ -266,6 +266,7 @@ class State:
             margin_mib=self.settings.node_agent.memory_margin_mib,
             high_memory_is_short=workload.high_memory_is_short,
             neighbourhood=partial(node.neighbourhood, workload),
+            rival=workload.rival,
             peer_needing_weight=partial(node.peer_needing_weight, workload),
             fair_share=partial(node.fair_share, workload),
             waits_for_extra=workload.waits_for_extra,

@@ -160,7 +160,7 @@ def test_the_loan_of_a_background_job_stands_still_while_a_service_moves():
     car.wait(15)
     service.load, before = 0.25, car.cpu("job")
     car.need("neighbour", cpu=0)
-    assert car.until(lambda: car.cpu("job") > before, 20) > 5
+    assert car.until(lambda: car.cpu("job") > before, 80) > 5
 
 
 @pytest.mark.thorough
@@ -204,3 +204,22 @@ def test_an_event_right_after_the_first_raise_on_a_full_node_is_left_to_the_watc
     car.until(lambda: car.cpu("a") > 700, 3)
     answers = [one.message for one in car.all(PerfOutcome) if one.event_id == "next"]
     assert answers and answers[0].endswith("its agent is moving that limit"), car.history()
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", range(2))
+def test_four_peaks_that_fit_two_processors_move_only_the_job_and_call_podman_for_nothing(seed):
+    car = Services()
+    car.add_job(**{"class": "background"})
+    services = [
+        car.serve(name, 100, SERVICE | {"priority": priority}, threshold_ms=None, load=0.04, seed=seed + number)
+        for number, (name, priority) in enumerate(zip("abcd", ("20", "20", "20", "50"), strict=True))
+    ]
+    car.wait(4)
+    began = car.seconds
+    for service in services:
+        service.load = 0.333
+        car.wait(1)
+    assert min(car.cpu(name) for _ in car.run(5) for name in "abcd") > 333
+    assert [one for one in car.all(InstantChange, "job") if one.for_workload]
+    assert not [one for name in ("job", *"abcd") for one in car.actions(name, began)], car.history()

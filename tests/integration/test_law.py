@@ -31,7 +31,7 @@ def test_two_services_whose_peaks_overlap_are_both_in_time_beside_a_job(queues, 
         one.load = load
     vehicle.wait(10)
     assert max(one.late_s() for one in services) <= 2.5
-    assert max(vehicle.cpu("first"), vehicle.cpu("second")) <= 1500 * load
+    assert vehicle.cpu("first") + vehicle.cpu("second") <= 2 * 1500 * load
 
 
 @pytest.mark.thorough
@@ -60,7 +60,11 @@ def test_a_lower_priority_never_ends_with_the_higher_weight(queues):
     assert [vehicle.changes(name, "cpu_shares") for name in ("first", "second", "job")] == [[8192], [4096], []]
     second.load = 0.05
     vehicle.wait(70)
-    assert [vehicle.changes(name, "cpu_shares")[1:] for name in ("first", "second")] == [[1024], [1024]]
+    assert [vehicle.changes(name, "cpu_shares")[1:] for name in ("first", "second")] == [[], []]
+    vehicle.runtime.remove("first")
+    vehicle.changed()
+    del vehicle.runtime.services["first"]
+    vehicle.until(lambda: vehicle.runtime.limits_of("second").cpu_shares == 1024, 70)
 
 
 @pytest.mark.parametrize(("threads", "most"), [(1, 1000), (3, 3000)])

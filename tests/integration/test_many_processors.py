@@ -13,7 +13,7 @@ from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics, ContainerUse
 from schemas.performance import PerfOutcome
-from schemas.scaling import ScalingControl
+from schemas.scaling import ScalingAction, ScalingControl
 from tests.integration.queues import QueueVehicle
 from tests.integration.test_background import add_job, allocated, release, weight
 from tests.integration.vehicle import NODE
@@ -105,29 +105,36 @@ def test_the_chain_does_not_raise_what_the_watcher_keeps_down_for_a_higher_prior
     assert any("urgent, which has a higher priority, is short of processors" in text for text in refused)
 
 
-@pytest.mark.parametrize(("load", "shares"), [(0.7, 8192), (0.25, None)])
-def test_a_higher_priority_gets_its_weight_before_its_peak_once_the_node_is_getting_full(load, shares):
+@pytest.mark.parametrize(("priority", "shares"), [("10", [8192, 2353]), ("100", [None, None])])
+def test_a_service_gets_its_weight_before_any_peak_if_another_priority_may_compete(priority, shares):
     with closing(QueueVehicle()) as car:
         serve(car, "urgent", 100, load=0.02, threads=1, priority="100")
-        lows = [serve(car, f"low-{number}", 100, threads=1, priority="10") for number in range(2)]
+        serve(car, "other", 100, load=0.02, threads=1, priority=priority)
+        car.wait(1)
+        assert car.runtime.limits_of("urgent").cpu_shares is None, "not while it starts"
         car.wait(3)
-        for low in lows:
-            low.load = load
-        car.wait(3)
-        assert car.cpu("low-0") > 100 and car.runtime.limits_of("urgent").cpu_shares == shares
+        assert [car.runtime.limits_of(name).cpu_shares for name in ("urgent", "other")] == shares
+
+
+def test_weights_are_raised_one_after_the_other_and_the_highest_first():
+    with closing(QueueVehicle()) as car:
+        for priority in (10, 40, 100, 70):
+            serve(car, f"at-{priority}", 100, load=0.02, threads=1, priority=str(priority))
+        for _ in car.run(5):
+            assert sum(len(one.actions) for one in car.components[2].state.nodes[NODE].workloads.values()) <= 1
+        assert [one.workload_id for one in car.all(ScalingAction)] == ["at-100", "at-70", "at-40", "at-10"]
 
 
 @pytest.mark.thorough
-def test_the_weight_of_a_container_that_is_gone_brings_nobody_a_weight():
+def test_a_container_that_is_gone_brings_nobody_a_weight():
     with closing(QueueVehicle()) as car:
-        serve(car, "gone", 100, load=0.02, threads=1, priority="100")
-        lows = [serve(car, f"low-{number}", 100, load=0.7, threads=1, priority="10") for number in range(2)]
+        serve(car, "gone", 100, load=0.02, threads=1, priority="50")
+        serve(car, "low", 100, load=0.02, threads=1, priority="10")
         car.until(lambda: car.runtime.limits_of("gone").cpu_shares, 10)
-        car.runtime.remove("gone")
+        for name in ("gone", "low"):
+            car.runtime.remove(name)
         car.changed()
-        for low in lows:
-            low.load = 0.3
-        car.wait(310)  # its hold has ended, and only its record is left
+        car.idle(310)  # their holds have ended, and only a record is left
         serve(car, "urgent", 100, load=0.02, threads=1, priority="100")
         car.wait(4)
         assert car.runtime.limits_of("urgent").cpu_shares is None

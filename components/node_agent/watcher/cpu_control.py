@@ -175,7 +175,8 @@ class CpuControl:
         cpus, waiting = self._runs_on[one.key], self._waiting_for_lower_ranks(one, now)
         if waiting < cpu_rule.WAITING_SHARE and not one.cpu.catches_up(now):
             return
-        waits_long = waiting >= self._pool.plan.get("long_waiting_share", 1)
+        hindrance = min(waiting, one.cpu.pressure.hindrance(one.cpu.recent_usage(now, PEAK_S), now))
+        waits_long = hindrance >= self._pool.plan.get("long_waiting_share", 1)
         taker = cpu_rule.claimant(_party(one.member), waits_long=waits_long)
         used = self._usages(now, PEAK_S, lambda other: other is one)
         full = {part: load for part, load in self._loads(used, one).items() if is_full(load[1] / load[0])}

@@ -6,16 +6,16 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
 1. A service that its limit holds back gets that limit times `factor`, from free CPU first.
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
-   recent period. The time that it waits for a processor counts as usage. Against a burst, it keeps the room for
-   its own bursts, up to an even share.
+   recent period. If it never gets to sleep, the time that it waits for a processor counts as usage. Against a
+   burst, it keeps the room for its own bursts, up to an even share.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
    give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
    that it needs. If its recent queues were mere bursts, this one must first last for half a second. The winner
    gives back only when another tenth is unused, or every dip in its usage would move both limits.
 4. If it is still held back after half a second, its equals share evenly, a tenth of its limit at a time.
-5. A service that only waits gets no higher limit. The lower ranks give all the same, background jobs first, until
-   a fifth of the processors is idle. The background jobs also give for a raise, since they have borrowed the CPU
-   that counts as free. What they gave comes back gradually.
+5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
+   processors is idle. The other lower ranks follow if it never gets to sleep. The background jobs also give for a
+   raise, since they have borrowed the CPU that counts as free. What they gave comes back gradually.
 6. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.

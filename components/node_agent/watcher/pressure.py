@@ -9,6 +9,7 @@ from collections import deque
 from typing import Final
 
 from components.node_agent.watcher.plan import CpuCounters
+from schemas.contention import is_full
 
 PRESSURE_PERIOD_S: Final = 0.1
 """The time between two readings of a service for which others give."""
@@ -48,6 +49,14 @@ class Pressure:
         running, throttled = ((later - earlier) / span_us for earlier, later in zip(before, after, strict=True))
         return min(1.0, max(0.0, (waited_us - waited_before_us) / span_us - per_processor(throttled, running)))
 
+    def hindrance(self, usage: float, now: float) -> float:
+        """The share of waiting that has cost a container with this usage some of its work.
+
+        One that still sleeps between its requests has done all of them, so its usage is all that it needs.
+        """
+        share = self.share(now)
+        return share if is_full(usage / 1000 + share) else 0.0
+
     def unhindered(self, usage: float, now: float) -> float:
-        """What a container with this usage could have used if it had never waited."""
-        return usage / max(0.1, 1 - self.share(now))
+        """What a container with this usage would have used if it had never waited."""
+        return usage / max(0.1, 1 - self.hindrance(usage, now))

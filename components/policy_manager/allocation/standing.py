@@ -72,6 +72,7 @@ def _inputs(node: Node, workload: Workload, shared: object) -> tuple[object, ...
         workload.policy,
         workload.priority,
         workload.serves,
+        workload.rival,
         workload.unknown_dependencies,
         _is_acted_on(workload),
         node.confirmed(workload),

@@ -1,50 +1,51 @@
-"""When the CPU weights begin to follow the priorities. Pure.
+"""Which services have the CPU weight of their priority before they need it. Pure.
 
-A weight takes an action, so one that is asked for in a peak comes too late for that peak.
+A weight takes a call to Podman. In the middle of a peak, it comes too late, and takes CPU that the services need.
+So a service gets its weight after its start, if another priority may compete with it.
 """
 
-from collections.abc import Collection
-from typing import Final
+from collections.abc import Iterator
 
-from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
+from components.policy_manager.inputs.node import Node, has_raised_weight, runs_on
 from components.policy_manager.inputs.workload import Workload
-
-FILLING_SHARE: Final = 0.5
-"""The services above a priority get their weights when it and the lower ones use this share of the node's CPU.
-
-The usage of the higher ones does not count. The action would then come in their peak, and only delay them.
-"""
+from components.policy_manager.measurement.tuning import STARTUP_WORK_S
+from schemas.room import overlap
 
 
-def lowest_favoured(node: Node) -> Workload | None:
-    """The workload of the lowest priority that piriscale has given an advantage over the services above it.
-
-    That is a raised weight, or a CPU raise of the watcher with which the lower priorities fill their processors.
-    """
-    filling = (_filling(node, size, members) for size, members in node.parts().values())
-    return min(filter(None, (node.lowest_weighted(), *filling)), key=lambda one: one.priority, default=None)
-
-
-def _filling(node: Node, size: int, members: Collection[Workload]) -> Workload | None:
-    raised = {one.priority: one for one in members if _uses_raise(one) and node.moves_cpu(one)}
-    if not raised:
-        return None
-    running = [one for one in members if one.runs and not one.policy.background]
-    used = [(one.priority, one.used.cpu) for one in running if one.used]
-    # Without this hysteresis, a usage near the bound would take the weights back and give them again each minute.
-    enough = FILLING_SHARE * size / (2 if any(map(_has_more_weight, running)) else 1)
-    filling = (
-        level for level in sorted(raised) if sum(cpu for priority, cpu in used if priority <= level) >= enough
-    )
-    return next(map(raised.get, filling), None)
-
-
-def _has_more_weight(workload: Workload) -> bool:
-    account = workload.record.accounts.get(WEIGHT)
-    return account is not None and account.given > account.baseline
+def rivals(node: Node, now: float) -> dict[Workload, str]:
+    """Each service that shares a processor with another priority, and the name of a workload that has that."""
+    kinds: dict[tuple[int, frozenset[int]], Workload] = {}
+    for one in sorted(_competitors(node), key=lambda one: (one.priority, one.name)):
+        kinds.setdefault((one.priority, runs_on(one)), one)
+    found = {}
+    for service in (one for one in node.workloads.values() if one.is_service and one.runs):
+        others = (
+            one
+            for (priority, cpus), one in kinds.items()
+            if priority != service.priority and overlap(cpus, runs_on(service))
+        )
+        if (rival := next(others, None)) is None:
+            continue
+        is_outweighed = rival.priority < service.priority and has_raised_weight(rival)
+        if (
+            is_outweighed
+            or has_raised_weight(service)
+            or not (is_starting(service, now) or is_starting(rival, now))
+        ):
+            found[service] = rival.name
+    return found
 
 
-def _uses_raise(workload: Workload) -> bool:
-    account = workload.record.accounts.get(CPU_LIMIT)
-    return bool(account and account.raised and workload.used and workload.used.cpu > account.baseline)
+def is_starting(workload: Workload, now: float) -> bool:
+    """Whether a service has only just started. Its memory grows fastest then, and a call may overwrite a raise."""
+    return workload.is_service and now - workload.running_since < STARTUP_WORK_S
+
+
+def _competitors(node: Node) -> Iterator[Workload]:
+    """The workloads to which piriscale may give more CPU at once, or has given more weight."""
+    return (one for one in node.workloads.values() if one.runs and (_may_be_raised(one) or has_raised_weight(one)))
+
+
+def _may_be_raised(workload: Workload) -> bool:
+    is_protected = workload.labels is not None and workload.labels.untouchable
+    return workload.is_service and not (workload.policy.observe or is_protected)

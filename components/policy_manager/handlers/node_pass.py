@@ -13,10 +13,11 @@ from components.policy_manager.allocation.moves import next_moves
 from components.policy_manager.allocation.plan import Declined, Plan
 from components.policy_manager.allocation.preallocation import is_contended
 from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, reconcile
-from components.policy_manager.allocation.weights import lowest_favoured
+from components.policy_manager.allocation.weights import is_starting, rivals
 from components.policy_manager.handlers import dependencies
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.record import WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.diagnosis import Survey, diagnose
 from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
@@ -69,22 +70,25 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
     dependencies.propagate(state, node, work)
-    favoured, kept = lowest_favoured(node), state.standing.pop(node.name, {})
-    shared = (state.pauses, node.policy_at_risk, favoured, favoured and favoured.priority)
+    ranked, kept = rivals(node, work.at), state.standing.pop(node.name, {})
+    for workload in node.workloads.values():
+        workload.rival = ranked.get(workload)
+    shared = (state.pauses, node.policy_at_risk)
     kept = standing.unchanged(node, kept, shared) if informed else {}
-    involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], favoured, work)
+    involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], work)
     if (involved or kept) and informed:
         node.calibrate(work.at)
     node.use_of_others = background.use_of_others(node, involved, work.at)
     plans = reconcile(node, involved, work.at, informed=informed) if involved else []
     if kept and not standing.has_room(node, plans, work.at):
-        involved |= _update_involved(state, kept, favoured, work)
+        involved |= _update_involved(state, kept, work)
         in_order = {one: involved[one] for one in node.workloads.values() if one in involved}
         plans, kept = reconcile(node, in_order, work.at), {}
     node.contended_at |= {name: work.at for name in ROOMS if is_contended(node, name, plans, work.at)}
     awaits_agent = _ask_lenders(node, plans, work)
     for plan in sorted(plans, key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority)):
-        if not plan.workload.actions and not (awaits_agent and plan.lacks and plan.facts.record.pending_event_id):
+        waits = awaits_agent and plan.lacks if plan.facts.record.pending_event_id else _weight_waits(node, plan)
+        if not (plan.workload.actions or waits):
             _open_next_action(state, plan, work)
     all_plans = [*plans, *kept.values()]
     _record_reasons(node, all_plans, work)
@@ -94,13 +98,8 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     return all_plans
 
 
-def _update_involved(
-    state: State, workloads: Collection[Workload], favoured: Workload | None, work: Work
-) -> dict[Workload, Facts]:
-    """Apply the rules to each of these workloads that needs a plan, and return the facts of those.
-
-    `favoured` is the node's `lowest_favoured`.
-    """
+def _update_involved(state: State, workloads: Collection[Workload], work: Work) -> dict[Workload, Facts]:
+    """Apply the rules to each of these workloads that needs a plan, and return the facts of those."""
     involved = {}
     for workload in workloads:
         if workload.foreign:
@@ -108,10 +107,8 @@ def _update_involved(
         if workload.reported is None and workload.awaits_run(work.at):
             continue  # it holds no capacity, and its record may stay for months
         workload.has_missed = workload.has_missed and (not workload.has_metric or workload.rank.is_late)
-        outranks = favoured and workload.is_service and workload.priority > favoured.priority
-        if workload.involved or workload.has_preallocation or workload.outgrown_mib or outranks:
-            facts = _update_record(state, workload, work)
-            involved[workload] = replace(facts, outweighed_by=favoured.name) if favoured and outranks else facts
+        if workload.involved or workload.has_preallocation or workload.outgrown_mib or workload.rival:
+            involved[workload] = _update_record(state, workload, work)
     return involved
 
 
@@ -119,10 +116,10 @@ def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
     """Whether only a new input can change a node's plan. Unused preallocation then costs no work each second."""
     waits = bool(plans) and not all(node.is_calm(name, now) for name in ROOMS)
     busy = (
-        one.refusals or ((one.involved or not one.has_preallocation) and not one.awaits_run(now))
+        one.refusals or ((one.involved or one.outgrown_mib) and not one.awaits_run(now))
         for one in (plan.workload for plan in plans)
     )
-    return not (waits or any(busy))
+    return not (waits or any(busy) or any(is_starting(one, now) for one in node.workloads.values()))
 
 
 def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
@@ -191,6 +188,15 @@ def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
         outcome.model_copy(update={"diagnoses": found.get(outcome.workload_id)})
         for outcome in work.change.outcomes
     ]
+
+
+def _weight_waits(node: Node, plan: Plan) -> bool:
+    """Weights that no event has asked for are raised one after the other, because each call takes a processor."""
+    if next_moves(plan).keys() != {WEIGHT} or not _has_raise(plan):
+        return False
+    ahead = (one for one in node.workloads.values() if one.priority >= plan.workload.priority)
+    actions = (action for one in ahead for action in one.actions.values())
+    return any((action.target.cpu_shares or 0) > (action.replaced.cpu_shares or 0) for action in actions)
 
 
 def _has_raise(plan: Plan) -> bool:

@@ -3,8 +3,6 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from components.common.measurement.signs import STARVED_PERCENT
-from components.common.measurement.threads import FEW_PROCESSORS
 from components.policy_manager.allocation import displacement
 from components.policy_manager.allocation.claims import comes_second
 from components.policy_manager.allocation.plan import Plan
@@ -15,6 +13,7 @@ from components.policy_manager.rules import instant, refusals
 from components.policy_manager.rules.demand import baseline_in_mode
 from components.policy_manager.state import State, Work
 from schemas.capacity import usable
+from schemas.enums import CauseType
 from schemas.instant import (
     PERMITTED_MAX,
     InstantBounds,
@@ -25,17 +24,13 @@ from schemas.instant import (
     StartTerms,
 )
 from schemas.limits import ROOMS, Amount, Limits
-from schemas.units import MILLICORES_PER_CPU
 
 REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
 RENEW_S: Final = 2.0
 """How often the bounds of a workload with a plan are computed again, even without a new input."""
 WAITING_PERCENT: Final = 25.0
-"""On many processors, lower priorities give when a service waits for this much of the time.
-
-A calm one can wait a little. On few processors all busy services wait for each other, so one must be starved.
-"""
+"""Lower priorities give when a service waits for this much of the time. A calm one can wait a little."""
 
 
 def on_status(state: State, status: PermitStatus, work: Work) -> None:
@@ -62,10 +57,12 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     watched = (one for one in node.workloads.values() if one.watched or one.serves)
     early = displacement.return_times(node.workloads.values(), plans, at)
     planned, room = {plan.workload for plan in plans}, usable(node.capacity) if node.capacity else None
+    causes = (action.cause for one in node.workloads.values() for action in one.actions.values())
+    gainers = {cause.for_workload for cause in causes if cause.type is not CauseType.PERF}
     found = (
         (one, displacement.returning_after(bounds, early.get(one)))
         for one in watched
-        if (bounds := _bounds(state, one, room, at, is_planned=one in planned))
+        if (bounds := _bounds(state, one, room, at, is_planned=one in planned, awaits_room=one.name in gainers))
     )
     ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
@@ -82,26 +79,16 @@ def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: floa
     return repeat(state, node, now)
 
 
-def _has_many_processors(node: Node) -> bool:
-    return node.capacity is not None and node.capacity.total.cpu > FEW_PROCESSORS * MILLICORES_PER_CPU
-
-
 def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | None:
     if node.capacity is None:
         return None
     services = (one for one in node.workloads.values() if one.is_service and one.runs)
     ranked = sorted((-one.priority, one.name) for one in services)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
-    pressure_percent = WAITING_PERCENT if _has_many_processors(node) else STARVED_PERCENT
-    if not _has_many_processors(node):  # a service's weight is enough against jobs there
-        donors = [one for one in donors if one.cpu and not one.cpu.job]
-        priorities = {
-            name: it for name, it in priorities.items() if any((one.priority or 0) < it for one in donors)
-        }
     if not (donors and priorities):
         return None
     return Protection(
-        priorities=priorities, usable_cpu=usable(node.capacity).cpu, pressure_percent=pressure_percent
+        priorities=priorities, usable_cpu=usable(node.capacity).cpu, pressure_percent=WAITING_PERCENT
     )
 
 
@@ -178,7 +165,7 @@ def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
 
 
 def _bounds(
-    state: State, workload: Workload, room: Amount | None, at: float, *, is_planned: bool
+    state: State, workload: Workload, room: Amount | None, at: float, *, is_planned: bool, awaits_room: bool
 ) -> InstantBounds | None:
     """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input.
 
@@ -200,6 +187,7 @@ def _bounds(
         node.policy_at_risk,
         state.pauses,
         second,
+        awaits_room,
     )
     if known is not None and (present, terms) == (known.state, known.terms):
         return known.bounds
@@ -212,7 +200,7 @@ def _bounds(
         by_throttling=workload.raised_on_throttling,
         by_growth=workload.watches_memory,
         second=second,
-        is_wide=_has_many_processors(node),
+        awaits_room=awaits_room,
     )
     workload.permitted = Permitted(present, terms, bounds)
     return bounds

@@ -115,8 +115,8 @@ class Facts:
     """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
     """The CPU shares of a container on this node whose weight nobody has set."""
-    outweighed_by: str | None = None
-    """A workload of a lower priority that piriscale has raised. This service must not weigh less."""
+    rival: str | None = None
+    """A workload of another priority that may compete with this service for a processor."""
     peer_needing_weight: Callable[[], str | None] = lambda: None
     """Another workload of the same priority that asks for more CPU weight, because it is kept waiting."""
 

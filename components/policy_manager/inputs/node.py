@@ -239,7 +239,7 @@ class Node:
         cpus, usage = runs_on(beside), {one: one.used.cpu for one in others if one.used}
         used = {one.name: cpu for one, cpu in usage.items() if overlap(cpus, runs_on(one))}
         services = frozenset(name for name in used if self.workloads[name].is_service)
-        outweighs = not _has_raised_weight(beside) and self.lowest_weighted() is not None
+        outweighs = not has_raised_weight(beside) and any(has_raised_weight(one) and one.runs for one in others)
         if self.capacity is None:
             return Neighbourhood(used, None, services, outweighs=outweighs)
         room = min(
@@ -331,11 +331,6 @@ class Node:
                 return other.name
         return None
 
-    def lowest_weighted(self) -> Workload | None:
-        """Of the running workloads whose CPU weight piriscale has raised, the one with the lowest priority."""
-        raised = (one for one in self.workloads.values() if _has_raised_weight(one) and one.runs)
-        return min(raised, key=lambda workload: workload.priority, default=None)
-
 
 def runs_on(workload: Workload) -> frozenset[int]:
     """The processors of a workload. They are not known while it does not run."""
@@ -347,7 +342,7 @@ def _total(name: str, allocated: Mapping[Workload, int]) -> int:
     return taken_together((limit, limits_above(one.parents, name)) for one, limit in allocated.items())
 
 
-def _has_raised_weight(workload: Workload) -> bool:
+def has_raised_weight(workload: Workload) -> bool:
     """An open action counts, or a higher priority would weigh less until that action and its own have ended."""
     if (account := workload.record.accounts.get(WEIGHT)) is None:
         return False

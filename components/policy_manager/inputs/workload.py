@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from components.common.ranking import Rank
 from components.common.settings import PolicySettings
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, WEIGHT, Record
 from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.memory_floor import MemoryFloor
@@ -120,6 +120,8 @@ class Workload:
     """Of the late services that depend on this workload, the one with the highest priority."""
     serves: "Workload | None" = None
     """Of all services that depend on this workload, the one with the highest priority."""
+    rival: str | None = None
+    """A workload of another priority that may compete with this service for a processor."""
     inferred: bool = False
     """Whether it counts as a service only because it is in the pod or model of one."""
     unknown_dependencies: tuple[str, ...] = ()
@@ -162,7 +164,14 @@ class Workload:
         """What decides whose CPU usage blocks whose raise in its set of processors."""
         account, is_protected = self.record.accounts.get(CPU_LIMIT), bool(self.labels and self.labels.untouchable)
         is_late = self.has_metric and self.has_missed and (self.late or bool(account and account.raised))
-        return Rank(self.priority, self.is_service, is_protected, self.takes_all, is_late)
+        return Rank(
+            self.priority,
+            self.is_service,
+            is_protected,
+            self.takes_all,
+            is_late,
+            has_priority=self.policy.has_priority,
+        )
 
     @property
     def is_service(self) -> bool:
@@ -225,8 +234,12 @@ class Workload:
 
     @property
     def _has_changed_limit(self) -> bool:
-        accounts, instant = self.record.accounts, self.reported.instant if self.reported else {}
-        at_rest = (one.at_rest and instant.get(name, one.given) == one.given for name, one in accounts.items())
+        """The weight of its rank does not count, because time does not change it."""
+        instant = self.reported.instant if self.reported else {}
+        at_rest = (
+            (one.at_rest and instant.get(name, one.given) == one.given) or (name == WEIGHT and self.rival)
+            for name, one in self.record.accounts.items()
+        )
         return not all(at_rest) or self.uses_preallocation
 
     def awaits_run(self, now: float) -> bool:

@@ -4,7 +4,7 @@ An application's metric is a gate. It decides whether to raise. How to raise is 
 
 1. A service with a threshold is left alone while it meets it. MonitoringServer says when it is late.
 2. While it is late and short of CPU, the watcher raises it as it raises a service without a metric. The gate opens
-   with the event that asks for more CPU, and does not wait for that event's action.
+   with the event that asks for more CPU. If an action lowers a neighbour for it, the gate opens after that.
 3. The gate stays open while the service keeps a raise, so that it is late once and not twice. It closes if the
    service is in time while it is still saturated. With `raise_on = "throttling"` or with preallocation, it is
    always open.
@@ -46,8 +46,11 @@ class Decision(NamedTuple):
     """With AT_MAXIMUM: what keeps the limits that are short from rising."""
 
 
-def gate_is_open(facts: Facts, *, by_throttling: bool) -> bool:
-    """Whether the watcher may raise a service's CPU limit (rules 1 to 3). `by_throttling`: it needs no event."""
+def gate_is_open(facts: Facts, *, by_throttling: bool, awaits_room: bool = False) -> bool:
+    """Whether the watcher may raise a service's CPU limit (rules 1 to 3).
+
+    `by_throttling`: it needs no event. `awaits_room`: an action is lowering a neighbour for it.
+    """
     if by_throttling or CPU_LIMIT in facts.preallocates or facts.peak_need:
         return True
     # A service that polls is saturated at any limit, so its first search never ends, although it is in time.
@@ -55,7 +58,7 @@ def gate_is_open(facts: Facts, *, by_throttling: bool) -> bool:
     keeps_raise = facts.was_raised and facts.record.useless_until != UNTIL_NEXT_RAISE and not polls
     # An event asks for no more than one CPU for each thread that was busy. The watcher tries whether more start.
     asks_for_more = facts.late and (facts.record.search is not None or CPU_LIMIT in facts.episode.short)
-    return (asks_for_more or keeps_raise) and not facts.waits_for_metric
+    return ((asks_for_more and not awaits_room) or keeps_raise) and not facts.waits_for_metric
 
 
 def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:  # noqa: C901

@@ -138,8 +138,8 @@ def _weight_by_priority(facts: Facts, name: str, found: Demand) -> Demand:
 
 def _why_it_would_wait(facts: Facts) -> str:
     """Who would take the processors from a service that keeps its weight; empty: nobody."""
-    if facts.outweighed_by is not None:
-        return f"it must not weigh less than {facts.outweighed_by}, which has a lower priority and was raised"
+    if facts.rival is not None:
+        return f"it shares its processors with {facts.rival}, which has another priority"
     if not (facts.service and facts.was_raised) or facts.episode.given_up:
         return ""
     if facts.usage.cpu.use > facts.baseline(CPU_LIMIT) and (peer := facts.peer_needing_weight()):

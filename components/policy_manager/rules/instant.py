@@ -36,20 +36,21 @@ def bounds(
     by_throttling: bool,
     by_growth: bool,
     second: bool,
-    is_wide: bool,
+    awaits_room: bool = False,
 ) -> InstantBounds | None:
     """How far the agent may change a workload's limits by itself; None: not at all.
 
     `by_throttling`: its CPU is raised without an event. `by_growth`: its memory usage is watched.
     `second`: it ranks as a job, because a service in its pod needs CPU.
-    `is_wide`: its node has so many processors that a background job must give back what it has borrowed.
+    `awaits_room`: an action is lowering a neighbour for it.
     """
     policy = facts.policy
     if not policy.instant or policy.observe or facts.paused is not None or facts.episode.gave_up.spins:
         return None
     moves_cpu = _may_move_cpu(facts)
+    is_open = gate_is_open(facts, by_throttling=by_throttling, awaits_room=awaits_room)
     allowed = {
-        CPU_LIMIT: moves_cpu and facts.service and not second and gate_is_open(facts, by_throttling=by_throttling),
+        CPU_LIMIT: moves_cpu and facts.service and not second and is_open,
         MEMORY_LIMIT: by_growth,
     }
     # The threads that were busy so far are no bound, because the next peak may start more of them.
@@ -61,7 +62,7 @@ def bounds(
         CPU_LIMIT in most or (policy.reclaim and facts.account(CPU_LIMIT).cause is not None)
     )
     cpu = CpuBounds(job=second or not facts.service) if moves_cpu else None
-    if lends := is_wide and facts.borrows:
+    if facts.borrows:
         cpu = CpuBounds(job=True, most_borrowed=ceiling(unmeasured, CPU_LIMIT).limit)
     if not (most or cpu):
         return None
@@ -69,7 +70,7 @@ def bounds(
         workload_id=facts.name,
         runtime_id=runtime_id,
         most=Limits.model_validate(most),
-        least_cpu=baseline_in_mode(facts, CPU_LIMIT) if lends or (cpu and policy.reclaim) else None,
+        least_cpu=baseline_in_mode(facts, CPU_LIMIT) if facts.borrows or (cpu and policy.reclaim) else None,
         cpu=cpu,
         factor=policy.factor,
         memory=_memory_bounds(facts) if MEMORY_LIMIT in most else None,

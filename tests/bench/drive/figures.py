@@ -41,8 +41,8 @@ def goal_of(setup: Setup, contender: Contender, what: str, service: str = "") ->
         is_judged = contender in (Contender.PIRISCALE, Contender.THROTTLING) and (what, service) == (LATE, "first")
         return Goal(Contender.WEIGHTS, plus=1) if is_judged else None
     if setup.scenario == "latecomer":
-        is_judged = contender is Contender.THROTTLING and what == SUMMED
-        return Goal(Contender.SIZED, plus=1.5, of_worst=True) if is_judged else None
+        is_judged = contender in (Contender.PIRISCALE, Contender.THROTTLING) and what == SUMMED
+        return Goal(Contender.SIZED, plus=1, of_worst=True) if is_judged else None
     if setup.scenario.startswith("ecu"):
         goals = {
             Contender.THRESHOLD: Goal(Contender.FLOOR, plus=2 if SCENARIOS[setup.scenario].unlimited_job else 1.5),

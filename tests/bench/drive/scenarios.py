@@ -120,8 +120,8 @@ def latecomer(chance: Random) -> list[Role]:
 
 
 def ensemble(chance: Random) -> list[Role]:
-    """Two to five pipelines whose peaks overlap, and then fill 60 to 90 % of what the job's baseline leaves."""
-    count, together = chance.randint(2, 5), chance.uniform(0.6, 0.9) * (CAPACITY_CPUS - CREATED_CPUS)
+    """Two to six pipelines whose peaks overlap, and then fill 60 to 90 % of what the job's baseline leaves."""
+    count, together = chance.randint(2, 6), chance.uniform(0.6, 0.9) * (CAPACITY_CPUS - CREATED_CPUS)
     needs = [math.inf]
     while max(needs) > ONE_THREAD_CPUS or sum(max(one, CREATED_CPUS) for one in needs) > together * 1.001:
         parts = [chance.uniform(0.1, 1) for _ in range(count)]
@@ -132,7 +132,7 @@ def ensemble(chance: Random) -> list[Role]:
             "pipeline",
             [(chance.uniform(2, 8), chance.uniform(14, 19))],
             round(need, 3),
-            chance.choice((25, 50, 50, 100)),
+            chance.choice((50, 50, chance.randint(1, 100), chance.randint(1, 100))),
             chance.randint(25, 100),
         )
         for need in needs
@@ -213,7 +213,8 @@ SCENARIOS = {
         contenders=(Contender.PIRISCALE, Contender.THROTTLING, Contender.SIZED, Contender.WEIGHTS),
     ),
     "latecomer": replace(
-        _pipelines(latecomer, created_cpus=0.1), contenders=(Contender.THROTTLING, Contender.SIZED)
+        _pipelines(latecomer, created_cpus=0.1),
+        contenders=(Contender.PIRISCALE, Contender.THROTTLING, Contender.SIZED),
     ),
     "duet": _drawn(duet(100, 50)),
     "duet-reversed": _drawn(duet(50, 100)),

@@ -1,4 +1,4 @@
-"""The CPU law on many processors, where a service can be late although its limit is high enough."""
+"""The CPU law for a service that waits for processors, and can be late although its limit is high enough."""
 
 from random import Random
 
@@ -412,3 +412,11 @@ def test_a_lower_priority_keeps_another_processor_while_a_service_fills_its_own(
     node.install()
     node.run(3)
     assert low.limits[CPU] >= 880 and not any(one.get("in_use") for one in node.reports)
+
+
+@pytest.mark.parametrize(("usage", "needs"), [(330, 330), (650, 1000), (2600, 4000)])
+def test_waiting_counts_as_a_need_only_for_a_container_that_never_gets_to_sleep(usage, needs):
+    pressure = Pressure()
+    pressure.add(0, CpuCounters(0, 0), 0.0)
+    pressure.add(70_000, CpuCounters(used_us=200 * usage, throttled_us=0), 0.2)
+    assert pressure.unhindered(usage, 0.2) == pytest.approx(needs)

@@ -116,7 +116,7 @@ def test_the_demand_for_memory_that_is_no_longer_needed(given, expected):
 @table(
     case("it is the baseline", 1024),
     case("a background job gets the lowest", 2, yields=True),
-    case("a service does not weigh less than a lower priority", 4096, outweighed_by="radio"),
+    case("a service beside another priority has the weight of its own", 4096, rival="radio"),
     case(
         "a service in a peak does not weigh less than a peer",
         4096,

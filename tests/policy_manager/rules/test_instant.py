@@ -23,7 +23,7 @@ BORROWS = {"serves": False, "yields": True, "may_borrow": True}
 
 
 def permitted(**given):
-    usual = {"by_throttling": True, "by_growth": True, "second": False, "is_wide": False}
+    usual = {"by_throttling": True, "by_growth": True, "second": False}
     terms = {name: given.pop(name, value) for name, value in usual.items()}
     return instant.bounds(facts(possible=NODE, **given), "id", **terms)
 
@@ -61,13 +61,7 @@ def test_how_far_the_agent_may_raise(given, expected):
     case("a raised job gives", (CpuBounds(job=True), 200), serves=False, cpu=cpu_at(400)),
     case("a job at its baseline has nothing to give", (None, None), serves=False),
     case("the second in a pod ranks as a job", (CpuBounds(job=True), 200), second=True, cpu=cpu_at(400)),
-    case("on few processors a loan stays", (None, None), **BORROWS, cpu=cpu_at(900, cause=CauseType.LEND)),
-    case(
-        "on many processors a loan is taken back",
-        (CpuBounds(job=True, most_borrowed=1800), 200),
-        **BORROWS,
-        is_wide=True,
-    ),
+    case("a loan is taken back", (CpuBounds(job=True, most_borrowed=1800), 200), **BORROWS),
 )
 def test_who_gives_cpu(given, expected):
     found = permitted(**given)
