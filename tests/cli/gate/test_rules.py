@@ -136,6 +136,7 @@ def test_it_says_that_it_knows_no_node(check):
         ("b.yaml", "name: 1\nname: {}\nservices: 3", "a map is needed"),
         ("b.yaml", "kind: Pod", "metadata.name is missing"),
         ("b.yaml", "kind: Model\n" + "#" * 2**16, "more than 65536 bytes"),
+        ("b.yaml", f"services: {{a: {{image: a, labels: {['piriscale.a=1'] * 101}}}}}", "more than 100 of"),
         ("b.container", "Image=app", "[Container] is missing"),
         ("b.container", '[Container]\nLabel="a', "no closing quotation"),
         ("b.kube", "[Kube]\nYaml=b.yml", "b.yml: cannot be read"),

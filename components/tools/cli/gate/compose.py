@@ -11,7 +11,6 @@ from typing import Final
 
 import yaml
 
-from components.common.labels import is_ours
 from components.common.manifests.places import Place, documents
 from components.common.manifests.strays import strays_in
 from components.tools.cli.gate.declared import FILE_BYTES_MAX, Declared, Findings, Label, whole_number
@@ -192,7 +191,7 @@ class Project:
         else:
             pairs = ((*self._split(one.scalar), one) for one in part.each())
         for written, text, place in pairs:
-            if is_ours(key := expand_if_set(written, self._variables)) and place.node in self._read:
+            if self._findings.is_ours(key := expand_if_set(written, self._variables)) and place.node in self._read:
                 yield Label(key, self._expanded(text, place), place.line)
 
     def _split(self, assignment: str) -> tuple[str, str]:

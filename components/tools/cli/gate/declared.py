@@ -1,7 +1,8 @@
 """What manifests declare, whatever their kind, and what was found in them."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cache
 from typing import Final, NamedTuple
 
 from components.common.labels import is_ours, own_policy
@@ -15,12 +16,14 @@ from schemas.redaction import redacted_text
 FILE_BYTES_MAX: Final = 2**20
 CONTAINERS_MAX: Final = 5000
 """In all files together, without their replicas."""
+OUR_LABELS_MAX: Final = 100
+"""In one map or list. piriscale has less than a third as many."""
 REPLICAS_MAX: Final = 100_000
 _TEXT_MAX: Final = 1000
 
 
 class Label(NamedTuple):
-    """A label or annotation as it is written."""
+    """One of our labels or annotations, as it is written."""
 
     key: str
     text: str
@@ -79,6 +82,8 @@ class Findings:
     mistakes: dict[Remark, None] = field(default_factory=dict)
     notes: dict[Remark, None] = field(default_factory=dict)
     """What could not be judged, or may be meant."""
+    is_ours: Callable[[str], bool] = field(default_factory=lambda: cache(is_ours))
+    """Aliases can repeat more keys than the shared cache holds, and each is slow to compare with ours."""
 
     def mistake(self, place: str, service: str, text: str) -> None:
         """Add a mistake, unless it is known."""
@@ -120,7 +125,11 @@ class Findings:
 
     def _last(self, service: str, labels: Iterable[Label]) -> dict[str, Label]:
         found: dict[str, Label] = {}
-        for label in (one for one in labels if is_ours(one.key)):
+        for count, label in enumerate(labels, 1):
+            if count > OUR_LABELS_MAX:
+                raise ManifestError(
+                    f"{label.place}: {service} has more than {OUR_LABELS_MAX} of piriscale's labels"
+                )
             if (before := found.get(label.key)) and before.text != label.text:
                 text = f"{label.key} has no effect, because {label.place} gives it another value; remove one"
                 self.mistake(before.place, service, text)

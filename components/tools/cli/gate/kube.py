@@ -49,10 +49,7 @@ def declare(file: Sequence[Place], findings: Findings) -> None:
         if pod := _pod_of(document):
             parts = [part for key in ("labels", "annotations") if (part := pod.get("metadata", key))]
             read.update(node for part in parts for node in part.value_nodes() if isinstance(node, yaml.ScalarNode))
-            labels = [
-                [Label(key, value.scalar, value.line) for key, value in part.entries() if value.node in read]
-                for part in parts
-            ]
+            labels = [list(_labels(part, findings)) for part in parts]
             effective.update((one.key, one.text) for each in labels for one in each)
             for one in _containers(document, pod):
                 findings.add(findings.labelled(one, *labels))
@@ -63,6 +60,12 @@ def declare(file: Sequence[Place], findings: Findings) -> None:
                 f"{key!r} has no effect here; write it under metadata.labels of a Pod, or of the template of a "
                 "Deployment, and those only once"
             )
+
+
+def _labels(part: Place, findings: Findings) -> Iterator[Label]:
+    for key, value in part.entries():
+        if isinstance(value.node, yaml.ScalarNode) and findings.is_ours(key):
+            yield Label(key, value.scalar, value.line)
 
 
 def _items(document: Place) -> Iterator[Place]:
