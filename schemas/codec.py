@@ -235,12 +235,13 @@ def _identifies(field: str, value: Any) -> bool:
 def _explain(error: ValidationError) -> tuple[str, Reason]:
     """Describe the first eight validation errors. Also returns the reason for the most serious of them."""
     reason = Reason.INVALID_TARGET
-    texts = []
+    texts, supported = [], ", ".join(Limits.model_fields)
     for mistake in error.errors(include_url=False)[:8]:
         where = ".".join(str(part) for part in mistake["loc"]) or "message"
         if mistake["type"] == "extra_forbidden":
             reason = Reason.UNSUPPORTED
-            texts.append(f"{where} is not a known limit; supported: {', '.join(Limits.model_fields)}")
+            sent = _shorten(mistake["input"])
+            texts.append(f"{where} is not a known limit, so {sent} cannot be set; supported: {supported}")
         elif mistake["type"] == "missing":
             texts.append(f"{where} is missing")
         else:
