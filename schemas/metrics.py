@@ -236,11 +236,6 @@ class AppMetrics(Message):
         return (*self._earlier, self)
 
     @property
-    def alone(self) -> "AppMetrics":
-        """The sample without the earlier ones of its payload, for whoever keeps it."""
-        return self.model_construct(**vars(self)) if self._earlier else self
-
-    @property
     def dropped(self) -> tuple[str, ...]:
         """What could not be used of its payload, each with cause and remedy."""
         return self._dropped

@@ -29,6 +29,9 @@ class ComponentStatus(Message):
         None,
         description="metrics and names that it cannot use, with suggestions; absent: none",
     )
+    dead_letters: Text | None = Field(
+        None, description="the other messages that it could not use in the last ten minutes; absent: none"
+    )
     notes: tuple[Text, ...] | None = Field(
         None,
         max_length=NOTES_MAX,

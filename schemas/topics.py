@@ -211,6 +211,12 @@ TOPICS: Final[tuple[Topic, ...]] = (
 )
 
 
+def is_of_application(topic: str) -> bool:
+    """Whether a topic lies where applications publish their metrics, even if it is misspelt further down."""
+    levels = topic.split("/", 3)
+    return levels[0] == "metrics" and levels[2:-1] == ["app"]
+
+
 def is_secret(topic: str) -> bool:
     """Whether the messages of a topic, given without the configured prefix, are secret."""
     return topic.startswith(SECRETS_PREFIX)

@@ -22,9 +22,9 @@ from schemas.labels import OwnPolicy
 from schemas.metrics import MEASURES, AppMetrics
 from schemas.node import NodeSnapshot
 from schemas.suggestions import similar_names
+from schemas.topics import is_of_application
 
 _log = logging.getLogger(__name__)
-_OF_APPLICATION: Final = re.compile(r"metrics/[^/]*/app/")
 
 SENDERS_MAX: Final = 32
 """The most senders remembered. Further ones are only counted."""
@@ -82,7 +82,7 @@ class Unmatched:
 
     def refused(self, item: Malformed, now: float) -> None:
         """Note a dead letter, if it is an application's."""
-        if _OF_APPLICATION.match(item.topic):
+        if is_of_application(item.topic):
             topic = item.topic if item.topic.isprintable() else ascii(item.topic)
             self._report(topic[: TEXT_LENGTH_MAX // 2], f" is dropped: {item.text}", now)
 

@@ -19,7 +19,7 @@ from schemas.limits import Amount, Limits
 from schemas.node import ContainerReport, Restarts, UnitReport
 from schemas.operations import ComponentStatus, DeadLetter, RejectReason
 from schemas.performance import PerfState, Watched, WorkloadHealth
-from schemas.scaling import ScalingControl
+from schemas.scaling import ScalingControl, ScalingStatus
 from schemas.sources import NodeSources, SourceStatus
 from schemas.topics import Role
 from tests.compose.test_rules import RULES, promtool
@@ -71,7 +71,7 @@ SCENES = [
     (OF_ALL, "misread", [saying(Role.MONITORING_SERVER, misread="a field is misspelt")]),
     (OF_ALL, "configurations", [saying(role, configuration=role[:3]) for role in MAIN]),
     (OF_ALL, "paused", [ScalingControl(paused=True)]),
-    (OF_ALL, "dead_letters", [DeadLetter(component="x", topic="t", reason=RejectReason.UNDECODABLE)]),
+    (OF_ALL, "dead_letters", [saying(Role.POLICY_MANAGER, dead_letters="could not use a message")]),
     (OF_ALL, "left_out", [cam(GOOD, workload_id=f"app{number}") for number in range(3)]),
     (OF_ALL, "connection", [None]),
     (OF_NODE, "agent", [component(Role.NODE_AGENT, NODE, "lost")]),
@@ -91,6 +91,7 @@ SCENES = [
     (OF_CAM, "restarts", [container(restarts=Restarts(number=3, run_ms=5000, exit_code=137))]),
     (OF_CAM, "stopped", [container(exit_code=139, running=False)]),
     (OF_CAM, "stopped", [STOPPED]),
+    (OF_CAM, "unbounded", [cam(GOOD, removed=Limits(cpu_limit=500))]),
     (OF_CAM, "override", [cam(GOOD, desired=None), container(unit=OVERRIDE)]),
     (OF_CAM, "label", [cam(GOOD, policy=OwnPolicy(unreadable={"piriscale.cpu-max": "?"}))]),
     (OF_CAM, "label", [cam(GOOD, policy=OwnPolicy(warnings={"piriscale.cpu-max": "?"}))]),
@@ -182,3 +183,10 @@ def test_there_is_a_scene_for_each_place_that_asks_for_attention(monkeypatch):
     places = set(places_that_ask_for_attention())
     assert len(places) > 30
     assert places - reached == set(), "add a row to SCENES that reaches these lines"
+
+
+def test_no_alert_rests_on_a_message_that_status_comes_too_late_for():
+    """The states of actions are not retained either, but `status` has them from the history."""
+    sent = {type(one) for *_, messages in SCENES for one in messages if one and not isinstance(one, Cleared)}
+    assert sent - set(overview.RETAINED) == {ScalingStatus}
+    assert series([DeadLetter(component="x", topic="t", reason=RejectReason.UNDECODABLE)]) == []

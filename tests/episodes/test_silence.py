@@ -82,6 +82,18 @@ def test_a_service_that_spins_without_samples_may_hang_and_is_advised_no_more_cp
     assert MAY_HANG in drive.text("history", "--episodes")[-1]
 
 
+def test_a_hang_comes_before_an_earlier_episode_and_its_advice(drive):
+    drive.relieved_episode()
+    (earlier,) = drive.episodes
+
+    remedies = [
+        answer(WEB, picture([*well(NODE), workload("web"), silent(), uses(cpu)]), earlier).remedy.paste
+        for cpu in (1000, 5)
+    ]
+
+    assert [paste.split()[1] for paste in remedies] == ["top", "recommend"]
+
+
 def test_one_that_still_sends_another_metric_is_idle_in_the_first_and_does_not_hang(drive):
     watched = (*silent().watched, Watched(metric="fps", threshold=25, below=True, fresh=True, interval_s=1))
     drive.say(silent().model_copy(update={"watched": watched}))

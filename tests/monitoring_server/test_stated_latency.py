@@ -37,4 +37,4 @@ def test_a_healthy_source_is_not_shown_in_place_of_the_applications_latency():
 def test_viewers_show_the_stated_latency():
     own = AppMetrics(node="hpc-1", workload_id="nav", latency_ms=317)
     seen = picture([inferred(3), own, inferred(4)])
-    assert seen.measures.apps["hpc-1", "nav"].measures == {"latency_ms": 317, "gc_pause_ms": 4}
+    assert seen.measures.app_values(("hpc-1", "nav"), (), 0) == {"latency_ms": 317, "gc_pause_ms": 4}

@@ -15,7 +15,7 @@ from schemas.labels import OwnPolicy
 from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.node import Capability, ContainerReport, NodeInfo, NodeSnapshot, Restarts
-from schemas.operations import ComponentStatus, DeadLetter, RejectReason
+from schemas.operations import ComponentStatus
 from schemas.performance import Indicator, PerfState, WatchedBy, WorkloadHealth
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import DECIDER, ControlState, PauseInForce, ScalingControl, ScalingStatus, VehicleMode
@@ -244,15 +244,10 @@ def test_a_degraded_workload_is_called_to_attention_until_it_recovers() -> None:
     assert words(stuck, over_now) == []
 
 
-def test_dead_letters_are_called_to_attention_while_they_are_fresh() -> None:
-    overview = seen()
-    letter = DeadLetter(component="policy_manager", topic="perf/degraded", reason=RejectReason.UNDECODABLE)
-    overview.update(letter, 1_000)
-    overview.update(letter, 2_000)
-
-    (need,) = attention(overview, 3_000)
-    assert need.text == "policy_manager could not use 2 messages, the last on perf/degraded: undecodable"
-    assert attention(overview, 3_600_000) == []
+def test_dead_letters_need_attention_while_the_status_of_their_component_has_them() -> None:
+    told = component(Role.POLICY_MANAGER).model_copy(update={"dead_letters": "could not use 2 messages"})
+    assert [need.text for need in attention(seen(told))] == ["policy_manager could not use 2 messages"]
+    assert attention(seen(told, component(Role.POLICY_MANAGER))) == []
 
 
 def test_the_gravest_comes_first() -> None:

@@ -6,8 +6,11 @@ from components.tools.cli.commands.why import answer
 from components.tools.overview.attention import attention
 from components.tools.overview.rows import workload_row
 from components.tools.overview.silence import MAY_HANG
-from schemas.performance import PerfState, WorkloadHealth
-from tests.cli.fleet import NOW_MS, picture, well, workload
+from schemas.enums import ConnectionState
+from schemas.metrics import AppMetrics
+from schemas.performance import PerfState, Watched, WorkloadHealth
+from schemas.topics import Role
+from tests.cli.fleet import NOW_MS, component, picture, well, workload
 from tests.episodes.drive import LATE, NODE, about, demand, health
 from tests.episodes.test_silence import BUSY, silent, uses
 
@@ -53,3 +56,34 @@ def test_a_service_that_is_late_now_comes_before_old_kills(indicators, first):
 def test_its_own_old_kill_does_not_hide_that_a_service_is_late():
     seen = picture([*well(NODE), workload("web"), old_kill("web"), degraded()])
     assert workload_row(seen, WEB, NOW_MS).plain_state == "late"
+
+
+def figures(seen, after_s=0):
+    row = workload_row(seen, WEB, NOW_MS + 1000 * after_s)
+    return row.rooms["cpu_limit"].text.split()[0], row.latency
+
+
+def measured(*more):
+    return picture([*well(NODE), workload("web"), uses(250), AppMetrics(**about(), latency_ms=12), *more])
+
+
+@pytest.mark.parametrize(("after_s", "shown"), [(9, ("0.25", "12 ms")), (11, ("?", ""))])
+def test_figures_that_are_out_of_date_are_not_shown(after_s, shown):
+    assert figures(measured(), after_s) == shown
+
+
+def test_the_figure_of_a_slow_sender_stays_until_its_next_samples_are_overdue():
+    slow = Watched(metric="latency_ms", threshold=100, fresh=True, interval_s=30)
+    seen = measured(WorkloadHealth(**about(), watched=(slow,)))
+    assert [figures(seen, after_s)[1] for after_s in (80, 100)] == ["12 ms", ""]
+
+
+def test_another_metric_keeps_no_silent_one_alive():
+    seen = measured()
+    seen.update(AppMetrics(**about(), fps=30), NOW_MS + 20_000)
+    assert figures(seen, 20)[1] == ""
+
+
+def test_a_lost_agent_ends_its_figures_but_not_those_of_the_application():
+    seen = measured(component(Role.NODE_AGENT, NODE, ConnectionState.LOST))
+    assert (figures(seen), seen.measures.uses) == (("–", "12 ms"), {})

@@ -262,7 +262,7 @@ def test_what_is_cleared_is_forgotten_with_its_measures() -> None:
     assert not (seen.workloads or seen.measures.uses or seen.infos or seen.nodes or seen.components)
 
 
-def test_a_dead_letter_is_counted_and_told() -> None:
+def test_a_dead_letter_is_told_each_time() -> None:
     letter = DeadLetter(
         component="policy_manager", topic="perf/degraded", reason=RejectReason.INVALID, message="no id"
     )
@@ -270,7 +270,7 @@ def test_a_dead_letter_is_counted_and_told() -> None:
     seen.update(letter, 1)
     seen.update(letter, 2)
 
-    assert seen.dead_letters["policy_manager"].count == 2
+    assert len(seen.events) == 2
     assert seen.events[-1].text == "policy_manager could not use perf/degraded: invalid no id"
 
 

@@ -63,7 +63,7 @@ def test_arrays_are_not_kept_whole_by_the_cache_or_a_viewer(pack):
             array = pack([{"latency_ms": number + each / 1000} for each in range(samples.SAMPLES_MAX)])
             measures.update(message := decode_once(f"{SAMPLE}{number}", array), 0)
     assert len(message.samples) == samples.SAMPLES_MAX
-    assert measures.apps["n", "nav29"].latency_ms == 29.999
+    assert measures.app_values(("n", "nav29"), (), 0) == {"latency_ms": 29.999}
     assert decode_once(f"{SAMPLE}29", array) is message
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from components.common.shell.outbox import BURST
-from schemas.operations import DeadLetter
+from components.common.shell.outbox import BURST, REPORTED_S
+from schemas.operations import ComponentStatus, DeadLetter
 from schemas.topics import TOPICS, Topic
 from tests.shell.bench import SteppedDispatcher
 from tests.shell.doubles import delivery
@@ -118,3 +118,26 @@ def test_the_dead_letter_of_a_secret_topic_repeats_nothing_of_the_message(payloa
     (letter,) = bench.bus.said
     assert (letter.topic, letter.head) == ("secrets/hpc-1/sources", "")
     assert "SECRET" not in letter.message + caplog.text
+
+
+@pytest.mark.parametrize(
+    ("topic", "told"),
+    [
+        ("resources/validate", "could not use 2 messages, the last on resources/validate: undecodable"),
+        ("metrics/hpc-1/app/nav", None),
+    ],
+    ids=["a request", "an application's metric, which MonitoringServer reports"],
+)
+def test_the_retained_status_tells_of_dead_letters_for_ten_minutes(topic: str, told: str | None) -> None:
+    bench = SteppedDispatcher()
+    for packet_id in (1, 2):
+        bench.dispatcher.delivered(delivery(topic, b"\xc1garbage", packet_id=packet_id))
+
+    bench.pass_time(REPORTED_S - 1)
+    bench.dispatcher.tick()
+    statuses = [one.dead_letters for one in bench.bus.said if isinstance(one, ComponentStatus)]
+    assert [text.startswith(told) for text in statuses if text] == [True] * bool(told)
+
+    bench.pass_time(2)
+    bench.dispatcher.tick()
+    assert bench.status.now().dead_letters is None

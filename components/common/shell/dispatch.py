@@ -181,6 +181,7 @@ class Dispatcher:
             self.publish(outputs)
         self._status.report("problem", self.problem or beside)
         self._status.report("misread", self._component.misread(now))
+        self._status.report("dead_letters", self._outbox.recent_letters(now.monotonic))
         self._status.report_all("notes", self._component.notes(now))
         if now.monotonic >= self._losses_at:
             self._losses_at = now.monotonic + LOSSES_S

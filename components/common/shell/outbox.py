@@ -12,7 +12,7 @@ from components.common.shell.counters import Counters
 from schemas.codec import Cleared, Frame, Malformed, clear, encode
 from schemas.message import NAME_LENGTH_MAX, Message, Wire
 from schemas.operations import DeadLetter
-from schemas.topics import is_secret
+from schemas.topics import is_of_application, is_secret
 
 _log = logging.getLogger(__name__)
 
@@ -22,6 +22,8 @@ LOGGED_MAX: Final = 1000
 LETTERS_PER_S: Final = 10.0
 BURST: Final = 20.0
 """Dead letters are limited to this rate after a burst, so that they cannot flood."""
+REPORTED_S: Final = 600.0
+"""Dead letters are not retained. So the component's status tells of them for this long after the last one."""
 
 Log = Callable[[Message, str], None]
 """Logs a message that was sent, with its topic."""
@@ -50,6 +52,8 @@ class Outbox:
         self._source = f"{component.role}/{component.instance}"
         self._log = log
         self._letters_left, self._letter_at = BURST, 0.0
+        self._last_letter: DeadLetter | None = None
+        self._letters, self._reported_until = 0, -math.inf
         self._logged_at: dict[tuple[str, str], float] = {}
 
     def send(self) -> None:
@@ -95,7 +99,18 @@ class Outbox:
             message=malformed.text[:1024],
             head=malformed.head,
         )
+        if not is_of_application(topic):  # MonitoringServer reports those, until their sender is mended
+            self._letters = self._letters * (now < self._reported_until) + 1
+            self._last_letter, self._reported_until = letter, now + REPORTED_S
         return [letter]
+
+    def recent_letters(self, now: float) -> str | None:
+        """The dead letters of the last minutes in words; None: there were none."""
+        if (last := self._last_letter) is None or now >= self._reported_until:
+            return None
+        count = f"{self._letters} messages" if self._letters > 1 else "a message"
+        topic = last.topic if last.topic.isprintable() else ascii(last.topic)
+        return f"could not use {count}, the last on {topic}: {last.reason} {last.message}".rstrip()
 
     def _publish(self, output: Message | Cleared | Frame) -> str | None:
         """Returns the topic. What cannot be sent has none; it is logged and counted."""

@@ -102,7 +102,7 @@ class OwnStatus:
             self.owns_name, self.state, self.contest = False, ConnectionState.INIT, None
             self._owns_name_at = inf
 
-    def report(self, field: Literal["problem", "noisy", "misread"], text: str | None) -> None:
+    def report(self, field: Literal["problem", "noisy", "misread", "dead_letters"], text: str | None) -> None:
         """Note what is wrong, to be published in this field of the status; None: nothing."""
         if field == "misread" and self.doubts:
             text = f"{text[: PROBLEM_MAX // 2]}; {self.doubts}" if text else self.doubts

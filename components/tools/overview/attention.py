@@ -25,7 +25,7 @@ from components.tools.overview.events import LEVEL_OF_PRESENCE, Level
 from components.tools.overview.newest import Key
 from components.tools.overview.notes import THROTTLED, notes_on
 from components.tools.overview.overview import Overview
-from components.tools.overview.words import Note, dotted, in_order, joined, natural
+from components.tools.overview.words import Note, dotted, in_order, natural
 from schemas.capacity import is_overcommitted, reclaimable, without_holds
 from schemas.enums import ConnectionState
 from schemas.instant import PERMITTED_MAX
@@ -35,9 +35,6 @@ from schemas.wording import overcommit_remedy
 
 CONNECTION: Final = "connection"
 """The key of the need "no connection to the broker"."""
-
-LETTERS_FRESH_MS: Final = 600_000
-"""How long a dead letter needs attention."""
 
 ALONE_MAX: Final = 6
 """Up to this many needs with the same cause get a line each."""
@@ -82,7 +79,6 @@ def attention(overview: Overview, now_ms: int = 0) -> list[Need]:
         *_workloads(overview, now_ms),
         *_nodes(overview),
         *_paused(overview),
-        *_dead_letters(overview, now_ms),
     ]
     renamed = overview.renamed
     suffering = {key for key in overview.workloads if suffers_now(overview, key)}
@@ -257,7 +253,7 @@ def _crowded(overview: Overview) -> Iterable[Need]:
 
 
 def _unhealthy(overview: Overview) -> Iterable[Need]:
-    """Components that run, and report a problem, a flood or a loss of data."""
+    """Components that run, and report a problem, a flood, dead letters or a loss of data."""
     for (component, instance), status in sorted(overview.components.items()):
         node = instance if component in _ON_EACH_NODE else None
         who = f"the {_ON_EACH_NODE[component]} of {node}" if node else component
@@ -269,6 +265,8 @@ def _unhealthy(overview: Overview) -> Iterable[Need]:
             yield Need(f"{component}: {status.noisy}", Level.WARN, f"flood {component} {instance}")
         for loss in status.losses or ():
             yield Need(f"{who}: {loss}", Level.WARN, f"data_loss {component} {instance} {loss}", node)
+        if status.dead_letters is not None:
+            yield Need(f"{who} {status.dead_letters}", Level.WARN, f"dead_letters {component} {instance}", node)
         if status.misread is not None:
             yield Need(status.misread, Level.WARN, f"misread {component} {instance}")
     if mix := describe_mix(overview.components.values()):
@@ -359,16 +357,6 @@ def _paused(overview: Overview) -> Iterable[Need]:
 
 def _options(node: str | None, workload: str | None) -> str:
     return "".join(f" --{name} {value}" for name, value in (("node", node), ("workload", workload)) if value)
-
-
-def _dead_letters(overview: Overview, now_ms: int) -> Iterable[Need]:
-    for component, letters in sorted(overview.dead_letters.items()):
-        if now_ms - letters.at_ms <= LETTERS_FRESH_MS:
-            last = letters.last
-            count = f"{letters.count} messages" if letters.count > 1 else "a message"
-            why = joined(last.reason, last.message)
-            text = f"{component} could not use {count}, the last on {last.topic}: {why}"
-            yield Need(text, Level.WARN, f"dead_letters {component}")
 
 
 def _gaps(overview: Overview) -> Iterable[Need]:

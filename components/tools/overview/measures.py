@@ -5,12 +5,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.common.messaging.aliases import Aliases
-from components.tools.overview.newest import NODES_MAX, ExpiringMap, Key
+from components.tools.overview.newest import NODES_MAX, Arrival, ExpiringMap, Key
 from schemas.instant import InstantChange
 from schemas.limits import Limits
-from schemas.metrics import MEASURES, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
+from schemas.metrics import NAMED, VALUES_MAX, AppMetrics, ContainerMetrics, ContainerUse, NodeMetrics
 from schemas.node import STATED_MAX, ContainerReport, Deployment, NodeSnapshot
+from schemas.performance import Watched
 
+_METRICS_MAX: Final = len(NAMED) + VALUES_MAX
 _NO_REPORT: Final = ContainerReport(workload_id="unknown", running=False)
 
 
@@ -31,8 +33,8 @@ class Measures:
     def __init__(self) -> None:
         self.uses: ExpiringMap[Key, ContainerUse | ContainerReport] = ExpiringMap()
         """What containers use. Until the first sample comes, the snapshot tells it."""
-        self.apps: ExpiringMap[Key, AppMetrics] = ExpiringMap()
-        """What applications measure of themselves."""
+        self.apps: ExpiringMap[Key, dict[str, tuple[float, Arrival]]] = ExpiringMap()
+        """What applications measure of themselves, by metric. Each may be published by itself."""
         self.loads: ExpiringMap[str, NodeMetrics] = ExpiringMap()
         """What whole nodes use."""
         self.nodes: dict[str, ReportedNode] = {}
@@ -41,9 +43,7 @@ class Measures:
         """Take one message in. Whether there was room for all of it."""
         match message:
             case AppMetrics():
-                key = (message.node, message.workload_id)
-                newest = _completed(message.alone, self.apps.get(key))
-                return self.apps.put(key, newest, now_ms, always=key in self.uses)  # what an agent lists has room
+                return self._take_app(message, now_ms)
             case NodeMetrics():
                 return self.loads.put(message.node, message, now_ms)
             case NodeSnapshot():
@@ -58,6 +58,15 @@ class Measures:
         """Forget the measures that are too old."""
         for kept in (self.uses, self.apps, self.loads):
             kept.expire(now_ms)
+
+    def app_values(self, key: Key, watched: Iterable[Watched], now_ms: int) -> dict[str, float]:
+        """An application's metrics that are not out of date. MonitoringServer knows the pace of the `watched`."""
+        intervals_ms = {one.metric: 1000 * (one.interval_s or 0) for one in watched}
+        return {
+            metric: value
+            for metric, (value, arrival) in self.apps.get(key, {}).items()
+            if arrival.is_current(now_ms, intervals_ms.get(metric, 0))
+        }
 
     def name_of(self, node: str, given: str) -> str:
         """The name of a container that is known by its full id, or by its model of Pullpiri; else as it is."""
@@ -108,6 +117,14 @@ class Measures:
         """Whether the agent saw a workload's last ended run leave its /dev/shm full."""
         return key[0] in self.nodes and key[1] in (self.nodes[key[0]].snapshot.ended_with_full_shm or ())
 
+    def _take_app(self, sample: AppMetrics, now_ms: int) -> bool:
+        known = dict(self.apps.get(key := (sample.node, sample.workload_id), {}))
+        for metric, value in sample.measures.items():
+            _, earlier = known.pop(metric, (0, None))
+            known[metric] = (value, Arrival.after(earlier, now_ms))
+        newest = dict(list(known.items())[-_METRICS_MAX:])
+        return self.apps.put(key, newest, now_ms, always=key in self.uses)  # what an agent lists has room
+
     def _take_snapshot(self, snapshot: NodeSnapshot) -> None:
         node, reports = snapshot.node, {one.workload_id: one for one in snapshot.containers}
         if node in self.nodes or len(self.nodes) < NODES_MAX:
@@ -124,21 +141,12 @@ class Measures:
         self.uses.pop(key, None)
         self.apps.pop(key, None)
 
+    def forget_uses(self, node: str) -> None:
+        """The node's agent is away, so what it has measured is out of date."""
+        self.loads.pop(node, None)
+        for key in [key for key in self.uses if key[0] == node]:
+            del self.uses[key]
+
     def _use(self, node: str, containers: Iterable[ContainerUse | ContainerReport], now_ms: int) -> bool:
         kept = [self.uses.put((node, one.workload_id), one, now_ms) for one in containers]
         return all(kept)
-
-
-def _completed(sample: AppMetrics, earlier: AppMetrics | None) -> AppMetrics:
-    """A sample with the earlier values that it lacks: an application may publish each metric by itself."""
-    if earlier is None:
-        return sample
-    kept = {
-        name: value
-        for name in MEASURES
-        if (value := getattr(earlier, name)) is not None and getattr(sample, name) is None
-    }
-    values = earlier.values | sample.values
-    if len(sample.values) < len(values) <= VALUES_MAX:
-        kept["values"] = values
-    return sample.model_copy(update=kept) if kept else sample

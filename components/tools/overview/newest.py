@@ -1,11 +1,15 @@
 """Bounded collections: the newest value of each key, and the latest ids."""
 
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from cachetools import FIFOCache
 
 SILENT_MS: Final = 300_000
 """A measure expires after this time, as in MonitoringServer (`fleet.SILENT_S`)."""
+
+GAP_MS: Final = 10_000
+GAP_INTERVALS: Final = 3
+"""A measure is out of date, and its chart has a gap, when no sample came for that time and this many intervals."""
 
 NODES_MAX: Final = 1_000
 WORKLOADS_MAX: Final = 20_000
@@ -17,22 +21,42 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
+class Arrival(NamedTuple):
+    """When the newest sample of a measure came, and how long after the one before it."""
+
+    at_ms: int
+    interval_ms: int = 0
+
+    @classmethod
+    def after(cls, earlier: "Arrival | None", now_ms: int) -> "Arrival":
+        """The arrival that follows another one, if there was one."""
+        return cls(now_ms, now_ms - earlier.at_ms if earlier else 0)
+
+    def is_current(self, now_ms: int, usual_interval_ms: float = 0) -> bool:
+        """Whether the sample still tells how things are."""
+        return now_ms - self.at_ms <= max(GAP_MS, GAP_INTERVALS * max(self.interval_ms, usual_interval_ms))
+
+
 class ExpiringMap(dict[K, V]):
     """The newest value of each workload, until it expires. Add values with `put`."""
 
     def __init__(self) -> None:
-        self._received_ms: dict[K, int] = {}
+        self._arrivals: dict[K, Arrival] = {}
 
     def put(self, key: K, value: V, now_ms: int, *, always: bool = False) -> bool:
         """Keep a value. Returns whether there was room."""
         if room := always or key in self or len(self) < WORKLOADS_MAX:
-            self[key], self._received_ms[key] = value, now_ms
+            self[key], self._arrivals[key] = value, Arrival.after(self._arrivals.get(key), now_ms)
         return room
+
+    def current(self, key: K, now_ms: int) -> V | None:
+        """The value, unless it is out of date."""
+        return self[key] if key in self and self._arrivals[key].is_current(now_ms) else None
 
     def expire(self, now_ms: int) -> None:
         """Forget the values that are too old."""
-        self._received_ms = {key: at_ms for key in self if now_ms - (at_ms := self._received_ms[key]) <= SILENT_MS}
-        for key in self.keys() - self._received_ms.keys():
+        self._arrivals = {key: one for key in self if now_ms - (one := self._arrivals[key]).at_ms <= SILENT_MS}
+        for key in self.keys() - self._arrivals.keys():
             del self[key]
 
 

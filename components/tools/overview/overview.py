@@ -2,7 +2,6 @@
 
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
@@ -100,21 +99,11 @@ EVENTS_MAX: Final = 500
 _IDS_MAX: Final = 2_000
 """This many messages are remembered, so that a repeat makes no second event."""
 
-DEAD_LETTERS_MAX: Final = 100
 SETTLE_MS: Final = 3_000
 """After a connection, the broker sends all retained messages within this time."""
 
 SWEEP_MS: Final = 5_000
 """How often old measures are dropped."""
-
-
-@dataclass
-class DeadLetters:
-    """The messages that a component could not use, since this viewer began to listen."""
-
-    count: int
-    last: DeadLetter
-    at_ms: int
 
 
 class Overview:
@@ -150,7 +139,6 @@ class Overview:
         self.actions = Actions()
         self._orders = Orders()
         self.names = NodeNames()
-        self.dead_letters: dict[str, DeadLetters] = {}
         self.events: deque[Event] = deque(maxlen=EVENTS_MAX)
         """What happened, the latest last."""
         self.left_out = 0
@@ -353,10 +341,6 @@ class Overview:
                 self._take(as_status(message, now_ms), now_ms)
             case ControlState() | ScalingControl() | VehicleMode():
                 self._orders.take(message)
-            case DeadLetter():
-                known = self.dead_letters.get(message.component)
-                letters = DeadLetters(known.count + 1 if known else 1, message, now_ms)
-                self._put(self.dead_letters, message.component, letters, DEAD_LETTERS_MAX)
             case Message() if type(message) in self._states:
                 self._take_state(message)
 
@@ -376,6 +360,8 @@ class Overview:
         self._unconfirmed.discard((type(state), key))
         if not isinstance(state, ComponentStatus) or supersedes(kept.get(key), state):
             self._put(kept, key, state, most)
+            if isinstance(state, ComponentStatus) and state.component == Role.NODE_AGENT and away(state):
+                self.measures.forget_uses(state.instance)
 
     def _forget(self, kind: type, key: Any) -> None:
         self._states[kind][0].pop(key, None)

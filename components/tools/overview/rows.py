@@ -44,7 +44,7 @@ from schemas.diagnosis import Bottleneck
 from schemas.enums import SyncState
 from schemas.kinds import Kind
 from schemas.limits import MEMORY, ROOMS, Amount, Limits
-from schemas.metrics import AppMetrics, NodeMetrics, Strain
+from schemas.metrics import NodeMetrics, Strain
 from schemas.resources import NodeCapacity
 from schemas.topics import Role
 from schemas.units import BYTES_PER_MIB
@@ -105,7 +105,7 @@ class WorkloadRow:
     rooms: dict[str, Part]
     """For each kind in `ROOMS`: what is used of the limit in force, "0.91 of 2"."""
     latency: str
-    """As its application measures it: "12 ms"; empty: it does not."""
+    """As its application measures it: "12 ms"; empty: it does not, or its last sample is out of date."""
     trouble: str
     """What is wrong, what was done, and why nothing more is done; empty: nothing needs attention."""
     note: str
@@ -174,7 +174,8 @@ def _allocated(kind: Kind, node: NodeCapacity) -> Part:
 def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
     """One workload that is known."""
     state, condition = overview.workloads[key], condition_of(overview, key, now_ms)
-    use, app = overview.measures.uses.get(key), overview.measures.apps.get(key)
+    use = overview.measures.uses.current(key, now_ms) if condition.in_force else None
+    app = overview.measures.app_values(key, overview.watched_of(key), now_ms)
     actual = state.actual if condition.in_force else None
     limits = actual or Limits()
     done = "" if condition.trouble else dotted(*last_done(overview, key))
@@ -193,7 +194,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
             name: _used(kind, within(use.usage, limits, use.real_time_cpu) if use else None, limits.number(name))
             for name, kind in ROOMS.items()
         },
-        f"{number(app.latency_ms)} ms" if app is not None and app.latency_ms is not None else "",
+        measure("latency_ms", app["latency_ms"]) if "latency_ms" in app else "",
         _trouble(condition, remarks),
         dotted(
             condition.note,
@@ -209,7 +210,7 @@ def workload_row(overview: Overview, key: Key, now_ms: int) -> WorkloadRow:
         describe(state.desired),
         describe_actual(actual, state.desired),
         share,
-        _measured(app, overview.thresholds_of(key)) if app else "",
+        _measured(app, overview.thresholds_of(key)),
         listed(*(f"counts as late with {describe_threshold(one)}: {describe_pace(one)}" for one in watched)),
         listed(describe(advice.recommended), for_people(advice.message)) if advice else "",
         _need(overview, key),
@@ -287,10 +288,10 @@ def _state_of_running(overview: Overview, key: Key, condition: Condition, *, has
     return care_of(overview, key) if isinstance(condition.word, SyncState) else condition.word
 
 
-def _measured(app: AppMetrics, thresholds: dict[str, float]) -> str:
+def _measured(app: dict[str, float], thresholds: dict[str, float]) -> str:
     parts = []
     for metric in thresholds or ("latency_ms",):
-        if (value := app.measures.get(metric)) is not None:
+        if (value := app.get(metric)) is not None:
             threshold = f" (threshold {number(thresholds[metric])})" if thresholds else ""
             parts.append(measure(metric, value) + threshold)
     return ", ".join(parts)

@@ -5,6 +5,7 @@ from itertools import pairwise
 from statistics import median_low
 from typing import Final
 
+from components.tools.overview.newest import GAP_INTERVALS, GAP_MS
 from components.tools.overview.words import lasting
 from schemas.metrics import ContainerUse
 from schemas.performance import WorkloadHealth
@@ -12,9 +13,6 @@ from schemas.performance import WorkloadHealth
 MAY_HANG: Final = "its samples stopped while it spins, so it may hang"
 SPINS_PERCENT: Final = 80.0
 """A container spins if it runs, waits for a processor or is throttled for this much of the time."""
-GAP_MS: Final = 10_000
-GAP_INTERVALS: Final = 3
-"""A chart has a gap where no sample came for that time, and for this many intervals. So it is on the page."""
 
 
 def longest_pause_ms(times_ms: Sequence[float]) -> float:

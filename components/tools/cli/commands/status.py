@@ -34,7 +34,6 @@ from components.tools.overview.words import describe_pace, describe_threshold, d
 from schemas.capacity import left
 from schemas.limits import ROOMS
 from schemas.metrics import ContainerMetrics, NodeMetrics
-from schemas.operations import DeadLetter
 from schemas.scaling import ScalingStatus
 from schemas.topics import Role
 from schemas.wording import describe, for_people
@@ -116,7 +115,7 @@ def read_system(
         keep(delivery)
         overview.update(delivery.decoded, now_ms(), retained=delivery.retained)
 
-    topics = subscriptions_to(*RETAINED, ScalingStatus, DeadLetter)
+    topics = subscriptions_to(*RETAINED, ScalingStatus)
     with Session(settings.broker, (*topics, *subscriptions_to(ContainerMetrics, NodeMetrics, qos=0))) as session:
         for delivery in session.retained():
             take(delivery)
@@ -157,8 +156,11 @@ def show(overview: Overview, screen: Console, settings: Settings, selection: Sel
         screen.print(f"{left_out} workloads are left out; --node lists them", style="dim")
     if selection.wide and not selection.needs:
         _details(overview, screen, settings, selection, listed)
-    if late := next((key[1] for key in listed if key in overview.degraded or overview.has_oom_kills(key)), None):
-        screen.print(f"`piriscale why {late}` tells the cause and the remedy", style="dim")
+    if explained := [
+        row for key, row in listed.items() if key in overview.degraded or overview.has_oom_kills(key)
+    ]:
+        first = min(explained, key=lambda row: row.rank).workload
+        screen.print(f"`piriscale why {first}` tells the cause and the remedy", style="dim")
     scrolled_away = screen.is_terminal and not selection.needs and (selection.wide or selection.brief)
     if wrong and scrolled_away:
         screen.print(f"{_headline(wrong)}: see above, or add --needs", style="bold red")

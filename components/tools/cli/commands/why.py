@@ -175,6 +175,7 @@ def answer(
         peak=peak,
         crash=heap_crash_of(overview, key) if overview else None,
         leak=leak,
+        may_hang=overview is not None and overview.record.may_hang(key),
         starving=bool(health and health.starving and not health.oom_kills),
     )
     return render(key, facts, find_cause(facts), overview, _now_ms(overview))
