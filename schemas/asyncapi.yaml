@@ -4193,6 +4193,10 @@ components:
           maxLength: 4096
           type: string
           description: 'metrics and names that it cannot use, with suggestions; absent: none'
+        dead_letters:
+          maxLength: 4096
+          type: string
+          description: 'the other messages that it could not use in the last ten minutes; absent: none'
         notes:
           items:
             maxLength: 4096
