@@ -2,7 +2,7 @@
 
 from random import Random
 
-from components.node_agent.watcher.idle_time import busy_shares
+from components.node_agent.watcher.kernel.idle_time import busy_shares
 from schemas.limits import Amount, Limits, ranges
 from schemas.metrics import NodeMetrics
 from schemas.node import CpuPlace

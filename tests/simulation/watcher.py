@@ -4,9 +4,9 @@ from random import Random
 
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
+from components.node_agent.watcher.meters.throttling import Throttling
 from components.node_agent.watcher.plan import MEMORY, CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
-from components.node_agent.watcher.throttling import Throttling
 from components.node_agent.watcher.watcher import Watcher
 from tests.fixtures.instant import SharedMemory
 from tests.simulation import brakes

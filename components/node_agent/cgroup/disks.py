@@ -9,7 +9,7 @@ from typing import Final
 
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.node_agent.cgroup.paths import Placement
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 from schemas.metrics import IO_LIMITS_MAX, DiskWait, IoLimit
 
 AVERAGED_S: Final = 2.0

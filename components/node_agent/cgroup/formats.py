@@ -11,10 +11,10 @@ from typing import Final
 from components.node_agent.cgroup.weights import Weights
 from components.node_agent.meters import MemoryUse
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Counters
-from components.node_agent.watcher.brake_files import brake_values
-from components.node_agent.watcher.cgroup import UNLIMITED_BYTES
-from components.node_agent.watcher.kernel_text import read_text
-from components.node_agent.watcher.memory_usage import KernelMemoryV1, swapped, unreclaimable
+from components.node_agent.watcher.kernel.brake_files import brake_values
+from components.node_agent.watcher.kernel.cgroup import UNLIMITED_BYTES
+from components.node_agent.watcher.kernel.kernel_text import read_text
+from components.node_agent.watcher.kernel.memory_usage import KernelMemoryV1, swapped, unreclaimable
 from schemas.limits import CPU_SHARES_MAX, CPU_SHARES_MIN, KERNEL_CPU_SHARES
 
 _FILE_CACHE: Final = ("active_file", "inactive_file")

@@ -21,7 +21,7 @@ from components.node_agent.cgroup.processes import PROCESSES_MAX, processes
 from components.node_agent.cgroup.units import unit_of
 from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.runtime import Container, Enforced
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 from schemas.metrics import OtherLimit, Reached
 from schemas.node import FULL_SHM_MAX
 from schemas.units import BYTES_PER_MIB

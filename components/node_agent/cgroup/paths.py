@@ -10,7 +10,7 @@ from typing import Final
 
 from components.node_agent.errors import NotRunningError, QueryFailedError
 from components.node_agent.runtime import Container
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 CRUN_SUBGROUP: Final = "container"
 """crun, with systemd, puts a container's limits into a cgroup of this name below the scope."""

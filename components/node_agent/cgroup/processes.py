@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from components.node_agent.cgroup.paths import Placement
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 PROCESSES_MAX: Final = 32
 THREADS_MAX: Final = 32

@@ -8,7 +8,7 @@ import os
 from contextlib import suppress
 from typing import NamedTuple
 
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 from schemas.limits import parse_cpuset
 
 

@@ -24,11 +24,11 @@ from components.node_agent.cgroup.units import UNIT_LIMITS, WEIGHT, UnitCounters
 from components.node_agent.cgroup.watches import Watches
 from components.node_agent.meters import MemoryUse, RecentPeaks, WorkingSet
 from components.node_agent.runtime import DEFAULT_PERIOD_US, Enforced, QuickReading
-from components.node_agent.watcher.kernel_text import read_text
-from components.node_agent.watcher.memory_usage import KernelMemoryV1
-from components.node_agent.watcher.real_time import RealTimeCounter
-from components.node_agent.watcher.runqueue import RunQueue
-from components.node_agent.watcher.throttling import Throttling
+from components.node_agent.watcher.kernel.kernel_text import read_text
+from components.node_agent.watcher.kernel.memory_usage import KernelMemoryV1
+from components.node_agent.watcher.kernel.real_time import RealTimeCounter
+from components.node_agent.watcher.kernel.runqueue import RunQueue
+from components.node_agent.watcher.meters.throttling import Throttling
 from schemas.limits import ROOMS, Limits, is_lowest_weight, parse_cpuset, ranges
 from schemas.node import CGROUP_PATH_MAX, CpuPlace, Parent
 from schemas.units import BYTES_PER_MIB, MILLICORES_PER_CPU

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from components.node_agent.cgroup.kinds import CGROUP_KINDS
 from components.node_agent.cgroup.paths import Cgroups
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 _OPTIONS: Final = {"cpu": "FAIR_GROUP_SCHED", "cpuset": "CPUSETS", "memory": "MEMCG", "pids": "CGROUP_PIDS"}
 """The build option of each controller."""

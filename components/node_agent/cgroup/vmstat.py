@@ -4,7 +4,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 DIRTIED: Final = "nr_dirtied"
 """The pages that were written to files. No cgroup counts its own on every kernel."""

@@ -8,7 +8,7 @@ import psutil
 
 from components.common.component import Instant, Output
 from components.node_agent.runtime import ContainerRuntime, RuntimeInfo
-from components.node_agent.watcher.idle_time import busy_shares, read_ticks
+from components.node_agent.watcher.kernel.idle_time import busy_shares, read_ticks
 from components.node_agent.work import Poller, explain
 from schemas.limits import Amount, Limits
 from schemas.metrics import NodeMetrics

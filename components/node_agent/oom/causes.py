@@ -19,8 +19,8 @@ from components.node_agent.cgroup.formats import number
 from components.node_agent.cgroup.paths import Cgroups, Levels
 from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.runtime import Container, OomKills
-from components.node_agent.watcher.cgroup import UNLIMITED_BYTES
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.cgroup import UNLIMITED_BYTES
+from components.node_agent.watcher.kernel.kernel_text import read_text
 from schemas.limits import Limits
 from schemas.metrics import OomCause
 from schemas.units import BYTES_PER_MIB

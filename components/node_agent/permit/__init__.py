@@ -17,8 +17,8 @@ from pathlib import Path
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.directory import claim, migrate, shared_directory
 from components.node_agent.permit.supervisor import Supervisor, remove_brakes
-from components.node_agent.watcher.cgroup import CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.kernel.cgroup import CgroupFiles
 from components.node_agent.watcher.pool import Pool
 
 

@@ -17,7 +17,7 @@ from components.node_agent.permit import recording
 from components.node_agent.permit.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.watcher import plan as shared
-from components.node_agent.watcher.memory_rule import STEADY_S
+from components.node_agent.watcher.law.memory_rule import STEADY_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State
 from components.node_agent.watcher.pool import VALUES_KEPT, Pool, is_claimed
 from schemas.enums import Reason

@@ -4,9 +4,9 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from components.node_agent.watcher.budget import Budget, is_worth
+from components.node_agent.watcher.law.budget import Budget, is_worth
+from components.node_agent.watcher.law.refusals import refusal_of
 from components.node_agent.watcher.plan import CPU, MEMORY, Plan, Refusal
-from components.node_agent.watcher.refusals import refusal_of
 from schemas.instant import REFUSALS_MAX, InstantRefusal, Permit
 from schemas.limits import ROOMS, Amount
 from schemas.room import HOLDERS_NAMED, Bound

@@ -66,7 +66,7 @@ from components.node_agent.runtime import (
     RunBegins,
     RuntimeInfo,
 )
-from components.node_agent.watcher.memory_usage import available, machine_memory
+from components.node_agent.watcher.kernel.memory_usage import available, machine_memory
 from components.node_agent.watcher.plan import Place
 from schemas.labels import OwnPolicy
 from schemas.limits import Limits, mismatches

@@ -13,7 +13,7 @@ from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.heaps import sizes_heap_by_limit
 from components.node_agent.podman.api.catalog import Catalog
 from components.node_agent.runtime import Container, ContainerState, RunBegins
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 AT_ONCE_MAX: Final = 16
 """Further starts at the same moment are found by the next snapshot."""

@@ -3,5 +3,5 @@
 It runs in a process of its own, because a thread would wait for the interpreter's lock after each system call. It
 imports no package beyond the standard library, so that this process stays small.
 
-The README beside this file lists its modules. The memory law is at the top of `memory_rule`.
+`kernel` reads counters, `meters` makes readings of them, and `law` decides. The README beside this file has more.
 """

@@ -5,9 +5,12 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import cache, partial
 from typing import Final
 
-from components.node_agent.watcher import cpu_rule
-from components.node_agent.watcher.budget import Budget, rounded_down
-from components.node_agent.watcher.cpu_meter import (
+from components.node_agent.watcher.kernel.idle_time import ProcessorLoad, Ticks
+from components.node_agent.watcher.law import cpu_rule
+from components.node_agent.watcher.law.budget import Budget, rounded_down
+from components.node_agent.watcher.law.cpu_rule import Party, Rank
+from components.node_agent.watcher.law.refusals import refusal_for_waiting
+from components.node_agent.watcher.meters.cpu_meter import (
     CPU_PERIOD_S,
     PEAK_S,
     SPENT_SHARE,
@@ -16,12 +19,9 @@ from components.node_agent.watcher.cpu_meter import (
     Shortage,
     Usage,
 )
-from components.node_agent.watcher.cpu_rule import Party, Rank
-from components.node_agent.watcher.idle_time import ProcessorLoad, Ticks
+from components.node_agent.watcher.meters.pressure import PRESSURE_PERIOD_S
 from components.node_agent.watcher.plan import CPU, Amounts, Member, Plan, Transfer
 from components.node_agent.watcher.pool import Change, Pool, Report
-from components.node_agent.watcher.pressure import PRESSURE_PERIOD_S
-from components.node_agent.watcher.refusals import refusal_for_waiting
 from components.node_agent.watcher.watched import Watched
 from schemas.contention import FULL_SHARE, is_full, waiting_for_others
 

@@ -5,6 +5,8 @@ from typing import Final, Literal, NamedTuple, NotRequired, Protocol, TypedDict
 
 CPU: Final = "cpu_limit"
 MEMORY: Final = "memory_limit"
+WORTH: Final = 0.1
+"""A change of a CPU limit by less than this share is not made."""
 
 Amounts = dict[str, int]
 """A value for `CPU`, for `MEMORY`, or for both."""

@@ -11,11 +11,13 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, Final, NamedTuple
 
-from components.node_agent.watcher.budget import WORTH, Budget, rounded_down
-from components.node_agent.watcher.member_usage import MemberUsage
+from components.node_agent.watcher.law.budget import Budget, rounded_down
+from components.node_agent.watcher.law.refusals import Refusals, refusal_of
+from components.node_agent.watcher.meters.member_usage import MemberUsage
 from components.node_agent.watcher.plan import (
     CPU,
     MEMORY,
+    WORTH,
     Amounts,
     Cgroup,
     Growth,
@@ -28,7 +30,6 @@ from components.node_agent.watcher.plan import (
     Transfer,
     WriteClaim,
 )
-from components.node_agent.watcher.refusals import Refusals, refusal_of
 from schemas.room import Bound
 
 VALUES_KEPT: Final = 32

@@ -15,14 +15,14 @@ import time
 from contextlib import suppress
 from typing import Any, Final
 
-from components.node_agent.watcher import memory_usage, reclaiming
-from components.node_agent.watcher.brake_files import BrakeFiles
-from components.node_agent.watcher.cgroup import MIB, CgroupFiles, oom_kills
 from components.node_agent.watcher.files import SharedFiles
-from components.node_agent.watcher.idle_time import read_ticks
+from components.node_agent.watcher.kernel import memory_usage, reclaiming
+from components.node_agent.watcher.kernel.brake_files import BrakeFiles
+from components.node_agent.watcher.kernel.cgroup import MIB, CgroupFiles, oom_kills
+from components.node_agent.watcher.kernel.idle_time import read_ticks
+from components.node_agent.watcher.kernel.priority import raise_priority
 from components.node_agent.watcher.plan import MEMORY, Member, Plan
 from components.node_agent.watcher.pool import Pool, Report
-from components.node_agent.watcher.priority import raise_priority
 from components.node_agent.watcher.watcher import Watcher
 
 HEARTBEAT_S: Final = 1.0

@@ -3,10 +3,10 @@
 import math
 from typing import Final
 
-from components.node_agent.watcher.activity import Activity
-from components.node_agent.watcher.brake import Brake
-from components.node_agent.watcher.cpu_meter import CpuMeter
-from components.node_agent.watcher.memory_rule import LONGEST_PERIOD_S, MemoryRule
+from components.node_agent.watcher.law.brake import Brake
+from components.node_agent.watcher.law.memory_rule import LONGEST_PERIOD_S, MemoryRule
+from components.node_agent.watcher.meters.activity import Activity
+from components.node_agent.watcher.meters.cpu_meter import CpuMeter
 from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member
 
 ENDED_RETRY_S: Final = 0.05

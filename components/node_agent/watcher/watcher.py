@@ -5,12 +5,12 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
-from components.node_agent.watcher.activity import Activity, Siblings
-from components.node_agent.watcher.brake import Brake, Lever
 from components.node_agent.watcher.cpu_control import CpuControl, moves_cpu
-from components.node_agent.watcher.cpu_meter import PEAK_S
-from components.node_agent.watcher.idle_time import Ticks
-from components.node_agent.watcher.memory_rule import SHORTEST_PERIOD_S
+from components.node_agent.watcher.kernel.idle_time import Ticks
+from components.node_agent.watcher.law.brake import Brake, Lever
+from components.node_agent.watcher.law.memory_rule import SHORTEST_PERIOD_S
+from components.node_agent.watcher.meters.activity import Activity, Siblings
+from components.node_agent.watcher.meters.cpu_meter import PEAK_S
 from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan
 from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.watched import Watched

@@ -1,7 +1,7 @@
 """Instant raises: which workloads may have them and how far, and what they mean for the control law. Pure.
 
-PolicyManager only sets a floor and a maximum. The laws between them are in the agent's `watcher/cpu_rule.py` and
-`watcher/memory_rule.py`. An instant CPU raise counts as a step of a search, so the peak need is measured.
+PolicyManager only sets a floor and a maximum. The laws between them are in the agent's `watcher/law/`. An instant
+CPU raise counts as a step of a search, so the peak need is measured.
 """
 
 import math

@@ -13,7 +13,7 @@ from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.identity import scales_unit
 from components.node_agent.runtime import NO_LIMITS, Container, Enforced
 from components.node_agent.simulated import populated
-from components.node_agent.watcher.budget import is_worth
+from components.node_agent.watcher.law.budget import is_worth
 from schemas.capacity import allocatable, is_whole_node, limits_above
 from schemas.instant import InstantRefusal
 from schemas.limits import CPU, MEMORY, ROOMS, Amount, Limits, amount_of

@@ -2,8 +2,8 @@
 
 import pytest
 
-from components.node_agent.watcher import runqueue
-from components.node_agent.watcher.runqueue import TASKS_MAX, RunQueue
+from components.node_agent.watcher.kernel import runqueue
+from components.node_agent.watcher.kernel.runqueue import TASKS_MAX, RunQueue
 from tests.node_agent.cgroup.test_strain import told
 from tests.node_agent.live import LiveAgent
 from tests.node_agent.updater import wait_for

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from components.node_agent.watcher.memory_usage import KernelMemoryV1, available, field, unreclaimable
+from components.node_agent.watcher.kernel.memory_usage import KernelMemoryV1, available, field, unreclaimable
 from tests.node_agent.cgroup.test_cgroups import CONTAINER, ID, MIB, crun_with_systemd, hybrid
 
 

@@ -13,7 +13,7 @@ from components.node_agent.cgroup import formats, paths, reading
 from components.node_agent.errors import NotRunningError
 from components.node_agent.podman.adapter import PodmanRuntime
 from components.node_agent.runtime import ContainersChanged
-from components.node_agent.watcher import runqueue
+from components.node_agent.watcher.kernel import runqueue
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerMetrics
 from schemas.node import NodeSnapshot

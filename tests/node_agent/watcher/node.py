@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.runtime import Container, ContainerState
+from components.node_agent.watcher.meters.pressure import per_processor
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Member, Memory, Place, Plan
 from components.node_agent.watcher.pool import Pool
-from components.node_agent.watcher.pressure import per_processor
 from components.node_agent.watcher.watcher import Watcher
 from schemas.instant import InstantChange
 from schemas.limits import Limits

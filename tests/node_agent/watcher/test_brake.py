@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import pytest
 
-from components.node_agent.watcher.brake import BRAKE_AFTER_S, CALL_S, REST_S
+from components.node_agent.watcher.law.brake import BRAKE_AFTER_S, CALL_S, REST_S
 from components.node_agent.watcher.plan import CPU, MEMORY
 from components.node_agent.watcher.watcher import Watcher
 from tests.fixtures.memory_high import MemoryHigh

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from components.node_agent.watcher.cpu_meter import CpuMeter
-from components.node_agent.watcher.cpu_rule import SMALLEST_CHANGE
+from components.node_agent.watcher.law.cpu_rule import SMALLEST_CHANGE
+from components.node_agent.watcher.meters.cpu_meter import CpuMeter
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
 from tests.node_agent.watcher.node import Node
 

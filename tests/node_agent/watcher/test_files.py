@@ -14,8 +14,8 @@ import pytest
 from components.node_agent import permit
 from components.node_agent.permit.directory import migrate, shared_directory
 from components.node_agent.watcher import files
-from components.node_agent.watcher.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.files import SharedFiles
+from components.node_agent.watcher.kernel.cgroup import MIB, CgroupFiles
 from components.node_agent.watcher.plan import CPU, MEMORY, Place, empty_state
 from components.node_agent.watcher.pool import Pool
 from tests.node_agent.watcher.node import plan_of
@@ -183,7 +183,7 @@ def test_both_go_on_while_the_folder_cannot_be_made_again(tmp_path, both, monkey
 
 BLOCKED_WRITE = """
 import os, sys, time
-from components.node_agent.watcher import reclaiming
+from components.node_agent.watcher.kernel import reclaiming
 reclaiming.allow_interrupts()
 os.mkfifo(path := sys.argv[1])
 pipe = os.open(path, os.O_RDWR | os.O_NONBLOCK)
@@ -262,7 +262,7 @@ def test_a_write_below_the_cache_is_told_when_its_limit_is_in_force(tmp_path, mo
     file, answers = tmp_path / "memory.max", []
     file.write_text(f"{128 << 20}\n")
     (tmp_path / "memory.current").write_text(f"{120 << 20}\n")
-    monkeypatch.setattr("components.node_agent.watcher.reclaiming.write", write)
+    monkeypatch.setattr("components.node_agent.watcher.kernel.reclaiming.write", write)
     cgroup = CgroupFiles({"version": 2, "cpu": [], "memory": [str(tmp_path)], "cpu_time": "", "period_us": 1})
     cgroup.set_limit(MEMORY, 64)
     cgroup.close()

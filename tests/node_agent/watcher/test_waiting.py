@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from components.node_agent.watcher.cpu_meter import CpuMeter, Shortage
-from components.node_agent.watcher.cpu_rule import Party, transfer
+from components.node_agent.watcher.law.cpu_rule import Party, transfer
+from components.node_agent.watcher.meters.cpu_meter import CpuMeter, Shortage
+from components.node_agent.watcher.meters.pressure import Pressure
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters
-from components.node_agent.watcher.pressure import Pressure
 from tests.node_agent.watcher.node import FakeCgroup, Node
 
 USABLE, LOAN = 7200, 5700

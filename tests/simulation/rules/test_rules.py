@@ -50,7 +50,7 @@ RULES = {
     ),
     "usage-stays": Rule(
         "a neighbour gives CPU that it uses, although all demands fit",
-        "node_agent/watcher/cpu_rule.py",
+        "node_agent/watcher/law/cpu_rule.py",
         "unused",
         "math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))",
         "other.floor",
@@ -260,7 +260,7 @@ RULES = {
     ),
     "members-keep-their-usage": Rule(
         "a raise takes what a member without a limit uses",
-        "node_agent/watcher/member_usage.py",
+        "node_agent/watcher/meters/member_usage.py",
         "read",
         "math.ceil(sum(cgroup.memory()))",
         "0",
@@ -324,7 +324,7 @@ RULES = {
     ),
     "go-is-raised": Rule(
         "a service whose threads follow its limit is never raised",
-        "node_agent/watcher/cpu_meter.py",
+        "node_agent/watcher/meters/cpu_meter.py",
         "guessed_shortage",
         "is_settled and is_new",
         "False",
@@ -341,7 +341,7 @@ RULES = {
     ),
     "burst-is-no-evidence": Rule(
         "a burst takes what a lower priority uses",
-        "node_agent/watcher/cpu_rule.py",
+        "node_agent/watcher/law/cpu_rule.py",
         "transfer",
         "(short.lasts, of_lower_ranks",
         "(True, of_lower_ranks",
@@ -350,7 +350,7 @@ RULES = {
     ),
     "only-the-need-is-taken": Rule(
         "a queue takes all that its threads could use from a lower priority",
-        "node_agent/watcher/cpu_rule.py",
+        "node_agent/watcher/law/cpu_rule.py",
         "transfer",
         "of_lower_ranks, step, needed)",
         "of_lower_ranks, usable, usable)",

@@ -1,6 +1,6 @@
 """`remove-brakes`. The agent's unit runs it after each stop, so it needs no configuration and imports little."""
 
-from components.node_agent.watcher.brake_files import remove_abandoned
+from components.node_agent.watcher.kernel.brake_files import remove_abandoned
 from components.tools.cli.errors import CliError
 
 

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from components.node_agent.watcher.brake_files import remove_abandoned
+from components.node_agent.watcher.kernel.brake_files import remove_abandoned
 from components.tools.cli.connection import Session, state_of
 from components.tools.cli.errors import EXIT_FAILURE, EXIT_OK, CliError, UsageError, ignore_broken_pipe
 from components.tools.cli.options import Configured, Json, OneWorkload, Scope, one_workload

@@ -1,6 +1,6 @@
 """Finds the memory brakes on this machine that have outlived their watcher."""
 
-from components.node_agent.watcher.brake_files import abandoned
+from components.node_agent.watcher.kernel.brake_files import abandoned
 from components.tools.cli.doctor.checks import Finding, wrong
 
 

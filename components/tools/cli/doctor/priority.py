@@ -11,7 +11,7 @@ from components.node_agent.cgroup.kinds import CONTROLLERS
 from components.node_agent.cgroup.paths import Cgroups
 from components.node_agent.errors import QueryFailedError
 from components.node_agent.permit.watcher_scope import UNIT_WEIGHT, gets_scope
-from components.node_agent.watcher.priority import NICENESS, lower_niceness
+from components.node_agent.watcher.kernel.priority import NICENESS, lower_niceness
 from components.tools.cli.doctor.checks import Finding, note
 
 _UNIT_RUNS: Final = "run/systemd/units/invocation:piriscale-agent.service"

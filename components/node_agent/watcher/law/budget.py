@@ -5,11 +5,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
 
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, WORTH, Amounts, Member, Plan
 from schemas.room import Capacity, Holding
 
-WORTH: Final = 0.1
-"""A change of a CPU limit by less than this share is not made."""
 STEP: Final = {CPU: 10, MEMORY: 1}
 """Limits are multiples of this. systemd rounds a CPU quota to whole percents."""
 

@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-from components.node_agent.watcher import reclaiming
-from components.node_agent.watcher.cgroup import MIB
-from components.node_agent.watcher.kernel_text import read_text, write_text
-from components.node_agent.watcher.memory_usage import field
+from components.node_agent.watcher.kernel import reclaiming
+from components.node_agent.watcher.kernel.cgroup import MIB
+from components.node_agent.watcher.kernel.kernel_text import read_text, write_text
+from components.node_agent.watcher.kernel.memory_usage import field
 
 VALUES, THAWING = "user.piriscale.brake", "user.piriscale.thawing"
 VALUES_KEPT: Final = 8

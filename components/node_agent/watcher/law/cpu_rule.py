@@ -27,10 +27,10 @@ from collections.abc import Callable, Mapping
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import STEP, WORTH, is_worth, rounded_down, rounded_up
-from components.node_agent.watcher.bursts import LONGEST_BURST_S
-from components.node_agent.watcher.cpu_meter import LASTS_S, THREAD, Shortage, Usage
-from components.node_agent.watcher.plan import CPU, Amounts, CpuRole, Transfer
+from components.node_agent.watcher.law.budget import STEP, is_worth, rounded_down, rounded_up
+from components.node_agent.watcher.meters.bursts import LONGEST_BURST_S
+from components.node_agent.watcher.meters.cpu_meter import LASTS_S, THREAD, Shortage, Usage
+from components.node_agent.watcher.plan import CPU, WORTH, Amounts, CpuRole, Transfer
 
 SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""

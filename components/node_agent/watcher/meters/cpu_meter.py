@@ -10,10 +10,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.budget import WORTH
-from components.node_agent.watcher.bursts import Bursts
-from components.node_agent.watcher.plan import CpuCounters
-from components.node_agent.watcher.pressure import Pressure
+from components.node_agent.watcher.meters.bursts import Bursts
+from components.node_agent.watcher.meters.pressure import Pressure
+from components.node_agent.watcher.plan import WORTH, CpuCounters
 
 CPU_PERIOD_S: Final = 0.025
 THROTTLED_SHARE: Final = 0.1

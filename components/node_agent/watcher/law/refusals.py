@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import Final
 
-from components.node_agent.watcher.budget import Budget
+from components.node_agent.watcher.law.budget import Budget
 from components.node_agent.watcher.plan import CPU, MEMORY, Member, Refusal
 from schemas.room import Bound, Room
 

@@ -5,9 +5,9 @@ import os
 from functools import partial
 from typing import Final
 
-from components.node_agent.watcher import reclaiming
-from components.node_agent.watcher.kernel_text import read_bytes, write_text
-from components.node_agent.watcher.memory_usage import (
+from components.node_agent.watcher.kernel import reclaiming
+from components.node_agent.watcher.kernel.kernel_text import read_bytes, write_text
+from components.node_agent.watcher.kernel.memory_usage import (
     MEMINFO,
     KernelMemoryV1,
     field,
@@ -15,10 +15,10 @@ from components.node_agent.watcher.memory_usage import (
     unlisted,
     unreclaimable,
 )
+from components.node_agent.watcher.kernel.real_time import real_time_threads
+from components.node_agent.watcher.kernel.runqueue import RunQueue
+from components.node_agent.watcher.meters.throttling import Throttling
 from components.node_agent.watcher.plan import CPU, MEMORY, CpuCounters, Memory, Place
-from components.node_agent.watcher.real_time import real_time_threads
-from components.node_agent.watcher.runqueue import RunQueue
-from components.node_agent.watcher.throttling import Throttling
 
 MIB: Final = 1024 * 1024
 UNLIMITED_BYTES: Final = 2**60

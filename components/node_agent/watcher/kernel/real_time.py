@@ -8,7 +8,7 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 SCHED_DEADLINE: Final = 6
 POLICIES: Final = (os.SCHED_FIFO, os.SCHED_RR, SCHED_DEADLINE)

@@ -14,7 +14,7 @@ import math
 from contextlib import suppress
 from typing import Final, Protocol
 
-from components.node_agent.watcher.memory_rule import ROOM_SHARE, SHORTEST_PERIOD_S
+from components.node_agent.watcher.law.memory_rule import ROOM_SHARE, SHORTEST_PERIOD_S
 from components.node_agent.watcher.plan import Need
 from schemas.brake import BRAKE_AFTER_S
 

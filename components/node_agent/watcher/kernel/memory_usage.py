@@ -8,7 +8,7 @@ import os
 from collections.abc import Callable
 from typing import Final
 
-from components.node_agent.watcher.kernel_text import read_bytes
+from components.node_agent.watcher.kernel.kernel_text import read_bytes
 
 MEMINFO: Final = "/proc/meminfo"
 NEGLIGIBLE: Final = 1024 * 1024

@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from components.node_agent.watcher.kernel_text import read_text
+from components.node_agent.watcher.kernel.kernel_text import read_text
 
 SHORTEST_INTERVAL_S: Final = 0.4
 """The containers are not read at the same moment as the processors, which would spoil a shorter one."""
