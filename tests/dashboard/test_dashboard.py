@@ -351,6 +351,7 @@ def test_the_form_says_at_once_that_512m_is_not_podman_s() -> None:
 def test_the_chart_has_a_mark_for_each_kill_with_its_own_limit() -> None:
     desk, kills = DashboardDriver(), (OomKill(at=1000, limit=256), OomKill(at=9000, limit=64))
     desk.hear(state(), WorkloadHealth(node=NODE, workload_id=WORKLOAD, oom_kills=2, killed_at=9000, kills=kills))
+    desk.pass_time(1)
 
     marks = desk.ask(Query("series", (NODE, WORKLOAD, 0)))["kills"]
     assert [(one["at"], one["text"]) for one in marks] == [(1000, "killed at 256 MiB"), (9000, "killed at 64 MiB")]

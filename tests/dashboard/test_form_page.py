@@ -155,4 +155,4 @@ def test_the_form_stays_with_the_container_that_it_was_opened_for(site: Site, br
         page.get_by_role("button", name="Scale now").click()
         asked = site.await_action(lambda _: True)
         assert (asked.workload_id, asked.target.cpu_limit) == ("cam", 2000)
-        one.faults[:] = [fault for fault in one.faults if "status of 404" not in fault]  # its chart, while away
+        one.faults[:] = [fault for fault in one.faults if "status of 404" not in fault]  # its chart, while gone

@@ -201,10 +201,12 @@ def test_the_title_counts_what_needs_attention(seen: Watched, browser: Browser) 
 def test_a_link_to_a_workload_that_is_not_there_shows_no_other(site: Site, browser: Browser) -> None:
     with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
         one.page.goto("about:blank")
-        one.page.goto(f"{one.origin}#workload=hpc-1%2Fnobody")
+        with one.page.expect_console_message():  # the history does not know it either
+            one.page.goto(f"{one.origin}#workload=hpc-1%2Fnobody")
         expect(one.page.locator("#detail-none")).to_have_text("No such workload: hpc-1/nobody. Choose another.")
         expect(one.page.locator("#detail-body")).to_be_hidden()
         expect(one.page.get_by_role("button", name="Scale now")).to_be_hidden()
+        one.forgive(404)
         one.page.get_by_role("button", name="app-pending", exact=True).click()
         expect(one.page.locator("#detail-title")).to_have_text("One workload: app-pending")
         expect(one.page.locator("#detail-none")).to_be_hidden()

@@ -22,8 +22,8 @@ from components.tools.episodes.store import Filter, Kind, missing_log, read_bodi
 from components.tools.overview.actions import Action
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.instant import is_instant
-from components.tools.overview.kills import Kill
-from schemas.performance import OomKill, PerfEffect, PerfOutcome
+from components.tools.overview.kills import Kill, ListedKill, each_kill
+from schemas.performance import PerfEffect, PerfOutcome
 
 T = TypeVar("T")
 LATEST_SCALINGS: Final = 20
@@ -46,13 +46,6 @@ class Notice(Remark):
     """A change that was no scaling, such as a silence, or a pause that ended because its topic was deleted."""
 
     at_ms: int
-
-
-class ListedKill(OomKill):
-    """One report of OOM kills, with its workload."""
-
-    node: str
-    workload_id: str
 
 
 def parse_moment(text: str) -> int:
@@ -115,16 +108,8 @@ class HistoryFile:
         return self._read(Kind.KILL, wanted, lambda _, body: Kill.of_stored(body)) or []
 
     def each_kill(self, wanted: Filter) -> list[ListedKill]:
-        """The newest OOM kills, each once. A report repeats the kills of the last minutes."""
-        found: dict[tuple[str, str, int], ListedKill] = {}
-        for report in (kill.report for kill in self.kills(wanted)):
-            # If the clock was set, only `killed_at` was corrected in the file.
-            step_ms = (report.killed_at or 0) - report.each_kill[-1].at if report.each_kill else 0
-            for one in reversed(report.each_kill):
-                about = {"node": report.node, "workload_id": report.workload_id, "at": max(0, one.at + step_ms)}
-                kill = ListedKill(**one.model_dump() | about)
-                found.setdefault((kill.node, kill.workload_id, one.at), kill)
-        return [one for one in found.values() if wanted.has(one.at)][: wanted.limit]
+        """The newest OOM kills, each once."""
+        return [one for one in each_kill(self.kills(wanted)) if wanted.has(one.at)][: wanted.limit]
 
     def silences(self, wanted: Filter) -> list[Notice]:
         """The newest notices that samples have stopped, or have come again."""

@@ -14,19 +14,19 @@ from components.common.messaging.manual_action import action_of, warnings_about
 from components.common.messaging.presence import away
 from components.common.metrics import counter, from_zero
 from components.common.settings.http import FormUse
+from components.tools.dashboard.chart import Charts
 from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
+from components.tools.dashboard.scalings import Scalings
 from components.tools.episodes.recorder import Recorder, in_memory
 from components.tools.overview.overview import SUBSCRIBED
 from components.tools.overview.steps import CHAIN
 from components.tools.overview.timeline import Timelines
 from schemas.codec import Decoded
 from schemas.enums import CauseType
-from schemas.limits import MEMORY
 from schemas.metrics import NodeMetrics
-from schemas.performance import OomKill
 from schemas.scaling import ScalingAction, ScalingStatus, signed
 from schemas.topics import TOPICS, Role
 
@@ -37,9 +37,6 @@ LARGE: Final = 500
 
 BEAT_EVERY_S: Final = 5.0
 """How often a heartbeat is sent while nothing changes, so that a page knows that its picture is current."""
-
-MARKS_MAX: Final = 20
-"""Scalings marked in one chart."""
 
 _SUBSCRIBED: Final = frozenset((*SUBSCRIBED, *CHAIN, NodeMetrics))
 
@@ -89,6 +86,8 @@ class Dashboard(Component):
         self._episodes = EpisodeRows(self._recorder)
         self._overview = self._recorder.overview
         self._timelines = Timelines()
+        self._scalings = Scalings(self._recorder, self._timelines)
+        self._charts = Charts(self._recorder, self._timelines)
         self._requested = FormActions()
         self._shown: Sections = {}
         self._viewers: set[Callable[[bytes], None]] = set()
@@ -181,7 +180,7 @@ class Dashboard(Component):
 
     def _show(self, now: Instant) -> None:
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._overview.workloads) / LARGE)
-        sections = sections_of(self._overview, self._timelines, self._form_use, now.epoch_ms)
+        sections = sections_of(self._overview, self._scalings.latest(), self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
         sections |= self._episodes.sections()
         change = difference(self._shown, sections)
@@ -209,7 +208,7 @@ class Dashboard(Component):
                 )
                 return [action]
             reads: dict[str, Callable[..., Document]] = {
-                "series": self._series,
+                "series": lambda node, name, after_ms: self._charts.series((node, name), after_ms, now.epoch_ms),
                 "timeline": self._timeline,
                 "episodes": self._episodes.of_workload,
             }
@@ -219,25 +218,8 @@ class Dashboard(Component):
             query.answer.set_exception(error)
         return []
 
-    def _series(self, node: str, workload: str, after_ms: int) -> Document:
-        if (key := (node, workload)) not in self._overview.workloads:
-            raise QueryError(f"{workload} on {node} is not known", 404)
-        marks = map(timeline_row, self._timelines.of(*key))
-        series, health = self._overview.history.follow(*key), self._overview.health.get(key)
-        demand, advice = self._overview.demands.get(key), self._overview.recommendations.get(key)
-        return {
-            "measured": series.measured.since(after_ms),
-            "used": series.used.since(after_ms),
-            "named": series.named,
-            "thresholds": dict(series.thresholds),
-            "own": demand.baseline.numbers if demand else {},
-            "recommended": advice.recommended.numbers if advice else {},
-            "kills": [_kill_mark(one) for one in (health.each_kill if health else ())],
-            "marks": [mark for mark in marks if mark["scaled"]][:MARKS_MAX],
-        }
-
     def _timeline(self, key: str) -> Document:
-        if (line := self._timelines.get(key)) is None:
+        if (line := self._scalings.get(key)) is None:
             raise QueryError("this scaling is not known, or not any more", 404)
         steps = [asdict(step) for step in line.steps]
         timings_ms = line.action.status.timings_ms if line.action else {}
@@ -284,8 +266,3 @@ class Dashboard(Component):
         controllers = self._overview.instances(Role.ACTION_CONTROLLER).values()
         if controllers and all(map(away, controllers)):
             raise QueryError("action_controller does not run; start it, and try again", 503)
-
-
-def _kill_mark(kill: OomKill) -> Document:
-    text = f"killed at {MEMORY.words(kill.limit)}" if kill.limit else "killed"
-    return {"at": kill.at, "limit": kill.limit, "text": f"probably {text}" if kill.likely else text}

@@ -1,4 +1,4 @@
-"""Episodes and memory peaks as rows of the page, each with the text of `why`."""
+"""Episodes, memory peaks and OOM kills as rows of the page, each with the text of `why`."""
 
 from collections.abc import Iterable
 from contextlib import suppress
@@ -15,6 +15,7 @@ from components.tools.episodes.store import Filter
 from components.tools.overview.cause import cause_of
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.events import Level
+from components.tools.overview.kills import Kill
 
 EPISODES_SHOWN: Final = 100
 _LEVELS: Final = {EpisodeState.OPEN: Level.WARN, EpisodeState.RECOVERED: Level.GOOD}
@@ -53,7 +54,23 @@ class EpisodeRows:
         episodes = beside_peaks(self._recorder.episodes(wanted), peaks)
         killed = [one for one in episodes if one.killed]
         peaks = [peak for peak in peaks if not (peak.oom_kills and any(coincides(one, peak) for one in killed))]
-        return episodes, {row["key"]: row for row in (*map(_row, episodes), *map(_peak_row, peaks))}
+        kills = [one for one in self._recorder.kills(wanted) if not _is_told(one, killed, peaks)]
+        rows = (*map(_row, episodes), *map(_peak_row, peaks), *map(_kill_row, kills))
+        return episodes, {row["key"]: row for row in rows}
+
+
+def _is_told(kill: Kill, killed: Iterable[Episode], peaks: Iterable[MemoryPeak]) -> bool:
+    """Whether the row of an episode or of a peak tells of a kill."""
+    alone = Episode.of_kill(kill)
+    own = (one for one in killed if (one.node, one.workload_id) == (alone.node, alone.workload_id))
+    in_peak = any(peak.oom_kills and coincides(alone, peak) for peak in peaks)
+    return in_peak or any(one.has_kill(kill.report) for one in own)
+
+
+def _kill_row(kill: Kill) -> Document:
+    alone = Episode.of_kill(kill)
+    key = f"{alone.node}/{alone.workload_id}/{alone.episode_id}"
+    return _document(key, alone, Level.BAD, "OOM-killed", lines_of(alone, cause_of(alone)))
 
 
 def _peak_row(peak: MemoryPeak) -> Document:

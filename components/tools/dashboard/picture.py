@@ -15,11 +15,11 @@ from components.tools.overview.overview import Overview
 from components.tools.overview.rows import node_rows, workload_row
 from components.tools.overview.sharing import cpu_stacks_of, stacks_of
 from components.tools.overview.steps import level_of_effect, level_of_outcome, name_of_outcome
-from components.tools.overview.timeline import Timeline, Timelines
-from components.tools.overview.words import describe_indicators, dotted
+from components.tools.overview.timeline import Timeline
+from components.tools.overview.words import describe_indicators, dotted, listed
 from schemas.enums import Reason, SyncState
 from schemas.limits import KINDS, ROOMS
-from schemas.performance import PerfDegraded, PerfOutcome
+from schemas.performance import PerfOutcome, PerfRecovered
 from schemas.wording import describe, describe_actual, for_people
 
 WORKLOADS_SHOWN_MAX: Final = 2_000
@@ -69,7 +69,7 @@ def difference(before: Sections, after: Sections) -> dict[str, Any]:
     return {"put": put, "gone": gone}
 
 
-def sections_of(overview: Overview, timelines: Timelines, form_use: FormUse, now_ms: int) -> Sections:
+def sections_of(overview: Overview, timelines: Iterable[Timeline], form_use: FormUse, now_ms: int) -> Sections:
     """The whole picture of this moment."""
     needs, noted = attention(overview, now_ms), notes(overview)
     events = list(overview.events)[-EVENTS_SHOWN:]
@@ -192,7 +192,7 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
         "message": for_people(end.message) if end else "",
         "dry_run": dry_run,
         "scaled": action is not None and not dry_run,
-        "change": changed(action.before, action.after, action.target) if action else "",
+        "change": _change_of(action) if action else "",
         "judged_episode": line.effect and line.effect.episode_id,
         "text": proposal or _summary_of(line),
         "steps": len(line.steps),
@@ -204,7 +204,7 @@ def timeline_row(line: Timeline) -> dict[str, Any]:
 
 def _cause_of(line: Timeline) -> str:
     if line.action is None:
-        return "PERF" if isinstance(line.event, PerfDegraded) else "RECOVERED"
+        return "RECOVERED" if isinstance(line.event, PerfRecovered) else "PERF"
     return "INSTANT" if line.action.status.cause.instant_from else line.action.status.cause.type
 
 
@@ -216,10 +216,18 @@ def _level_of(line: Timeline) -> Level:
     return level_of_outcome(line.end.outcome, line.end.reason, line.action.status.cause if line.action else None)
 
 
+def _change_of(action: Action) -> str:
+    """What an action has changed. A limit that is in force after a failure may be the old one."""
+    after = action.after if action.completed else action.after.only(action.before.by_name)
+    return changed(action.before, after, action.target)
+
+
 def _summary_of(line: Timeline) -> str:
     done, action = "", line.action
     if action is not None:
         asked = changed(action.before, action.target, action.target)
-        done = action.change or for_whom(asked and f"asked {asked}", action.status.cause)
+        did = _change_of(action)
+        parts = [asked and f"asked {asked}", did and f"changed {did}"]
+        done = for_whom(did if action.completed and did else listed(*parts), action.status.cause)
     late = (one for one in (line.event.indicators if line.event else ()) if one.is_app_metric and one.over)
     return dotted(done, result_of(line.effect) or describe_indicators(late))

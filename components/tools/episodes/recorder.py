@@ -5,7 +5,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from prometheus_client import Metric
 
@@ -22,6 +22,7 @@ from components.tools.episodes.store import Entry, Filter, Kind, Store
 from components.tools.overview.decisions import BY_PEOPLE
 from components.tools.overview.episode import Episode, EpisodeState
 from components.tools.overview.exposition import attention_gauge
+from components.tools.overview.kills import Kill
 from components.tools.overview.newest import Key
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
@@ -32,6 +33,7 @@ from schemas.topics import Role, may_be_retained, topic_of
 from schemas.units import BYTES_PER_MIB
 
 _log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 NEWS_WITHIN_S: Final = 1.0
 """Whatever has happened is on disk after this time."""
@@ -62,7 +64,7 @@ class Recorder(Component):
         self.instance = "main" if signs else "history"
         self.handlers = {Delivery: self._on_delivery}
         self.revision = 0
-        """Grows whenever stored episodes or peaks change."""
+        """Grows whenever the stored entries change."""
         self.durable = store.path is not None
         self.stored_files = {store.path: "the history of episodes, scalings and kills"} if store.path else {}
         self._store = store
@@ -179,6 +181,14 @@ class Recorder(Component):
         """The newest stored memory peaks, without damaged ones. Raises StorageError."""
         return self._store.bodies(Kind.PEAK, wanted, MemoryPeak.model_validate_json)
 
+    def kills(self, wanted: Filter) -> list[Kill]:
+        """The newest stored reports of OOM kills, without damaged ones. Raises StorageError."""
+        return self._store.bodies(Kind.KILL, wanted, Kill.of_stored)
+
+    def entries(self, kind: Kind, wanted: Filter, parse: Callable[[int, str], T]) -> list[T]:
+        """The newest stored entries. `parse` gets the time and the body of each. Raises StorageError."""
+        return self._store.timed(kind, wanted, parse)
+
     def _catch_up(self) -> None:
         if not self._databases:
             return
@@ -190,6 +200,7 @@ class Recorder(Component):
             self._has_caught_up = True
         except StorageError as error:
             problems = [str(error)]
+        self.revision += 1
         for problem in problems:
             _log.warning("the history may lack what happened while it was not recorded: %s", problem)
 
@@ -285,7 +296,7 @@ class Recorder(Component):
             return
         if self._lost:
             _log.warning("the history lacks %d entries that could not be written", self._lost)
-        self.revision += bool(changed)
+        self.revision += bool(changed or self._entries)
         self._changed, self._entries, self._lost, self._failure = {}, [], 0, None
         self._share()
 

@@ -301,6 +301,12 @@ class Store:
         """The newest peak of each workload, if its end was not recorded."""
         return Rows("entry", ("body",), parse).read(self.database, _CUT_OFF)
 
+    def timed(self, kind: Kind, wanted: Filter, parse: Callable[[int, str], T]) -> list[T]:
+        """Like `bodies`, but `parse` also gets the time of each entry."""
+        selection, values = wanted.selection(kind)
+        rows = Rows("entry", ("at_ms", "body"), lambda at_ms, body: parse(int(at_ms), body))
+        return rows.read(self.database, selection, *values)
+
     def entries(self, kind: Kind, wanted: Filter) -> list[Any]:
         """Time and body of the newest entries of a kind."""
         selection, values = wanted.selection(kind)

@@ -1,6 +1,6 @@
 """OOM kills in words, and the obstacles to the raises that would have prevented them."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, Self
@@ -11,7 +11,7 @@ from components.common.kill_wording import earlier_limits
 from schemas.allocation import Leak
 from schemas.limits import MEMORY
 from schemas.metrics import OomCause
-from schemas.performance import WorkloadHealth
+from schemas.performance import OomKill, WorkloadHealth
 
 MEMORY_LIMIT: Final = "memory_limit"
 KILL_SLACK_MS: Final = 2000
@@ -80,6 +80,26 @@ class Kill:
         """The kill as the history has it."""
         notes = _Notes(missed_raise=self.missed_raise, leak=self.leak).model_dump(mode="json", exclude_none=True)
         return self.report.model_dump(mode="json", exclude_none=True) | notes
+
+
+class ListedKill(OomKill):
+    """One report of OOM kills, with its workload."""
+
+    node: str
+    workload_id: str
+
+
+def each_kill(kills: Iterable[Kill]) -> list[ListedKill]:
+    """The kills in stored reports, each once, the newest first. A report repeats those of the last minutes."""
+    found: dict[tuple[str, str, int], ListedKill] = {}
+    for report in (kill.report for kill in kills):
+        # If the clock was set, only `killed_at` was corrected in the file.
+        step_ms = (report.killed_at or 0) - report.each_kill[-1].at if report.each_kill else 0
+        for one in reversed(report.each_kill):
+            about = {"node": report.node, "workload_id": report.workload_id, "at": max(0, one.at + step_ms)}
+            kill = ListedKill(**one.model_dump() | about)
+            found.setdefault((kill.node, kill.workload_id, one.at), kill)
+    return [*found.values()]
 
 
 def describe_kills(

@@ -4,7 +4,7 @@ Messages belong together by event_id and action_id. An answer belongs to its req
 A state of the workload belongs to the action that is running on it. What was changed is said by `Action`.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -79,15 +79,16 @@ class Timeline:
             case PerfDegraded() | PerfRecovered() as event:
                 self.event = event
             case ScalingAction() as request if request.action_id not in self.parts:
-                self._take_action(Action.of_request(request, at_ms, in_force), now_ms)
+                self.take_action(Action.of_request(request, at_ms, in_force), now_ms)
             case ScalingStatus() as status:
-                self._take_action(Action.of_status(status, at_ms, self.parts.get(status.action_id)), now_ms)
+                self.take_action(Action.of_status(status, at_ms, self.parts.get(status.action_id)), now_ms)
             case PerfEffect() as effect:
                 self.effect = effect
             case PerfOutcome() as outcome if self.end is None:
                 self.end, self.ended_ms = outcome, now_ms
 
-    def _take_action(self, new: Action, now_ms: float) -> None:
+    def take_action(self, new: Action, now_ms: float) -> None:
+        """Keep one of its actions, or the progress of one."""
         if self.action is not None and is_instant(self.action.status):
             # It has been in force since the agent made it. Its recording only adds the times of its phases.
             timings = {"timings_ms": new.status.timings_ms or self.action.status.timings_ms}
@@ -204,6 +205,29 @@ class Timelines:
     def _stop_running(self, line: Timeline) -> None:
         if self._running.get((line.node, line.workload)) is line:
             del self._running[line.node, line.workload]
+
+
+def recorded_lines(
+    actions: Sequence[Action], decisions: Iterable[tuple[int, PerfOutcome]], effects: Sequence[PerfEffect]
+) -> list[Timeline]:
+    """Time lines without steps, from entries of the history, the newest first. A decision comes with its time."""
+    lines: dict[str, Timeline] = {}
+    by_action: dict[str, Timeline] = {}
+    for action in reversed(actions):
+        status, at_ms = action.status, action.since_ms
+        key = dict(ids_of(status)).get("event", status.action_id)
+        began_ms = at_ms - sum(status.timings_ms.values())
+        line = lines.setdefault(key, Timeline(key, status.node, status.workload_id, began_ms))
+        line.take_action(action, at_ms)
+        by_action[status.action_id] = line
+    for at_ms, outcome in decisions:
+        if outcome.reason is not None:
+            key = outcome.event_id
+            lines.setdefault(key, Timeline(key, outcome.node, outcome.workload_id, at_ms)).take(outcome, at_ms)
+    for effect in reversed(effects):
+        if judged := by_action.get(effect.action_id):
+            judged.effect = effect
+    return [*lines.values()]
 
 
 def _as_request(reconcile: Reconcile) -> ScalingAction:

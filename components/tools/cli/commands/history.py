@@ -16,7 +16,7 @@ from components.tools.cli.bundles.copies import Data
 from components.tools.cli.data_folder import as_kept
 from components.tools.cli.errors import CliError
 from components.tools.cli.options import Configured, Json, Needs, OneWorkload, Scope, one_workload
-from components.tools.cli.past import HistoryFile, ListedKill, Notice, Since, Until, no_history, read_file
+from components.tools.cli.past import HistoryFile, Notice, Since, Until, no_history, read_file
 from components.tools.cli.screen import console, remark, show_table, styled
 from components.tools.episodes.causes import cause_of
 from components.tools.episodes.explanation import (
@@ -34,7 +34,7 @@ from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.actions import Action
 from components.tools.overview.decisions import for_whom, name_of_cause, proposal_of, refusal_of, result_of, why_of
 from components.tools.overview.episode import Episode
-from components.tools.overview.kills import describe_kills
+from components.tools.overview.kills import ListedKill, describe_kills
 from components.tools.overview.steps import name_of_outcome
 from components.tools.overview.words import describe_indicators, joined, listed
 from schemas.enums import CauseType, EventOutcome, Reason

@@ -1,7 +1,7 @@
 // Starts the page: which part is drawn when which section of the picture changed, and what is chosen.
 
 import { drawAttention, drawComponents, drawEvents } from './attention.js';
-import { follow, startChart } from './chart.js';
+import { follow, kills, startChart } from './chart.js';
 import { byId, h, keyed, set, setText, show } from './dom.js';
 import { drawEpisodes, startEpisodes } from './episodes.js';
 import { drawForm, formFor, startForm } from './form.js';
@@ -10,7 +10,7 @@ import { about, connect, liveness, rooms, rows, sections } from './live.js';
 import { drawNodes } from './nodes.js';
 import { drawPast, drawRefusals, markScaling, startScalings } from './scalings.js';
 import { drawTimeline, showTimeline } from './timeline.js';
-import { ago, count, zone } from './words.js';
+import { ago, count, moment, zone } from './words.js';
 import { drawWorkloads, isInNeed, keyOf, mark, startWorkloads } from './workloads.js';
 
 const NOTHING_CHOSEN = 'Choose a workload to see its latency and limit over time.';
@@ -46,10 +46,12 @@ function drawDetail() {
   if (!chosen && !sections.workloads[workload]) workload = firstChoice();
   const row = workload === null ? undefined : sections.workloads[workload];
   show(byId('detail-none'), !row);
-  setText(byId('detail-none'), chosen ? `No such workload: ${workload}. Choose another.` : NOTHING_CHOSEN);
   show(byId('detail-body'), Boolean(row));
   if (!row) setText(byId('detail-title'), 'One workload');
   mark(workload);
+  const [node, name = ''] = (workload ?? '').split('/');
+  if (workload !== null && rooms().length) follow(node, name, row?.chart);
+  drawPastOfChosen();
   if (!row) return;
   setText(byId('detail-title'), `One workload: ${row.workload}`);
   byId('detail-facts').replaceChildren(
@@ -58,8 +60,16 @@ function drawDetail() {
     h('span', { class: 'why', 'data-level': row.level }, row.trouble || (['held back', 'OOM-killed'].includes(row.plain_state) ? row.note : '')),
   );
   drawLimits(row);
-  follow(row.node, row.workload, row.chart);
   formFor(row.node, row.workload);
+}
+
+/** The history may know a workload that is gone. */
+function drawPastOfChosen() {
+  const absent = kills() ? `${workload} is gone. Its past is in the lists of episodes and scalings.` : `No such workload: ${workload}. Choose another.`;
+  setText(byId('detail-none'), chosen ? absent : NOTHING_CHOSEN);
+  const last = workload === null ? undefined : kills()?.at(-1);
+  show(byId('detail-kills'), Boolean(last));
+  if (last) setText(byId('detail-kills'), `Last OOM kill: ${moment(last.at)}, ${last.text}`);
 }
 
 /** The baseline, the limit and one sentence. The figures of the control law are folded away. */
@@ -180,7 +190,7 @@ byId('timeline-close').addEventListener('click', () => {
 });
 for (const button of byId('views').children) button.addEventListener('click', () => button.value === shownView() || stepTo(button.value));
 startEpisodes();
-startChart();
+startChart(drawPastOfChosen);
 setText(byId('zone'), `times in ${zone()}`);
 startForm(() => {
   chosen = true; // the page must not go on to another workload by itself

@@ -23,9 +23,13 @@ let limitUnit = null; // name and size of the unit of use and limits in the tabl
 let plots = [];
 let plotted = '';
 let timer = 0;
+let isUnknown = false; // whether the server knows nothing of the workload
+let onNews = () => {};
 let moment = null; // the point whose values are shown; null: the latest
 
-export function startChart() {
+/** `changed()` is called after each answer of the server. */
+export function startChart(changed) {
+  onNews = changed;
   byId('chart-rooms').addEventListener('change', () => {
     roomChosen = true;
     redraw();
@@ -37,17 +41,24 @@ export function startChart() {
   byId('moment').addEventListener('input', () => point(Number(byId('moment').value)));
 }
 
-/** Follow a workload. `room` is the limit that explains its state; it is shown until somebody chooses the other. */
+/** The workload's OOM kills, the oldest first; null: the server has not told of the workload. */
+export const kills = () => data?.kills ?? null;
+
+/**
+ * Follow a workload. `room` is the limit that explains its state; it is shown until somebody chooses the other.
+ * A workload that is gone has no `room`.
+ */
 export function follow(node, workload, room) {
   const same = wanted?.node === node && wanted.workload === workload;
   if (!wanted) byId('chart-rooms').append(...rooms().map(radio));
   if (!same) roomChosen = false;
-  if (!roomChosen && resource().name !== room) {
+  if (room && !roomChosen && resource().name !== room) {
     byId('chart-rooms').querySelector(`[value="${room}"]`).checked = true;
     if (same) redraw();
   }
-  if (same) return;
+  if (same && !(isUnknown && room)) return;
   wanted = { node, workload };
+  isUnknown = false;
   data = null;
   redraw();
   poll();
@@ -59,12 +70,17 @@ function radio(room, number) {
 
 async function poll() {
   clearTimeout(timer);
-  if (!wanted || document.hidden) return;
+  if (!wanted || isUnknown || document.hidden) return;
   const requested = wanted;
   try {
     const query = new URLSearchParams({ ...requested, after: data?.last ?? 0 });
     const answer = await fetch(`/api/series?${query}`);
-    if (answer.ok && requested === wanted) take(await answer.json());
+    const news = await answer.json();
+    if (requested !== wanted) return;
+    isUnknown = answer.status === 404;
+    if (isUnknown) data = null;
+    if (answer.ok) take(news);
+    onNews();
   } catch {
     // the server is away; the header says so, and the next try comes by itself
   }
@@ -80,7 +96,7 @@ function take(news) {
     }
     data.last = Math.max(data.last, ...news[part].at.slice(-1));
   }
-  Object.assign(data, { now: news.now, thresholds: news.thresholds, marks: news.marks, kills: news.kills, named: news.named, own: news.own, recommended: news.recommended });
+  Object.assign(data, { now: news.now, thresholds: news.thresholds, marks: news.marks, kills: news.kills, recorded: news.recorded, named: news.named, own: news.own, recommended: news.recommended });
   draw();
 }
 
@@ -133,15 +149,21 @@ function draw() {
   return drawLegend();
 }
 
-/** One time axis for samples that came at different times. Use and limits get the largest unit that they reach. */
+/** One time axis for samples that came at different times. The history fills the time before the first sample. */
 function columns(name, kind) {
   const { measured, used } = data;
-  limitUnit = unitFor(kind, Math.max(0, ...used[kind.use], ...used[kind.name], data.own[kind.name] ?? 0, data.recommended[kind.name] ?? 0));
+  const beforeSamples = (column) => (data.recorded[column] ?? []).filter(([at]) => at < (used.at[0] ?? Infinity));
+  const [pastUse, pastLimit] = [kind.use, kind.name].map(beforeSamples);
+  const amounts = [...used[kind.use], ...used[kind.name], ...[...pastUse, ...pastLimit].map(([, amount]) => amount)];
+  limitUnit = unitFor(kind, Math.max(0, ...amounts, data.own[kind.name] ?? 0, data.recommended[kind.name] ?? 0));
   const [, size] = limitUnit;
   const scaled = (values) => values.map((value) => (value === null ? null : value / size));
+  const asTable = (points) => [points.map(([at]) => at / 1000), scaled(points.map(([, amount]) => amount))];
+  const past = window.uPlot.join([asTable(pastUse), asTable(pastLimit)]);
+  const sampled = withGaps(used.at, scaled(used[kind.use]), scaled(used[kind.name]));
   const [x, value, use, limit] = window.uPlot.join([
     withGaps(measured.at, measured[name]),
-    withGaps(used.at, scaled(used[kind.use]), scaled(used[kind.name])),
+    sampled.map((column, place) => [...past[place], ...column]),
   ], [[WIDEN, WIDEN], [WIDEN, WIDEN, WIDEN]]);
   const flat = (one) => x.map(() => one ?? null);
   return [x, value, flat(thresholdOf(name)), use, limit, scaled(flat(data.own[kind.name])), scaled(flat(data.recommended[kind.name]))];
@@ -215,10 +237,10 @@ function drawMarks(plot, colour, labelled) {
   ctx.setLineDash([2 * unit, 3 * unit]);
   const timeOf = (mark) => (mark.in_force ?? mark.began) / 1000;
   // The last sample of a killed container is older than its kill.
-  const kills = (data?.kills ?? []).map(({ at, text }) => ({ began: Math.min(at, plot.scales.x.max * 1000), level: 'bad', change: text }));
+  const killed = (kills() ?? []).map(({ at, text }) => ({ began: Math.min(at, plot.scales.x.max * 1000), level: 'bad', change: text }));
   const newestFirst = (marks) => [...marks].sort((one, other) => timeOf(other) - timeOf(one));
   // Where labels would cover each other, a kill wins over the raises before it, and else the limit that stayed.
-  for (const mark of [...newestFirst(kills), ...newestFirst(data?.marks ?? [])]) {
+  for (const mark of [...newestFirst(killed), ...newestFirst(data?.marks ?? [])]) {
     const x = Math.round(plot.valToPos(timeOf(mark), 'x', true));
     if (x < bbox.left || x > bbox.left + bbox.width) continue;
     ctx.strokeStyle = ctx.fillStyle = colour(mark.level);
@@ -277,8 +299,8 @@ function drawLegend() {
   }
   byId('chart-legend').replaceChildren(...items.map(([key, word, text]) => h('li', { class: key }, `${word} `, h('b', {}, text))));
   const when = at === undefined || !table?.[0][at] ? 'now' : clock(table[0][at] * 1000);
-  const kills = (data?.kills ?? []).map((kill) => `${kill.text} (${clock(kill.at)})`);
-  const summary = `${when}: ${[...items.map(([, word, text]) => `${word} ${text}`), ...kills].join(', ')}`;
+  const killed = (kills() ?? []).map((kill) => `${kill.text} (${clock(kill.at)})`);
+  const summary = `${when}: ${[...items.map(([, word, text]) => `${word} ${text}`), ...killed].join(', ')}`;
   set(byId('chart'), 'aria-label', summary);
   set(byId('moment'), 'aria-valuetext', summary);
 }

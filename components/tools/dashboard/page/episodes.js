@@ -1,11 +1,8 @@
-// Each time that a workload was late or had a memory peak, the latest first. A row opens to the text of `piriscale why`.
+// Each time that a workload was late, had a memory peak or was OOM-killed, the latest first. A row opens to the text of `piriscale why`.
 
 import { byId, h, keyed, set, setText, show } from './dom.js';
 import { rows, sections } from './live.js';
-import { middle, natural } from './words.js';
-
-const WHEN = new Intl.DateTimeFormat([], { weekday: 'short', day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit', hour12: false });
-const LATEST_MS = 8.64e15; // the last time that a Date holds
+import { middle, moment, natural } from './words.js';
 
 let older = []; // of the chosen workload; the picture has only the latest of all workloads
 
@@ -51,7 +48,7 @@ function make(row) {
 function update(made, row) {
   set(made.element, 'data-level', row.level);
   setText(made.text, ` · ${row.text}`);
-  setText(made.when, WHEN.format(Math.min(row.since, LATEST_MS)));
+  setText(made.when, moment(row.since));
   keyed(made.lines, row.lines.map((line, place) => [...line, place]), ([label, , place]) => `${place} ${label}`, makeLine, (line, [, text]) => setText(line.text, text));
 }
 

@@ -62,7 +62,7 @@ function updatePast(made, row) {
   const ended = row.outcome === 'COMPLETED' ? '' : (row.ended ?? 'under way');
   const cause = row.preallocation || (row.for_workload && row.cause === 'RESTORE') ? '' : (CAUSES[row.cause] ?? row.cause);
   const parts = row.observed
-    ? [row.node, row.text, row.outcome === 'REJECTED' && `but ${row.why}`]
+    ? [row.node, row.text, ['REJECTED', 'FAILED'].includes(row.outcome) && `but ${row.why}`]
     : [row.node, row.dry_run && 'dry run', row.text, ended, row.why, borrows(row) ? 'borrowing' : cause,
       row.cause === 'INSTANT' && row.because];
   set(made.button, 'title', row.because || null);

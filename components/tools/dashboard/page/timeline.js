@@ -2,7 +2,7 @@
 
 import { byId, h, keyed, set, setText, show } from './dom.js';
 import { sections } from './live.js';
-import { clock, duration } from './words.js';
+import { duration, moment } from './words.js';
 
 const SHOWN_PHASES = ['waiting', 'validating', 'recording', 'updating', 'confirming'];
 
@@ -45,8 +45,9 @@ function draw(line) {
   drawPhases(line.timings_ms);
   const distinct = line.steps.map((step, number) => ({ ...step, number }));
   keyed(byId('timeline-steps'), distinct, (step) => `${line.key} ${step.number}`, makeStep, () => {});
-  const notes = [`began ${clock(line.began)}. On the right: the time since the previous message`];
+  const notes = [`began ${moment(line.began)}${steps ? '. On the right: the time since the previous message' : ''}`];
   if (line.action_id) notes.unshift(`action ${line.action_id}`);
+  if (!steps) notes.push('the history keeps no steps');
   if (line.left_out) notes.push(`${line.left_out} steps left out`);
   setText(byId('timeline-note'), notes.join(', '));
 }

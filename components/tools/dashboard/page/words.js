@@ -1,5 +1,8 @@
 // Durations, ages and long names in words. Limits come from the server as text, except in the chart.
 
+const DAY = new Intl.DateTimeFormat([], { weekday: 'short', day: 'numeric', month: 'short' });
+const LATEST_MS = 8.64e15; // the last time that a Date holds
+
 let offsetMs = 0;
 
 /** Note the offset between the server's clock and this browser's. */
@@ -31,6 +34,7 @@ export function duration(ms) {
 }
 
 export const clock = (epochMs) => new Date(epochMs).toLocaleTimeString([], { hour12: false });
+export const moment = (epochMs) => `${DAY.format(Math.min(epochMs, LATEST_MS))}, ${clock(Math.min(epochMs, LATEST_MS))}`;
 export const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** A name cut in its middle: its end tells it from others. */

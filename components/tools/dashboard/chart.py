@@ -1,0 +1,110 @@
+"""The chart of one workload: its latest samples, and before them what the history has."""
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Final
+
+from cachetools import LRUCache
+
+from components.common.database.storage import StorageError
+from components.common.measurement.memory_peaks import MemoryPeak
+from components.tools.dashboard.items import Document, QueryError
+from components.tools.dashboard.picture import timeline_row
+from components.tools.dashboard.scalings import read_lines, with_steps
+from components.tools.episodes.recorder import Recorder
+from components.tools.episodes.store import Filter
+from components.tools.overview.history import UNNEEDED_MS, Series
+from components.tools.overview.kills import ListedKill, each_kill
+from components.tools.overview.newest import Key
+from components.tools.overview.timeline import Timeline, Timelines
+from schemas.limits import MEMORY, ROOMS
+
+MARKS_MAX: Final = 20
+"""The most scalings, peaks and kills of each kind in one chart."""
+CHARTS_KEPT: Final = 16
+LEAD_IN_MS: Final = 5_000
+"""The limit that the first scaling found is drawn for this long before it."""
+
+Point = tuple[float, int | None]
+"""A time, UTC epoch ms, and a value; None begins a gap."""
+
+
+@dataclass(frozen=True)
+class _Past:
+    """What a revision of the history has of one workload."""
+
+    revision: int = -1
+    lines: list[Timeline] = field(default_factory=list)
+    peaks: list[MemoryPeak] = field(default_factory=list)
+    kills: list[ListedKill] = field(default_factory=list)
+    has_episode: bool = False
+
+
+class Charts:
+    """Answers the browsers' polls. The history is read again only when it has changed."""
+
+    def __init__(self, recorder: Recorder, timelines: Timelines) -> None:
+        self._recorder = recorder
+        self._timelines = timelines
+        self._pasts: LRUCache[Key, _Past] = LRUCache(CHARTS_KEPT)
+
+    def series(self, key: Key, after_ms: int, now_ms: int) -> Document:
+        """The samples after a time, and all else in full. Raises QueryError if nobody knows the workload."""
+        overview, past = self._recorder.overview, self._past(key)
+        is_present = key in overview.workloads
+        if not (is_present or past.lines or past.peaks or past.kills or past.has_episode):
+            raise QueryError(f"{key[1]} on {key[0]} is not known", 404)
+        series = overview.history.follow(*key) if is_present else Series()
+        lines = with_steps(past.lines, self._timelines.of(*key), self._timelines)
+        demand, advice = overview.demands.get(key), overview.recommendations.get(key)
+        points = {"memory_use": _usage(past.peaks), **{name: _limit(lines, name) for name in ROOMS}}
+        return {
+            "measured": series.measured.since(after_ms),
+            "used": series.used.since(after_ms),
+            "recorded": {name: [one for one in points[name] if one[0] >= now_ms - UNNEEDED_MS] for name in points},
+            "named": series.named,
+            "thresholds": dict(series.thresholds),
+            "own": demand.baseline.numbers if demand else {},
+            "recommended": advice.recommended.numbers if advice else {},
+            "kills": [_kill_mark(one) for one in sorted(past.kills, key=lambda one: one.at)[-MARKS_MAX:]],
+            "marks": [mark for mark in map(timeline_row, lines) if mark["scaled"]][:MARKS_MAX],
+        }
+
+    def _past(self, key: Key) -> _Past:
+        recorder, wanted = self._recorder, Filter(limit=MARKS_MAX, node=key[0], workload=key[1])
+        if self._pasts.get(key, _Past()).revision != recorder.revision:
+            with suppress(StorageError):  # the recorder reports a failing disk
+                self._pasts[key] = _Past(
+                    recorder.revision,
+                    read_lines(recorder, wanted),
+                    recorder.peaks(wanted),
+                    each_kill(recorder.kills(wanted)),
+                    bool(recorder.episodes(Filter(limit=1, node=key[0], workload=key[1]))),
+                )
+        return self._pasts.get(key, _Past())
+
+
+def _usage(peaks: Iterable[MemoryPeak]) -> Iterator[Point]:
+    """The history has three moments of a peak: when it passed the baseline, its top, and its return."""
+    last_ms = 0
+    for peak in sorted(peaks, key=lambda one: one.since):
+        points: list[tuple[int, int | None]] = [(0, peak.baseline), (peak.grew_ms, peak.highest)]
+        points += [] if peak.lasted_ms is None else [(peak.lasted_ms, peak.baseline)]
+        for offset_ms, mib in (*points, (0, None)):
+            last_ms = max(peak.since + offset_ms, last_ms + 1)
+            yield last_ms, mib
+
+
+def _limit(lines: Iterable[Timeline], name: str) -> Iterator[Point]:
+    """The steps of one limit."""
+    done = {line.in_force_ms: line.action for line in lines if line.in_force_ms and line.action}
+    moved = [(at_ms, action) for at_ms, action in sorted(done.items()) if action.after.number(name)]
+    if moved and (before := moved[0][1].before.number(name)):
+        yield moved[0][0] - LEAD_IN_MS, before
+    yield from ((at_ms, action.after.number(name)) for at_ms, action in moved)
+
+
+def _kill_mark(kill: ListedKill) -> Document:
+    text = f"killed at {MEMORY.words(kill.limit)}" if kill.limit else "killed"
+    return {"at": kill.at, "limit": kill.limit, "text": f"probably {text}" if kill.likely else text}
