@@ -366,6 +366,7 @@ def test_no_line_crosses_a_time_without_samples(seen, part, seconds, pieces, now
     seen.page.route("**/api/series?*", lambda route: silent(route) if "after=0" in route.request.url else None)
     seen.page.reload()
     word, place = ("latency", 0) if part == "measured" else ("use", 1)
+    expect(seen.page.locator("#chart canvas")).to_have_count(2)
     expect(seen.page.locator("#chart")).to_have_attribute("aria-label", re.compile(f"^now:.* {word} {now}"))
     drawn = [one.evaluate(LINE_ENDS) for one in seen.page.locator("#chart canvas").all()]
     assert (drawn[place], drawn[1 - place]) == (pieces, 1)

@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 from playwright.sync_api import expect
 
+from components.tools.dashboard.episodes import EpisodeRows
 from components.tools.dashboard.items import Query, QueryError
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.instant import InstantChange
@@ -17,7 +18,7 @@ from tests.dashboard.browser import watched
 from tests.dashboard.desk import WORKLOAD, DashboardDriver, state, status
 from tests.dashboard.served import serving
 from tests.episodes.drive import NODE, Drive, about
-from tests.episodes.test_peaks import CALM, STATE, play, sample
+from tests.episodes.test_peaks import CALM, STATE, kill, play, sample
 
 
 def rescued(folder):
@@ -70,6 +71,18 @@ def test_only_a_workload_that_the_history_does_not_know_either_has_no_series():
     assert [one["limit"] for one in desk.ask(Query("series", (NODE, "plain", 0)))["kills"]] == [32]
     with pytest.raises(QueryError, match="not known"):
         desk.ask(Query("series", (NODE, "other", 0)))
+
+
+@pytest.mark.parametrize(("after_s", "rows"), [(0, 1), (60, 2)], ids=["within the peak", "after it"])
+def test_a_kill_has_one_row(tmp_path, after_s, rows):
+    with closing(Drive(tmp_path)) as drive:
+        play(drive, 100, kill(128))
+        at_ms = drive.now.epoch_ms - 1000 + 1000 * after_s
+        play(drive, *CALM)
+        drive.advance(after_s)
+        drive.say(killed("web", at_ms))
+        drive.advance(2)
+        assert len(EpisodeRows(drive.component).sections()["episodes"]) == rows
 
 
 def test_after_a_restart_a_scaling_has_its_verdict(tmp_path):

@@ -54,7 +54,8 @@ class EpisodeRows:
         episodes = beside_peaks(self._recorder.episodes(wanted), peaks)
         killed = [one for one in episodes if one.killed]
         peaks = [peak for peak in peaks if not (peak.oom_kills and any(coincides(one, peak) for one in killed))]
-        kills = [one for one in self._recorder.kills(wanted) if not _is_told(one, killed, peaks)]
+        dated = (one for one in self._recorder.kills(wanted) if one.report.killed_at)
+        kills = [one for one in dated if not _is_told(one, killed, peaks)]
         rows = (*map(_row, episodes), *map(_peak_row, peaks), *map(_kill_row, kills))
         return episodes, {row["key"]: row for row in rows}
 
@@ -70,7 +71,8 @@ def _is_told(kill: Kill, killed: Iterable[Episode], peaks: Iterable[MemoryPeak])
 def _kill_row(kill: Kill) -> Document:
     alone = Episode.of_kill(kill)
     key = f"{alone.node}/{alone.workload_id}/{alone.episode_id}"
-    return _document(key, alone, Level.BAD, "OOM-killed", lines_of(alone, cause_of(alone)))
+    text = "probably OOM-killed" if alone.oom_likely else "OOM-killed"
+    return _document(key, alone, Level.BAD, text, lines_of(alone, cause_of(alone)))
 
 
 def _peak_row(peak: MemoryPeak) -> Document:

@@ -65,7 +65,7 @@ function drawDetail() {
 
 /** The history may know a workload that is gone. */
 function drawPastOfChosen() {
-  const absent = kills() ? `${workload} is gone. Its past is in the lists of episodes and scalings.` : `No such workload: ${workload}. Choose another.`;
+  const absent = kills() ? `${workload} is gone.` : `No such workload: ${workload}. Choose another.`;
   setText(byId('detail-none'), chosen ? absent : NOTHING_CHOSEN);
   const last = workload === null ? undefined : kills()?.at(-1);
   show(byId('detail-kills'), Boolean(last));
