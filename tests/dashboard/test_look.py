@@ -312,7 +312,7 @@ def test_the_labels_of_a_chart_cross_no_line_and_a_kill_is_not_hidden_by_the_rai
         steps = {0.1: "CPU 0.2 → 0.4", 0.15: "CPU 0.4 → 1", 0.8: "memory 64 MiB → 128 MiB"}
         marks = [{"began": first + at * (last - first), "change": steps[at], "level": "good"} for at in steps]
         kills = [{"at": first + 0.85 * (last - first), "text": "killed at 128 MiB"}]
-        route.fulfill(json=series | {"marks": marks, "kills": kills})
+        route.fulfill(json=series | {"marks": marks, "kills": kills, "recorded": {}})
 
     expect(seen.page.locator("#chart canvas").first).to_be_visible()
     seen.page.add_init_script(LABELS)
@@ -361,7 +361,7 @@ def test_no_line_crosses_a_time_without_samples(seen, part, seconds, pieces, now
         for one, times in ({"measured": range(301), "used": range(301)} | {part: seconds}).items():
             at = [series["now"] - 1000 * (300 - second) - len(one) for second in times]
             series[one] = {name: [values.get(name)] * len(at) for name in series[one]} | {"at": at}
-        route.fulfill(json=series | {"marks": [], "kills": []})
+        route.fulfill(json=series | {"marks": [], "kills": [], "recorded": {}})
 
     seen.page.route("**/api/series?*", lambda route: silent(route) if "after=0" in route.request.url else None)
     seen.page.reload()
