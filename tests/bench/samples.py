@@ -101,6 +101,7 @@ def run(scale: Scale, progress: Progress) -> Report:
     report, seconds = Report("samples"), scale.of(10, short=1)
     for way, is_open in (("public port", False), ("open broker", True)):
         with running(is_open=is_open) as up:
+            time.sleep(seconds)  # the work of the start is no cost at rest
             (at_rest,) = shares(seconds, up.pid)
             report.add(f"{way}: at rest", 100 * at_rest, "%")
             slow, _ = under(Load("JSON", len(WORKLOADS), 1), up, seconds)

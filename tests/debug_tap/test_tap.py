@@ -211,3 +211,10 @@ def test_topics_of_jobs_that_have_ended_are_forgotten() -> None:
         say(tap, f"resources/state/hpc-1/job-{second}", b"", second)
         tap.tick(at(second))
     assert len(tap._offered) <= 61
+
+
+def test_an_application_gets_no_more_copies_by_inventing_names() -> None:
+    tap = DebugTap()
+    copies = [say(tap, f"metrics/n/app/noisy/name{number}", {"value": 1}) for number in range(1000)]
+    assert sum(map(len, copies)) == 150
+    assert len(say(tap, "metrics/n/app/quiet", {"fps": 1})) == 1

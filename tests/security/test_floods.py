@@ -5,16 +5,21 @@ import subprocess
 
 import pytest
 
+from tests.fixtures.waiting import eventually
 from tests.security.floods import PROGRAM, flood, watched
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("topics", [1, 5000])
-def test_a_degradation_is_told_beside_a_flood(topics, tmp_path) -> None:
-    with watched(tmp_path) as (client, port, _, _), flood(port, 5000, topics):
-        client.publish("metrics/quiet/app/nav", b'{"latency_ms": 450}', 0)
-        client.await_message("perf/degraded", lambda body: body["workload_id"] == "nav", timeout_s=30)
+@pytest.mark.parametrize(("rate", "topics"), [(5000, 1), (5000, 5000), (40_000, 1)])
+def test_a_degradation_is_told_beside_a_flood(rate, topics, tmp_path) -> None:
+    with watched(tmp_path) as (client, port, _, _), flood(port, rate, topics):
+
+        def is_told():
+            client.publish("metrics/quiet/app/nav", b'{"latency_ms": 450}', 0)
+            return client.payloads("perf/degraded", 0)
+
+        eventually(is_told, "the degradation is told", within_s=30)
 
 
 def test_status_and_doctor_name_who_floods(tmp_path) -> None:
