@@ -25,6 +25,8 @@ from tests.cli.system import PROGRAM, configuration, until
 from tests.stored.conftest import ARCHIVES
 
 CONTAINERS = 20
+FLEETS = (10, 1000, 10_000)
+THOUSAND_WITHIN_S = 30
 WEEK_MS = 7 * 86_400_000
 EPISODES_A_WEEK = 7 * 12
 """Of each container: one an hour, in twelve hours of driving a day."""
@@ -114,9 +116,11 @@ def run(scale: Scale, _progress: Progress) -> Report:
             folder.mkdir()
         report.remarks.append(f"the week has {write_week(old / HISTORY):,} entries")
         bundle_vehicle(report, new, "a new vehicle")
-        file, before_s = bundle_vehicle(report, old, "a week"), None
-        for vehicles in (2, 20) if scale.short else (10, 100, 1000, 10_000):
+        file, quadlet = bundle_vehicle(report, old, "a week"), Path(temporary, "sim-1.container")
+        quadlet.write_text("[Container]\nContainerName=sim-1\nImage=sim\nPodmanArgs=--memory=96m\n")
+        for vehicles in (2, 20) if scale.short else FLEETS:
             write_fleet(file, folder := Path(temporary, str(vehicles)), vehicles)
-            goal = {"baseline": before_s, "most": 11} if before_s else {}
-            before_s = timed(report, f"recommend, {vehicles:,} bundles", "recommend", "--data", folder, **goal)
+            goal = {"most": max(1, vehicles / 1000) * THOUSAND_WITHIN_S, "absolute": True}
+            timed(report, f"recommend, {vehicles:,} bundles", "recommend", "--data", folder, **goal)
+            timed(report, f"check, {vehicles:,} bundles", "check", quadlet, "--data", folder, **goal)
     return report

@@ -163,10 +163,25 @@ def test_an_override_file_has_each_service_once_and_covers_all_its_images(tmp_pa
     assert "covers 2 vehicles with 2 images" in printed
 
 
+@pytest.mark.parametrize(("driving_mib", "keeps"), [(100, True), (500, False)])
+def test_a_maximum_is_kept_by_its_label_only_if_the_advice_for_all_modes_lowers_it(tmp_path, driving_mib, keeps):
+    def drive_and_park(observed):
+        observed.run(20, mode="parked", memory=20)
+        observed.sizing.classify("hpc-1", "app", background=False, max_memory_factor=4)
+        observed.run(20, mode="driving", memory=driving_mib)
+        observed.run(20, mode="parked", memory=20)
+
+    bundle_of(tmp_path / "a.zip", drive_and_park)
+    assert ("memory-max=2Gi" in cli("recommend", "--format", "podman", *data(tmp_path)).stdout) == keeps
+    [cells] = csv.DictReader(cli("recommend", "--format", "csv", *data(tmp_path)).stdout.splitlines())
+    assert cells["memory_max_mib"] == "2048" * keeps
+
+
 def test_an_empty_folder_is_no_advice(tmp_path):
     done = cli("recommend", "--json", *data(tmp_path))
     assert (done.exit_code, done.stdout) == (1, "")
     assert "has neither bundles nor" in done.stderr
+    assert cli("recommend", *data(tmp_path / "misspelt")).exit_code == 2
 
 
 def test_a_terminal_shows_the_progress_and_a_pipe_does_not(tmp_path, real_processes):

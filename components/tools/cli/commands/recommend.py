@@ -172,6 +172,8 @@ def _of_one_vehicle(settings: Settings, data: Sequence[Path]) -> Sequence[object
     """Its recommendations, nodes and workloads; None: the data or the broker is that of a fleet."""
     if len(data) > 1 or not all(map(is_one_vehicle, data)):
         return None
+    if data and not os.path.lexists(data[0]):
+        raise UsageError(f"--data: {data[0]} does not exist")
     if data:
         with as_folder(data[0]) as folder:
             state = (one.decoded for one in read_state(folder) or ())

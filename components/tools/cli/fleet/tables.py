@@ -67,12 +67,14 @@ def print_csv(rows: Sequence[Row]) -> None:
     parts = ("recommended", "median", "needed")
     amounts = (f"{part}_{unit}" for part in parts for unit in ("millicores", "mib"))
     worst = ("worst_for_cpu", "worst_for_memory")
-    writer.writerow(("workload", "image_id", "vehicles", "observed_s", *amounts, *worst, "oom_kills", "message"))
+    last = ("oom_kills", "message", "memory_max_mib")
+    writer.writerow(("workload", "image_id", "vehicles", "observed_s", *amounts, *worst, *last))
     for row in rows:
         about = (as_text(row.name), as_text(row.image_id), row.vehicles, row.observed_s)
         numbers = (one.number(limit) for one in (row.recommended, row.median, row.needed) for limit in ROOMS)
         names = (as_text(row.worst[limit].report.vehicle) if limit in row.worst else "" for limit in ROOMS)
-        writer.writerow((*about, *numbers, *names, row.oom_kills, as_text(row.remarks)))
+        kept = _kept_maximum(row.example, row.recommended)
+        writer.writerow((*about, *numbers, *names, row.oom_kills, as_text(row.remarks), kept))
 
 
 def document(fleet: Fleet) -> dict[str, object]:
@@ -108,16 +110,20 @@ def to_paste(rows: Sequence[Row]) -> Iterator[Recommendation]:
         limits = Limits(**{n: max(row.recommended.number(n) or 0 for row in images) or None for n in ROOMS})
         example = max(images, key=lambda row: row.recommended.memory_limit or 0).example
         covers = f"covers {counted(sum(row.vehicles for row in images), 'vehicle')}"
-        lowers_memory = (limits.memory_limit or 0) < (example.current.memory_limit or 0)
         yield example.model_copy(
             update={
                 "node": "the fleet",  # each vehicle may have another name for the node
                 "recommended": limits,
                 "observed_s": sum(row.observed_s for row in images),
-                "memory_max": example.memory_max if lowers_memory else None,
+                "memory_max": _kept_maximum(example, limits),
                 "message": listed(
                     covers + (f" with {len(images)} images" if len(images) > 1 else ""),
                     *dict.fromkeys(row.remarks for row in images),
                 ),
             }
         )
+
+
+def _kept_maximum(example: Recommendation, advised: Limits) -> int | None:
+    """The present maximum in MiB, if the fleet's advice would lower it."""
+    return example.memory_max if (advised.memory_limit or 0) < (example.current.memory_limit or 0) else None

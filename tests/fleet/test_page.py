@@ -1,0 +1,52 @@
+"""The manual's page about the fleet, word for word."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.fixtures.broker import free_port, has_mosquitto
+from tests.requirements import require
+from tests.test_readme import MANUAL, blocks
+
+PAGE = MANUAL / "fleet.md"
+READER = """
+set -e
+trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+sleep() {  # as long as this machine needs
+    for n in 1 2; do
+        for _ in $(seq 60); do
+            [ $(piriscale recommend -c vehicle-$n.toml 2>&1 | grep -c 'needed up to') -gt 0 ] && break
+            command sleep 1
+        done
+    done
+}
+"""
+
+
+def words(table):
+    """Without the CPU, the hours and the worst vehicle, which vary on a busy machine."""
+    return re.sub(r"\d\.\d+|vehicle-\d( \(\w+\),?)?", "", table).split()
+
+
+@pytest.mark.timeout(300)
+def test_two_vehicles_give_one_advice_that_opens_the_gate(tmp_path, real_processes):
+    require(has_mosquitto(), "mosquitto (apt-get install mosquitto)")
+    steps = "printf '\\f'\n".join(blocks(PAGE, "sh")).replace("1890$n", "${ports[n]}")
+    script = f"ports=(0 {free_port()} {free_port()}){READER}{steps}"
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    environment = {**os.environ, "PATH": path, "XDG_STATE_HOME": str(tmp_path)}
+    ran = subprocess.run(
+        ["bash", "-c", script], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
+    )
+    print(ran.stdout, ran.stderr)
+    assert ran.returncode == 0
+    _, _, read, advice, closed, opened = ran.stdout.split("\f")
+    assert "0.5 → 0.7" in read
+    assert words(advice) == words(*blocks(PAGE, "text"))
+    assert "its memory can reach only 48 MiB, but vehicle-1 has needed 64 MiB" in closed
+    assert closed.endswith("the gate is closed\n")
+    assert opened.endswith("the gate is open\n")
