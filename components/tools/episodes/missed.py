@@ -5,6 +5,7 @@ the history, which is how the records of releases without a history get into it 
 """
 
 import sqlite3
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
@@ -15,7 +16,7 @@ from components.common.database.readonly import open_readonly
 from components.common.database.storage import StorageError, read_rows
 from components.common.settings import Settings
 from components.tools.episodes.entries import Remark, Scaling, text_of
-from components.tools.episodes.store import Entry, Filter, Kind, Store, is_kept_up
+from components.tools.episodes.store import Entry, Filter, Kind, Store, is_kept_up, read_bodies
 from components.tools.overview.actions import Action
 from components.tools.overview.instant import is_listed, marks_of, only_records
 from schemas.performance import PerfEffect, PerfOutcome
@@ -25,6 +26,9 @@ from schemas.topics import Role
 ROWS_MAX: Final = 10_000
 """The most rows that are read of each kind."""
 ROLES: Final = (Role.ACTION_CONTROLLER, Role.POLICY_MANAGER, Role.RESOURCE_MANAGER)
+RECORDED_WITHIN_S: Final = 2.0
+"""A recorder has written an entry within this time after its component has."""
+_POLL_S: Final = 0.05
 _UNBOUNDED_BYTES: Final = 1 << 40
 
 _ENDINGS: Final = (
@@ -72,7 +76,9 @@ def caught_up(history: Path, databases: Mapping[Role, Path]) -> Iterator[tuple[P
     with ExitStack() as stack:
         problems: list[str] = []
         try:
-            if any(map(Path.exists, databases.values())) and not (history.exists() and is_kept_up(history)):
+            if history.exists() and is_kept_up(history):
+                _await_recorder(history, databases)
+            elif any(map(Path.exists, databases.values())):
                 copy = Path(stack.enter_context(TemporaryDirectory()), history.name)
                 if history.exists():
                     with open_readonly(history) as source, closing(sqlite3.connect(copy)) as target:
@@ -83,6 +89,22 @@ def caught_up(history: Path, databases: Mapping[Role, Path]) -> Iterator[tuple[P
         except (OSError, sqlite3.Error) as error:
             problems = [str(error)]
         yield history, problems
+
+
+def _await_recorder(history: Path, databases: Mapping[Role, Path]) -> None:
+    """A script may ask for the history as soon as its scaling has ended, while the entry is still on its way."""
+    for role, kind, statement in (
+        (Role.ACTION_CONTROLLER, Kind.SCALING, _ENDINGS),
+        (Role.POLICY_MANAGER, Kind.DECISION, _DECISIONS),
+    ):
+        with suppress(StorageError, TypeError):  # the history is read all the same
+            newest: Sequence[Any] = read_rows(databases[role], statement, 1)
+            for key, at_ms, *_rest in newest:
+                ago_s = time.time() - at_ms / 1000
+                for _ in range(round((RECORDED_WITHIN_S - ago_s) / _POLL_S) if ago_s >= 0 else 0):
+                    if read_bodies(history, kind, [key]):
+                        break
+                    time.sleep(_POLL_S)
 
 
 class _Reading:
