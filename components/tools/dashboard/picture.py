@@ -157,7 +157,7 @@ def _limit_texts(action: Action | None) -> dict[str, str | None]:
     """What an action asked for, and what is in force after it."""
     actual = action.status.actual if action else None
     return {
-        "target_text": describe(action.target) if action else None,
+        "target_text": describe(action.target) if action and not action.target.empty else None,
         "actual_text": describe_actual(actual, action.target) if action and actual else None,
     }
 

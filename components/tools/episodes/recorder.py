@@ -27,7 +27,7 @@ from components.tools.overview.newest import Key
 from components.tools.overview.overview import SUBSCRIBED, Overview
 from schemas.codec import Decoded, decode_once
 from schemas.operations import Notice
-from schemas.performance import PerfEffect, PerfOutcome
+from schemas.performance import PerfEffect, PerfOutcome, WorkloadHealth
 from schemas.scaling import ScalingAction, proved
 from schemas.topics import Role, may_be_retained, topic_of
 from schemas.units import BYTES_PER_MIB
@@ -159,6 +159,8 @@ class Recorder(Component):
             return None
         self._advance(now)
         self.overview.update(message, self._now.epoch_ms, retained=delivery.retained, monotonic=now.monotonic)
+        if delivery.retained and isinstance(message, WorkloadHealth) and message.oom_kills:
+            self._recall_kill(message)
         self._note_changes()
         for peak in self._memory.update(message, self._now):
             self._note_peak(peak)
@@ -168,9 +170,8 @@ class Recorder(Component):
             self._add(Kind.EFFECT, message.action_id, (message.node, message.workload_id), message)
         elif isinstance(message, Notice):
             remark = Remark(node=message.node, workload_id=message.workload_id, message=message.message)
-            self._add(
-                Kind.NOTICE, remark.id_at(message.at), (message.node or "", message.workload_id or ""), remark
-            )
+            about = (message.node or "", message.workload_id or "")
+            self._add(Kind.NOTICE, remark.id_at(message.at), about, remark)
         return message
 
     def episodes(self, wanted: Filter) -> list[Episode]:
@@ -188,6 +189,13 @@ class Recorder(Component):
     def entries(self, kind: Kind, wanted: Filter, parse: Callable[[int, str], T]) -> list[T]:
         """The newest stored entries. `parse` gets the time and the body of each. Raises StorageError."""
         return self._store.timed(kind, wanted, parse)
+
+    def _recall_kill(self, health: WorkloadHealth) -> None:
+        """Only the history knows why a kill before the start was not prevented."""
+        wanted = Filter(limit=1, node=health.node, workload=health.workload_id)
+        with suppress(StorageError):  # the next write reports it
+            for kill in self._store.bodies(Kind.KILL, wanted, Kill.of_stored):
+                self.overview.record.kills.recall(kill)
 
     def _catch_up(self) -> None:
         if not self._databases:

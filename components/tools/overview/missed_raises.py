@@ -105,6 +105,14 @@ class Kills:
         """Forget the last seconds, because messages will be missed."""
         self._agents.clear()
 
+    def recall(self, stored: Kill) -> Kill | None:
+        """Take the explanation of a kill from the history. Returns the newest kill if it is that one."""
+        shown = self.newest.get((stored.report.node, stored.report.workload_id))
+        if shown is None or stored.report.each_kill[-1:] != shown.report.each_kill[-1:]:
+            return None
+        shown.missed_raise, shown.leak = shown.missed_raise or stored.missed_raise, stored.leak or shown.leak
+        return shown
+
     def update(
         self, message: Decoded, now: Instant, demands: Mapping[Key, WorkloadDemand], *, retained: bool
     ) -> list[Kill]:

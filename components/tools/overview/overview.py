@@ -28,6 +28,7 @@ from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared, Decoded
 from schemas.enums import ActionOutcome, CauseType, WorkloadClass
 from schemas.instant import InstantChange, PermitStatus
+from schemas.limits import Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics, AppValue, ContainerMetrics, NodeMetrics
 from schemas.node import NodeInfo, NodeSnapshot
@@ -224,11 +225,10 @@ class Overview:
 
     def recall(self, key: Key, episode: Episode | None, kill: Kill | None) -> None:
         """Take a workload's last episode and kill from the history, if they are those that the broker shows."""
-        shown, state = self.record.kills.newest.get(key), self.degraded.get(key)
-        if kill and shown and kill.report.each_kill[-1:] == shown.report.each_kill[-1:]:
+        state = self.degraded.get(key)
+        if kill and (shown := self.record.kills.recall(kill)):
             # If the clock was set since the kill, only the history has corrected its time.
             shown.report = shown.report.model_copy(update={"killed_at": kill.report.killed_at})
-            shown.missed_raise, shown.leak = shown.missed_raise or kill.missed_raise, kill.leak or shown.leak
         for known in (episode, self.record.episode_of(key)):
             if known and state and known.episode_id == state.episode_id:
                 self.record.resume(known, state)
@@ -332,9 +332,8 @@ class Overview:
             case ContainerMetrics() | AppMetrics() | NodeMetrics() | NodeSnapshot():
                 self.left_out += not self.measures.update(message, now_ms)
             case ScalingAction():
-                state = self.workloads.get((message.node, message.workload_id))
-                self.actions.request(message, now_ms, state.actual if state else None)
-            case ScalingStatus() if ended := self.actions.update(message, now_ms):
+                self.actions.request(message, now_ms, self._in_force(message))
+            case ScalingStatus() if ended := self.actions.update(message, now_ms, self._in_force(message)):
                 self.record.add_action(ended)
             case InstantChange():
                 self.measures.add_unrecorded(message)
@@ -343,6 +342,10 @@ class Overview:
                 self._orders.take(message)
             case Message() if type(message) in self._states:
                 self._take_state(message)
+
+    def _in_force(self, about: ScalingAction | ScalingStatus) -> Limits | None:
+        state = self.workloads.get((about.node, about.workload_id))
+        return state.actual if state else None
 
     def _take_deletion(self, cleared: Cleared) -> None:
         kind = cleared.message

@@ -32,7 +32,7 @@ from components.tools.episodes.missed import caught_up, databases_of
 from components.tools.episodes.peaks import beside_peaks, describe_peak, duration_of
 from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.actions import Action
-from components.tools.overview.decisions import for_whom, name_of_cause, proposal_of, refusal_of, result_of, why_of
+from components.tools.overview.decisions import name_of_cause, proposal_of, refusal_of, result_of, why_of
 from components.tools.overview.episode import Episode
 from components.tools.overview.kills import ListedKill, describe_kills
 from components.tools.overview.steps import name_of_outcome
@@ -40,7 +40,7 @@ from components.tools.overview.words import describe_indicators, joined, listed
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.performance import PerfEffect, PerfOutcome
 from schemas.scaling import OURS, ScalingStatus
-from schemas.wording import describe, for_people
+from schemas.wording import for_people
 
 LIMIT: Final = 20
 LIMIT_SINCE: Final = 200
@@ -199,7 +199,10 @@ def _entries(settings: Settings, wanted: Filter) -> dict[str, Any]:
         if (scalings := file.scalings(read)) is None:
             raise CliError(no_history(settings.history_file))
         outcomes = file.decisions(read)
-        ends = [*(one.status for one in scalings), *(one.outcome for one in outcomes)]
+        ends: list[ScalingStatus | PerfOutcome] = [
+            *(one.status for one in scalings),
+            *(one.outcome for one in outcomes),
+        ]
         effects = file.effects({one.action_id for one in ends if one.action_id})
         decided = file.decided({one.status.cause.event_id or "" for one in scalings})
         notices = [] if wanted.needs else file.notices(wanted)
@@ -251,15 +254,13 @@ def _is_event_known(final: ScalingStatus, decided: Container[str]) -> bool | Non
 def _entry_of(action: Action, effect: PerfEffect | None, decided: Container[str]) -> Entry:
     final = action.status
     is_event_known = _is_event_known(final, decided)
-    has_limits = final.actual is not None and not final.dry_run
-    unchanged = f"stays {describe(action.after)}" if has_limits else f"asked {describe(action.target)}"
     more = {"before": None if action.before.empty else _plain(action.before), "event_known": is_event_known}
     warning = f"not from PolicyManager, though it names event {final.cause.event_id}" * (is_event_known is False)
     return Entry(
         action.began_ms,
         final,
         None if final.dry_run else effect,
-        limits=action.change or for_whom(unchanged, final.cause),
+        limits=action.summary,
         why=action.proposal or why_of(final.cause),
         asked_by=listed(joined(name_of_cause(final.cause), final.asked_by), warning),
         observed=bool(action.proposal),
