@@ -18,7 +18,6 @@ from components.tools.cli.errors import CliError
 from components.tools.cli.options import Configured, Json, Needs, OneWorkload, Scope, one_workload
 from components.tools.cli.past import HistoryFile, Notice, Since, Until, no_history, read_file
 from components.tools.cli.screen import console, remark, show_table, styled
-from components.tools.episodes.causes import cause_of
 from components.tools.episodes.explanation import (
     describe_cause,
     document_of,
@@ -32,6 +31,7 @@ from components.tools.episodes.missed import caught_up, databases_of
 from components.tools.episodes.peaks import beside_peaks, describe_peak, duration_of
 from components.tools.episodes.store import Filter, read_dropped
 from components.tools.overview.actions import Action
+from components.tools.overview.cause import cause_of
 from components.tools.overview.decisions import name_of_cause, proposal_of, refusal_of, result_of, why_of
 from components.tools.overview.episode import Episode
 from components.tools.overview.kills import ListedKill, describe_kills
