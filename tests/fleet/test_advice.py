@@ -172,7 +172,7 @@ def test_a_maximum_is_kept_by_its_label_only_if_the_advice_for_all_modes_lowers_
         observed.run(20, mode="parked", memory=20)
 
     bundle_of(tmp_path / "a.zip", drive_and_park)
-    assert ("memory-max=2Gi" in cli("recommend", "--format", "podman", *data(tmp_path)).stdout) == keeps
+    assert ("memory-max=2048Mi" in cli("recommend", "--format", "podman", *data(tmp_path)).stdout) == keeps
     [cells] = csv.DictReader(cli("recommend", "--format", "csv", *data(tmp_path)).stdout.splitlines())
     assert cells["memory_max_mib"] == "2048" * keeps
 
