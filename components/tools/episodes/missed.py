@@ -150,11 +150,8 @@ class _Reading:
 
     def _marks(self) -> set[object]:
         """The instant changes of the history. The reconciles that record them are no scalings of their own."""
-        marks: set[object] = set()
-        for at_ms, body in self._store.entries(Kind.SCALING, Filter(limit=2 * ROWS_MAX)):
-            with suppress(ValueError):
-                marks |= marks_of(Scaling.model_validate_json(body).final, at_ms)
-        return marks
+        stored = self._store.timed(Kind.SCALING, Filter(limit=2 * ROWS_MAX), Scaling.action)
+        return {mark for one in stored for mark in marks_of(one.status, one.began_ms)}
 
     @contextmanager
     def _unless_damaged(self, path: Path) -> Iterator[None]:

@@ -307,11 +307,6 @@ class Store:
         rows = Rows("entry", ("at_ms", "body"), lambda at_ms, body: parse(int(at_ms), body))
         return rows.read(self.database, selection, *values)
 
-    def entries(self, kind: Kind, wanted: Filter) -> list[Any]:
-        """Time and body of the newest entries of a kind."""
-        selection, values = wanted.selection(kind)
-        return self.database.query(f"SELECT at_ms, body FROM entry WHERE {selection}", *values)  # noqa: S608
-
     def ids(self, kind: Kind, limit: int) -> set[object]:
         """The ids of the newest entries of a kind."""
         rows = self.database.query("SELECT id FROM entry WHERE kind = ? ORDER BY seq DESC LIMIT ?", kind, limit)
