@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 COMMANDS: Final = {
     "up": ("commands.up", "Run all components, and the brokers if none is configured."),
     "run": ("commands.up", "Run one or several components on the configured broker."),
-    "check": ("commands.check", "Check a configuration, and show what applies to each container."),
+    "check": ("commands.check", "Check a configuration, and the files that create containers."),
     "reload": ("commands.reload", "Bring a changed configuration into force."),
     "scale": ("commands.scale", "Change the limits of a running container."),
     "status": ("commands.status", "Show what needs attention, and everything at a glance."),

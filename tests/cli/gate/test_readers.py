@@ -144,6 +144,11 @@ def test_a_limit_that_the_tool_would_not_read_is_an_error(check, name, text, cau
     assert found.code == 2 and cause in found.errors[0]
 
 
+def test_a_misspelt_kind_does_not_pass_as_a_file_without_containers(check):
+    [warning] = check({"a.yaml": "kind: deployment\n---\nkind: PodMonitor"}).warnings
+    assert warning.startswith("a.yaml:1: ") and warning.endswith("write Deployment")
+
+
 def test_containers_have_the_names_that_policies_match(check):
     files = {"c.yaml": SIZED + "  db: {image: db, container_name: store}", "a.yaml": POD, "m.yaml": MODEL}
     found = check(files | {"a.container": UNIT, "b.container": UNIT + "ContainerName=%N-1"})

@@ -89,7 +89,7 @@ def check(
     files: Annotated[
         list[Path] | None,
         typer.Argument(
-            metavar="[FILE]...",
+            metavar="FILE",
             help="Compose files, quadlets, kube YAML, Pullpiri's models, and piriscale's configuration (TOML).",
         ),
     ] = None,

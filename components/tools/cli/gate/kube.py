@@ -14,9 +14,11 @@ from components.common.manifests.places import Place
 from components.common.manifests.strays import strays_in
 from components.tools.cli.gate.declared import Declared, Findings, Label, whole_number
 from schemas.limits import Limits
+from schemas.message import letters
 from schemas.units import BYTES_PER_MIB, LARGEST_QUANTITY, MILLICORES_PER_CPU
 
 _WITH_TEMPLATE: Final = ("Deployment", "DaemonSet", "Job")
+_SPELLINGS: Final = {letters(kind): kind for kind in ("Pod", *_WITH_TEMPLATE)}
 _NOT_PLAYED: Final = ("StatefulSet", "ReplicaSet", "ReplicationController", "CronJob")
 _QUANTITY: Final = re.compile(
     r"\+?(?P<number>(?:\d{1,30}(?:\.\d{0,30})?|\.\d{1,30})(?:[eE][-+]?\d{1,2})?)(?P<unit>[A-Za-z]{0,2})"
@@ -46,6 +48,8 @@ def declare(file: Sequence[Place], findings: Findings) -> None:
     for document in (one for each in file for one in _items(each)):
         if (kind := kind_of(document)) in _NOT_PLAYED:
             findings.note(document.line, "", f"`podman kube play` does not start a {kind}, so it is left out")
+        if (meant := _SPELLINGS.get(letters(kind), kind)) != kind:
+            document.warn(f"there is no kind {kind!r}, so it creates nothing; write {meant}")
         if pod := _pod_of(document):
             parts = [part for key in ("labels", "annotations") if (part := pod.get("metadata", key))]
             read.update(node for part in parts for node in part.value_nodes() if isinstance(node, yaml.ScalarNode))
