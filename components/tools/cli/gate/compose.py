@@ -132,7 +132,6 @@ class Project:
             workload=self._loosely(_last(layers, "container_name")) or f"{project}_{name}_1",
             limits=self._limits(layers),
             limits_go="cpus: or mem_limit:",
-            image=self._loosely(_last(layers, "image")),
             replicas=self._replicas(name, layers),
             pod=project,
             has_network=self._loosely(_last(layers, "network_mode")) != "none",

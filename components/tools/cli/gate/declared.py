@@ -47,7 +47,6 @@ class Declared:
     labels: OwnPolicy | None = None
     label_places: Mapping[str, str] = field(default_factory=dict)
     """File and line, by the label's key."""
-    image: str = ""
     replicas: int = 1
     unit_limits: Limits = field(default_factory=Limits)
     """The limits of its systemd unit."""

@@ -92,14 +92,13 @@ def _need(place: Place, *path: str) -> Place:
 def _containers(document: Place, pod: Place) -> Iterator[Declared]:
     name = _need(document, "metadata", "name").text
     for container in _need(pod, "spec", "containers").each():
-        own, image = _need(container, "name").text, container.get("image")
+        own = _need(container, "name").text
         yield Declared(
             place=container.line,
             service=f"{name}/{own}",
             workload=f"{name}-{own}" if pod is document else f"{name}-pod-{own}",
             limits=_limits(container),
             limits_go="resources.limits",
-            image=image.scalar if image else "",
             replicas=_replicas(document),
             pod=document.line,
             ports=dict(_ports(container)),

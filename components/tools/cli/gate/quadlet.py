@@ -27,7 +27,6 @@ _OPTION_OF: Final = {
     "ContainerName": "--name",
     "Network": "--network",
     "PublishPort": "--publish",
-    "Image": "IMAGE",
 }
 """Quadlet turns these keys into options of `podman run`, and adds `PodmanArgs=` after them."""
 _LABELLING: Final = ("--label", "--annotation")
@@ -134,7 +133,6 @@ def _container(file: Path, lines: Sequence[_Line], options: Sequence[_Option], f
         workload=last.get("--name", "systemd-%N").replace("%N", file.stem).replace("%p", file.stem),
         limits=_limits(options, variables),
         limits_go="PodmanArgs=--cpus=0.5 --memory=256m",
-        image=last.get("IMAGE", ""),
         unit_limits=_unit_limits(file),
         has_network=not any(name in ("--network", "--net") and value == "none" for name, value, _ in both),
         ports=published(value for name, value, _ in both if name == "--publish"),
