@@ -13,7 +13,6 @@ from schemas.instant import PermitStatus
 from schemas.labels import OwnPolicy
 from schemas.limits import Amount
 from schemas.node import ContainerReport, NodeSnapshot, Restarts, UnitReport
-from schemas.operations import DeadLetter
 from schemas.performance import PerfState
 from schemas.scaling import ScalingControl
 from schemas.sources import NodeSources, SourceStatus
@@ -61,7 +60,7 @@ KINDS = {
     "watcher": [PermitStatus(node=NODE, boot_id=1, generation=1, problem="it hangs")],
     "permit": [PermitStatus(node=NODE, boot_id=1, generation=1, expired=True)],
     "overcommitted": [capacity(NODE, Amount(cpu=9000, memory=100))],
-    "dead_letters": [DeadLetter(component="policy_manager", topic="a", reason="invalid")],
+    "dead_letters": [but(component(Role.POLICY_MANAGER), dead_letters="could not use a message")],
     "source": [probe(error="503"), component(Role.METRICS_ADAPTER, NODE)],
     "adapter": [probe()],
     "flood": [but(component(Role.POLICY_MANAGER), noisy="a topic is flooded")],
