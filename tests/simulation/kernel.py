@@ -34,6 +34,7 @@ from schemas.resources import Processors
 from schemas.units import BYTES_PER_MIB
 from tests.fixtures.cpu import Cpu
 from tests.simulation.cgroups import INNER, Cgroups, Layout
+from tests.simulation.overhead import Overhead
 from tests.simulation.pods import Pod
 from tests.simulation.processes import Process
 from tests.simulation.programs import Waiting, processor_times
@@ -57,6 +58,8 @@ class Kernel(ContainerRuntime):
         self.node = node
         self.total = total
         self.cpu = Cpu(total.cpu // 1000)
+        self.overhead: Overhead | None = None
+        """None: piriscale and Podman cost no CPU, as in the histories in which nobody waits for a processor."""
         self.mood = Mood.WELL
         platform = Random(f"platform {node} {world.seed}")
         self.layout = platform.choice((Layout.PLAIN, Layout.CRUN, Layout.CRUN, Layout.RUNC))
@@ -317,6 +320,8 @@ class Kernel(ContainerRuntime):
         if mood is Mood.HANGING:
             self._hang(write)
         took = self.world.rng.random() * (self.timeout_s * 0.9 if mood is Mood.SLOW else 0.05)
+        if self.overhead is not None:
+            took = self.overhead.call()
         applied = _what_applies(mood, changes, self.world)
         self.world.after(
             took if mood is Mood.SLOW else took * self.world.rng.random(), self._apply, write, applied

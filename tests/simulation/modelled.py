@@ -1,5 +1,6 @@
 """A history without faults on one node, whose containers and host share its processors as the kernel would."""
 
+import math
 from random import Random
 
 from components.node_agent.watcher.kernel.idle_time import busy_shares
@@ -7,6 +8,7 @@ from schemas.limits import Amount, Limits, ranges
 from schemas.metrics import NodeMetrics
 from schemas.node import CpuPlace
 from tests.fixtures.cpu import USUAL_SHARES, Cpu, Group
+from tests.simulation.overhead import Overhead
 from tests.simulation.processes import TICK_S
 from tests.simulation.programs import run_programs
 from tests.simulation.system import System
@@ -18,14 +20,15 @@ BUSY_HOSTS, HOST_SHARE = 0.3, (0.1, 0.4)
 class ModelledNode(System):
     """A subclass creates the containers, with `_create`."""
 
-    def __init__(self, world, directory, processors, capacity=None):
+    def __init__(self, world, directory, processors, capacity=None, busy_hosts=BUSY_HOSTS):
         """`capacity`: the configured millicores of the node; None: all of its processors."""
         rng = Random(f"host {world.seed}")
         self.processors, self._capacity = processors, capacity or 1000 * processors
-        self.host_cpus = round(processors * rng.uniform(*HOST_SHARE), 2) * (rng.random() < BUSY_HOSTS)
+        self.host_cpus = round(processors * rng.uniform(*HOST_SHARE), 2) * (rng.random() < busy_hosts)
         super().__init__(world, directory, ("enforce",), instant=True)
         self.kernel = self.kernels["n1"]
         self.kernel.cpu = self.new_cpu()
+        self.kernel.overhead = Overhead(world, processors)
         self.agents["n1"].idle_tick_s = TICK_S
         self._ticks = self.kernel.processor_times()
         has_psi = "with" if self.kernel.has_psi else "without"
@@ -37,7 +40,8 @@ class ModelledNode(System):
         return cpu
 
     def step(self, step_us):
-        run_programs(self.kernel, step_us)
+        changed_at = self.monitor.instant.changed_at.get("n1", -math.inf)
+        run_programs(self.kernel, step_us, self.kernel.overhead.charge(step_us / 1e6, changed_at))
         self.peaks.watchers["n1"].look()
 
     def _configure(self):

@@ -8,8 +8,8 @@ from tests.fixtures.cpu import LOWEST_SHARES, USUAL_SHARES, ProcessorTimes
 from tests.simulation.cgroups import Layout
 
 
-def run_programs(kernel, step_us):
-    """Share the processors for the next step, and let that time pass."""
+def run_programs(kernel, step_us, overhead_cpus=0.0):
+    """Share what the host leaves of the processors for the next step, and let that time pass."""
     programs = {it: it.program for it in kernel.containers_by_name.values() if it.running and it.program}
     before = {truth: copy(one) for truth, one in programs.items()}
     for truth, one in programs.items():
@@ -17,7 +17,10 @@ def run_programs(kernel, step_us):
             one.refill()
         one.cpu_limit, one.shares = truth.limits.cpu_limit, truth.limits.cpu_shares or USUAL_SHARES
         one.idle = kernel.layout is Layout.CRUN and one.shares == LOWEST_SHARES  # as the adapter marks it
+    steady = kernel.cpu.host_load
+    kernel.cpu.host_load = min(kernel.cpu.processors, steady + overhead_cpus)
     kernel.cpu.run(programs.values(), step_us)
+    kernel.cpu.host_load = steady
     for truth, one in programs.items():
         kernel.meter(truth)
         used = round(1000 * (one.used_us - before[truth].used_us) / step_us)
@@ -34,7 +37,8 @@ def processor_times(kernel):
         running = [truth for truth in kernel.containers_by_name.values() if truth.running]
         for truth in running:
             kernel.meter(truth)
-        return {truth: (truth.program and truth.program.cpuset, truth.cpu_time_us) for truth in running}
+        ran = {truth: (truth.program and truth.program.cpuset, truth.cpu_time_us) for truth in running}
+        return ran | ({kernel.overhead: (None, kernel.overhead.used_us)} if kernel.overhead else {})
 
     return ProcessorTimes(
         lambda: kernel.world.now, lambda: kernel.cpu.processors, containers, lambda: kernel.cpu.host_load

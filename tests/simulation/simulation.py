@@ -20,6 +20,7 @@ from schemas.enums import SyncState
 from schemas.limits import Limits, mismatches
 from tests.simulation.bus import once
 from tests.simulation.doubt.node import DoubtfulNode
+from tests.simulation.ensemble import EnsembleNode
 from tests.simulation.faults import Faults
 from tests.simulation.promise import SharedNode
 from tests.simulation.rest import unrest
@@ -40,8 +41,8 @@ REST_WITHIN_S: Final = 600.0
 _LOOK_EVERY_S: Final = 5.0
 _RESTFUL_LOOKS: Final = 3
 """So many looks in a row without unrest: it will stay so."""
-_SECOND_HISTORIES: Final = {0: SharedNode, 2: DoubtfulNode}
-"""By the remainder of the seed. The even seeds have one, because their scenes are short."""
+_SECOND_HISTORIES: Final = (SharedNode, EnsembleNode, DoubtfulNode, EnsembleNode)
+"""By the remainder of the seed."""
 _NO_CONTEXT: Final = contextlib.nullcontext()
 
 
@@ -62,7 +63,8 @@ def simulate(seed: int, *, listener: Callable[[Note], None] | None = None) -> Re
     scene = scene_of(seed)
     usual = partial(System, staged=scene.drift if scene else (), instant=bool(scene and scene.instant))
     result = _history(World(seed, listener=listener), usual, partial(_run, scene=scene))
-    if result.violation is None and (node := _SECOND_HISTORIES.get(seed % 4)):
+    if result.violation is None:
+        node = _SECOND_HISTORIES[seed % len(_SECOND_HISTORIES)]
         second = _history(World(seed, listener=listener), node, node.check)
         return replace(second, steps=result.steps + second.steps, actions=result.actions)
     return result
