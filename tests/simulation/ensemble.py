@@ -75,7 +75,7 @@ class EnsembleNode(ModelledNode):
 
 
 def _fitting(scenario, rng):
-    """Peaks fit as steady loads do: with slack, beside the job's baseline. The benchmark also draws fuller ones."""
+    """Peaks fit with the slack of steady loads, beside the job's baseline. The benchmark draws fuller ones too."""
     room = FILL[1] * (scenario.capacity_cpus - scenario.created_cpus)
     while True:
         roles = scenario.cast(rng)

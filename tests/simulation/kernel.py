@@ -51,6 +51,9 @@ SYSTEMD_CALL_S = (0.002, 0.03)
 class Kernel(ContainerRuntime):
     """All containers of a node, for calls that run in greenlets."""
 
+    overhead: Overhead | None = None
+    """None: piriscale and Podman cost no CPU, as in the histories in which nobody waits for a processor."""
+
     def __init__(
         self, world: World, node: str, total: Amount, settle_s: float, timeout_s: float, monitor: "Monitor"
     ) -> None:
@@ -58,8 +61,6 @@ class Kernel(ContainerRuntime):
         self.node = node
         self.total = total
         self.cpu = Cpu(total.cpu // 1000)
-        self.overhead: Overhead | None = None
-        """None: piriscale and Podman cost no CPU, as in the histories in which nobody waits for a processor."""
         self.mood = Mood.WELL
         platform = Random(f"platform {node} {world.seed}")
         self.layout = platform.choice((Layout.PLAIN, Layout.CRUN, Layout.CRUN, Layout.RUNC))

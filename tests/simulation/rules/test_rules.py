@@ -22,6 +22,15 @@ SEEDS = 400
 """At most so many are tried; the run ends at the first violation."""
 
 
+class Edit(NamedTuple):
+    """Its fields are those of `Rule`."""
+
+    file: str
+    function: str
+    old: str
+    new: str
+
+
 class Rule(NamedTuple):
     without_it: str
     file: str
@@ -38,6 +47,14 @@ class Rule(NamedTuple):
     """Only the seeds with this story in `doubt/cast.py` are tried."""
     invariant: str = ""
     """The number of the invariant that must notice it."""
+    needs_ensemble: bool = False
+    """Whether only the seeds with an ensemble on two processors can notice it."""
+    also: tuple[Edit, ...] = ()
+    """More edits, for a fault that has several causes."""
+
+    @property
+    def edits(self):
+        return (Edit(self.file, self.function, self.old, self.new), *self.also)
 
 
 RULES = {
@@ -61,6 +78,22 @@ RULES = {
         "look_at",
         "if waits or (",
         "if False and (",
+    ),
+    "peaks-that-fit-stay-whole": Rule(
+        "weights come in the peak, a job keeps its loan, and any waiting is a need, as in 0.11.0",
+        "policy_manager/allocation/weights.py",
+        "rivals",
+        "priority != service.priority",
+        "priority < service.priority and (has_raised_weight(one) or 900 <= sum("
+        "it.used.cpu for it in _competitors(node) if it.used and it.priority < service.priority))",
+        invariant="33",
+        needs_ensemble=True,
+        also=(
+            Edit("policy_manager/rules/instant.py", "bounds", "if facts.borrows:", "if False:"),
+            Edit("policy_manager/rules/instant.py", "bounds", "facts.borrows or ", ""),
+            Edit("policy_manager/handlers/permits.py", "_protection", "WAITING_PERCENT", "50.0"),
+            Edit("node_agent/watcher/meters/pressure.py", "hindrance", "is_full(usage / 1000 + share)", "True"),
+        ),
     ),
     "owners-revision": Rule(
         "an account outlives the baseline that it was made for",
@@ -413,36 +446,41 @@ RULES = {
 def seeds_for(rule):
     if rule.story:
         return [seed for seed in range(2, SEEDS + 1, 4) if Cast(seed).story == rule.story]
+    if rule.needs_ensemble:
+        return list(range(1, SEEDS + 1, 2))
     seeds = [seed for seed in range(1, SEEDS + 1) if has_services(seed) or not rule.needs_services]
     likely = [seed for seed in seeds if (scene := scene_of(seed)) and scene.script.__name__ == rule.scene]
     assert likely or not rule.scene, f"there is no scene {rule.scene}"
     return [*likely, *(seed for seed in seeds if seed not in likely)]
 
 
-def without(rule, source):
-    """The source of a module without a rule."""
+def without(edit, source):
+    """The source of a module after an edit."""
     tree = ast.parse(source)
     functions = [
-        node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and node.name == rule.function
+        node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and node.name == edit.function
     ]
-    found = sum(ast.unparse(function).count(rule.old) for function in functions)
-    assert found == 1, f"{rule.old!r} is {found} times in {rule.function} of {rule.file}: quote it as it is now"
+    found = sum(ast.unparse(function).count(edit.old) for function in functions)
+    assert found == 1, f"{edit.old!r} is {found} times in {edit.function} of {edit.file}: quote it as it is now"
     for function in functions:
-        function.body = ast.parse(ast.unparse(function).replace(rule.old, rule.new)).body[0].body
+        function.body = ast.parse(ast.unparse(function).replace(edit.old, edit.new)).body[0].body
     return ast.unparse(tree)
 
 
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
 def test_a_rule_quotes_the_source_as_it_is(rule: Rule) -> None:
-    without(rule, (ROOT / "components" / rule.file).read_text(encoding="utf-8"))
+    for edit in rule.edits:
+        without(edit, (ROOT / "components" / edit.file).read_text(encoding="utf-8"))
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("rule", RULES.values(), ids=RULES)
 def test_the_simulation_notices_that_a_rule_is_gone(rule, tmp_path):
-    file = shutil.copytree(ROOT / "components", tmp_path / "components") / rule.file
-    file.write_text(without(rule, file.read_text(encoding="utf-8")), encoding="utf-8")
+    components = shutil.copytree(ROOT / "components", tmp_path / "components")
+    for edit in rule.edits:
+        file = components / edit.file
+        file.write_text(without(edit, file.read_text(encoding="utf-8")), encoding="utf-8")
 
     done = subprocess.run(
         [sys.executable, "-m", "tests.simulation", "--seed", *map(str, seeds_for(rule))],
