@@ -8438,9 +8438,8 @@ components:
           allOf:
           - $ref: '#/components/schemas/Limits'
         dry_run:
-          default: false
-          description: make every check, and write nothing
           type: boolean
+          description: 'true: make every check, and write nothing'
       type: object
       required:
       - id

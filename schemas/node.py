@@ -50,7 +50,7 @@ class UpdateRequest(Request, Order, Limits):
     replaces: Limits | None = Field(
         None, description="the limits that the sender saw in force; an instant change since then is not undone"
     )
-    dry_run: bool = Field(False, description="make every check, and write nothing")
+    dry_run: bool | None = Field(None, description="true: make every check, and write nothing")
 
     @property
     def limits(self) -> Limits:

@@ -18,6 +18,7 @@ from schemas.limits import Amount, Limits
 from schemas.message import Message
 from schemas.metrics import AppMetrics, ContainerMetrics, ContainerUse
 from schemas.node import ContainerReport, NodeInfo, NodeSnapshot
+from schemas.operations import ComponentStatus
 from schemas.performance import Indicator, OomKill, PerfDegraded, PerfOutcome, WorkloadHealth
 from schemas.resources import ResourceState
 from schemas.scaling import DECIDER, Cause, ScalingAction, ScalingStatus, SignedAction, signed
@@ -197,7 +198,8 @@ def test_a_scaling_nobody_knows_is_said_to_be_unknown() -> None:
 def test_a_workload_tells_what_it_suffers_from_its_limits_while_it_does() -> None:
     desk = DashboardDriver()
     screen = desk.watch()
-    desk.hear(state(), retained=True)
+    agent = ComponentStatus(component="node_agent", instance=NODE, state="ready", boot_id=1)
+    desk.hear(agent, state(), retained=True)
     used = ContainerUse(workload_id=WORKLOAD, usage=Amount(cpu=300, memory=64), cpu_throttled_percent=36)
     for one, strain in ((used, "throttled 36 %"), (used.model_copy(update={"cpu_throttled_percent": 0}), "")):
         desk.hear(ContainerMetrics(node=NODE, containers=(one,)))

@@ -49,6 +49,8 @@ scaling/action/cli/bob              -           AC
 scaling/action/policy_manager/main  PM          AC
 scaling/action/dashboard/main       WEB         AC
 scaling/status                      AC          PM
+scaling/notice/policy_manager       PM          -
+scaling/notice/resource_manager     RM          -
 scaling/loans/a                     PM,ADM      MS,PM
 scaling/demand/a/nav                PM,ADM      PM,RM
 scaling/recommendation/a/nav        PM,ADM      PM

@@ -117,6 +117,8 @@ _MIGRATIONS: Final[tuple[Migration, ...]] = (
     """,
     partial(add_codes, table="event", column="outcome"),
     partial(add_codes, table="event", column="effect"),
+    # Diagnoses can name the disk. An earlier release could not read those.
+    "",
 )
 _RECORD: Final = TypeAdapter(Record)
 

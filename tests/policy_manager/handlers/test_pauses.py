@@ -109,7 +109,8 @@ def test_a_deleted_switch_pauses_nothing(tmp_path: Path):
     driver = PolicyDriver(tmp_path)
     driver.deliver(state())
     driver.pause(node="hpc-1")
-    assert driver.deliver(Cleared(ScalingControl, {})) == []
+    (notice,) = driver.deliver(Cleared(ScalingControl, {}))
+    assert notice.message == "automatic scaling resumed: control/scaling was deleted"
     driver.restart()
     driver.deliver(state())
     driver.action(degraded("e-1"))
