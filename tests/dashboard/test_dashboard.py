@@ -12,7 +12,6 @@ from schemas.enums import (
     CauseType,
     EventOutcome,
     SnapshotTrigger,
-    SyncState,
 )
 from schemas.limits import Amount, Limits
 from schemas.message import Message
@@ -248,17 +247,13 @@ def test_what_is_garbage_on_the_bus_does_not_trouble_the_page() -> None:
     assert screen.sections["workloads"] == {}
 
 
-def test_what_was_retained_is_shown_but_is_no_news_while_a_change_is() -> None:
+def test_what_was_retained_is_shown_but_is_no_news() -> None:
     desk = DashboardDriver()
     screen = desk.watch()
     desk.hear(state(), retained=True)
     desk.pass_time(1)
     assert f"{NODE}/{WORKLOAD}" in screen.sections["workloads"]
     assert screen.sections["events"]["latest"]["items"] == []
-
-    desk.hear(state(sync_state=SyncState.DRIFT_DETECTED))
-    desk.pass_time(1)
-    assert [one["text"] for one in screen.sections["events"]["latest"]["items"]] == ["DRIFT_DETECTED"]
 
 
 def test_a_simulated_node_is_said_to_be_one() -> None:

@@ -401,6 +401,6 @@ def test_a_page_says_when_the_bus_has_fallen_silent(browser: Browser) -> None:
     with serving() as site:
         site.say(*everything(time.time_ns() // 1_000_000))
         with watched(browser, f"http://127.0.0.1:{site.port}/") as one:
-            expect(one.page.locator("#event-list")).to_contain_text("0.5 CPU → 1 CPU")  # the last message
+            expect(one.page.locator("#past-list")).to_contain_text("CPU 0.5 → 1")  # the last message
             site.dashboard._received_ms -= 60_000  # as if it were a minute later
             expect(one.page.locator("#live")).to_contain_text("no message from the broker for 6")

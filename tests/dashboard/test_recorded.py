@@ -7,15 +7,18 @@ import pytest
 from playwright.sync_api import expect
 
 from components.tools.dashboard.episodes import EpisodeRows
+from components.tools.dashboard.events import RecordedEvents
 from components.tools.dashboard.items import Query, QueryError
+from components.tools.episodes.entries import LATEST
 from schemas.enums import ActionOutcome, Phase, Reason, TaskState
 from schemas.instant import InstantChange
 from schemas.limits import Limits
+from schemas.operations import Notice
 from schemas.performance import OomKill, WorkloadHealth
 from schemas.scaling import ScalingAction
 from tests.cli.fleet import well
 from tests.dashboard.browser import watched
-from tests.dashboard.desk import WORKLOAD, DashboardDriver, state, status
+from tests.dashboard.desk import WORKLOAD, DashboardDriver, refused, state, status
 from tests.dashboard.served import serving
 from tests.episodes.drive import NODE, Drive, about
 from tests.episodes.test_peaks import CALM, STATE, kill, play, sample
@@ -33,6 +36,14 @@ def rescued(folder):
 def killed(name, at_ms):
     kills = (OomKill(at=at_ms, limit=32, cause="CONTAINER"),)
     return WorkloadHealth(oom_kills=1, killed_at=at_ms, oom_limit=32, kills=kills, **about(name))
+
+
+def notice(message, at_ms, **about):
+    return Notice(component="resource_manager", at=at_ms, node=NODE, message=message, **about)
+
+
+def happened(sections):
+    return [(one["workload"], one["level"], one["text"]) for one in sections["events"]["latest"]["items"]]
 
 
 def by_hand(desk, outcome, target, actual, **more):
@@ -95,6 +106,41 @@ def test_after_a_restart_a_scaling_has_its_verdict(tmp_path):
     assert (line["outcome"], line["steps"]) == ("COMPLETED", [])
 
 
+def test_what_happened_is_the_same_after_a_restart(tmp_path):
+    with closing(Drive(tmp_path)) as drive:
+        events = RecordedEvents(drive.component)
+        assert happened(events.sections()) == []
+        drive.degrade()
+        drive.recover(drive.scale("web", 200, 800))
+        drive.advance(10)
+        drive.say(notice("its agent is lost", drive.now.epoch_ms))
+        drive.advance(10)
+        drive.say(killed("plain", drive.now.epoch_ms))
+        drive.advance(10)
+        drive.say(notice("CONTESTED: another program changes it", drive.now.epoch_ms, workload_id="web"))
+        drive.advance(2)
+        before = events.sections()
+    with closing(Drive(tmp_path)) as drive:
+        assert RecordedEvents(drive.component).sections() == before
+    assert happened(before) == [
+        ("web", "good", "COMPLETED · CPU 0.2 → 0.8 · helped: 450 → 20 ms (threshold 100) · PERF"),
+        (None, "warn", "its agent is lost"),
+        ("plain", "bad", "1 process was killed for lack of memory at its own limit of 32 MiB"),
+        ("web", "warn", "CONTESTED: another program changes it"),
+    ]
+
+
+def test_many_scalings_do_not_push_a_kill_out_of_what_happened():
+    desk = DashboardDriver()
+    desk.hear(killed("plain", desk.now.epoch_ms))
+    desk.pass_time(1)
+    for number in range(3 * LATEST):
+        desk.hear(refused(f"action-{number}"))
+    desk.pass_time(2)
+
+    assert [name for name, *_ in happened(desk.watch().sections)] == ["plain", *[WORKLOAD] * LATEST]
+
+
 @pytest.mark.slow
 def test_after_a_restart_the_chart_has_the_peak_and_the_raise(tmp_path, browser):
     with serving(history=rescued(tmp_path)) as site:
@@ -128,6 +174,8 @@ def test_the_kill_of_a_container_that_is_gone_has_its_time(tmp_path, browser):
             expect(page.locator("#detail-kills")).to_contain_text(f"{clock}, killed at 32 MiB")
             expect(page.locator("#episode-list summary")).to_contain_text(f"{clock}plain · OOM-killed")
             page.locator("#episode-list summary").click()
+            page.locator("#events details").evaluate("details => { details.open = true }")
+            expect(page.locator("#event-list")).to_contain_text(f"{clock}plain · {NODE} · 1 process was killed")
             page.screenshot(path=tmp_path / "gone.png", full_page=True)
 
             page.get_by_role("button", name="web", exact=True).click()

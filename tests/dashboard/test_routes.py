@@ -7,7 +7,7 @@ import pytest
 from components.tools.dashboard.items import Query
 from schemas.metrics import AppMetrics
 from tests.cli.fleet import use
-from tests.dashboard.desk import DashboardDriver
+from tests.dashboard.desk import DashboardDriver, refused
 from tests.overview.shared_node import NODE, about, shared, taken_back
 
 TIMELINE = (
@@ -46,9 +46,19 @@ def test_values_of_the_event_stream(desk):
     ((_, frame),) = screen.events
     camera = screen.sections["workloads"]["hpc-1/camera"]
 
-    assert frame["heard"] == screen.sections["events"]["latest"]["items"][0]["at"] == desk.now.epoch_ms
+    assert frame["heard"] == desk.now.epoch_ms
     assert camera["actual_text"] == "2 CPU, 512 MiB"
     assert camera["degraded"] is False
+
+
+def test_an_event_has_its_time_under_both_names():
+    desk = DashboardDriver()
+    desk.hear(refused("mine"))
+    at_ms = desk.now.epoch_ms
+    desk.pass_time(1)
+
+    (event,) = desk.watch().sections["events"]["latest"]["items"]
+    assert event["at"] == event["at_ms"] == at_ms
 
 
 def test_a_time_line_and_the_marks_of_a_series(desk):

@@ -6,7 +6,9 @@ from contextlib import closing
 import pytest
 
 from components.tools.cli.commands import why
+from components.tools.episodes.explanation import utc
 from components.tools.overview.rows import workload_row
+from components.tools.overview.words import joined
 from tests.episodes.operating import BASELINE, Operator
 from tests.integration.vehicle import NODE
 
@@ -66,6 +68,16 @@ def compare_screens(day, history):
     assert [answer["peak"]["peak_id"]] == [one["peak_id"] for one in newest] if newest else not answer.get("peak")
 
 
+def compare_the_list_with_history(day):
+    """A row of a table begins with its time. Tables have no dots between their cells."""
+    rows = [" ".join(line.split()) for line in day.ask("history").splitlines() if line.strip()[:4].isdigit()]
+    listed = [
+        joined(utc(one["at_ms"]), one["node"], one["workload"], one["text"].replace(" · ", " "))
+        for one in day.page.watch().sections["events"]["latest"]["items"]
+    ]
+    assert sorted(listed) == sorted(row.replace(" · ", " ") for row in rows)
+
+
 def play(day, steps):
     for step in steps:
         step(day)
@@ -73,6 +85,7 @@ def play(day, steps):
         history = json.loads(day.ask("history", "--json", *ALL))
         compare_history_with_what_happened(day, history)
         compare_screens(day, history)
+        compare_the_list_with_history(day)
 
 
 def drawn(day):

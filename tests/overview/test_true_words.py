@@ -2,9 +2,9 @@
 
 import pytest
 
-from components.tools.cli.commands.history import Entry
 from components.tools.cli.commands.why import answer
 from components.tools.dashboard.picture import timeline_row
+from components.tools.episodes.outcomes import Outcome
 from components.tools.overview.attention import attention, notes
 from components.tools.overview.rows import workload_row
 from components.tools.overview.timeline import Timelines
@@ -92,7 +92,7 @@ def test_a_superseded_action_has_not_failed(outcome):
     end = {"state": "FAILED", "phase": "done", "outcome": outcome, "reason": "SUPERSEDED"}
     final = ScalingStatus(action_id="a", **about(), **end)
     line = Timelines().update(final, NOW_MS)
-    row, entry = timeline_row(line), Entry(NOW_MS, final, None)
+    row, entry = timeline_row(line), Outcome(NOW_MS, final, None)
     assert (row["ended"], row["level"], row["outcome"]) == ("superseded", "quiet", outcome)
     assert (line.steps[-1].title, line.steps[-1].level) == ("superseded", "quiet")
-    assert (str(entry.row()[3]), entry.needs) == ("superseded", False)
+    assert (entry.words[0], entry.level, entry.needs) == ("superseded", "quiet", False)

@@ -1,14 +1,12 @@
 """Reads the history's file for `why` and `history`."""
 
-import heapq
-import json
 import time
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Final, NamedTuple, TypeVar
+from typing import Annotated, Final, TypeVar
 
 import typer
 
@@ -17,7 +15,7 @@ from components.common.measurement.memory_peaks import MemoryPeak
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.episodes import unwritten
-from components.tools.episodes.entries import Remark, Scaling
+from components.tools.episodes.entries import Decision, Notice, Scaling, newest_notices
 from components.tools.episodes.store import Filter, Kind, missing_log, read_bodies, read_entries
 from components.tools.overview.actions import Action
 from components.tools.overview.episode import Episode, EpisodeState
@@ -28,24 +26,6 @@ from schemas.performance import PerfEffect, PerfOutcome
 T = TypeVar("T")
 LATEST_SCALINGS: Final = 20
 """`why` looks for an instant change among this many of a workload's scalings."""
-
-
-class Decision(NamedTuple):
-    """The outcome of a performance event, and its time."""
-
-    at_ms: int
-    outcome: PerfOutcome
-
-    @classmethod
-    def of_stored(cls, at_ms: int, body: str) -> "Decision":
-        """An entry of the history. Raises ValueError."""
-        return cls(at_ms, PerfOutcome.model_validate_json(body))
-
-
-class Notice(Remark):
-    """A change that was no scaling, such as a silence, or a pause that ended because its topic was deleted."""
-
-    at_ms: int
 
 
 def parse_moment(text: str) -> int:
@@ -117,8 +97,7 @@ class HistoryFile:
 
     def notices(self, wanted: Filter) -> list[Notice]:
         """The newest silences and notices. A workload has those of its node and of the whole system too."""
-        both = (self._remarks(kind, wanted) for kind in (Kind.SILENCE, Kind.NOTICE))
-        return [*heapq.merge(*both, key=lambda one: -one.at_ms)][: wanted.limit]
+        return newest_notices(lambda kind: self._remarks(kind, wanted), wanted.limit)
 
     def scalings(self, wanted: Filter) -> list[Action] | None:
         """The newest scalings; None: no history is kept here."""
@@ -155,7 +134,7 @@ class HistoryFile:
         return read_file(self.path, lambda path: [*map(parse, read_bodies(path, kind, ids))]) or []
 
     def _remarks(self, kind: Kind, wanted: Filter) -> list[Notice]:
-        return self._read(kind, wanted, lambda at_ms, body: Notice(at_ms=at_ms, **json.loads(body))) or []
+        return self._read(kind, wanted, Notice.of_stored) or []
 
 
 def no_history(path: Path) -> str:

@@ -1,7 +1,7 @@
 """dashboard: the live picture of the system as a web page, on loopback by default. Decides nothing.
 
 - `dashboard` is the component; `picture` makes its rows; `requested` repeats the form's action.
-- `episodes`, `scalings` and `chart` are views of the history.
+- `episodes`, `events`, `scalings` and `chart` are views of the history.
 - `server` and `web` serve HTTP from a thread. They reach the component only by `items`, so it needs no locks.
 - `gate` says who may ask, and `owner` keeps the token that allows scaling.
 - `page/` is plain HTML, CSS and ES modules, without a build step. The server words all rows.

@@ -16,6 +16,7 @@ from components.common.metrics import counter, from_zero
 from components.common.settings.http import FormUse
 from components.tools.dashboard.chart import Charts
 from components.tools.dashboard.episodes import EpisodeRows
+from components.tools.dashboard.events import RecordedEvents
 from components.tools.dashboard.items import Document, Query, QueryError, Viewer
 from components.tools.dashboard.picture import Sections, difference, sections_of, timeline_row
 from components.tools.dashboard.requested import FormActions
@@ -84,6 +85,7 @@ class Dashboard(Component):
         self._recorder = recorder or in_memory(signs=signs)
         self.stored_files = self._recorder.stored_files
         self._episodes = EpisodeRows(self._recorder)
+        self._events = RecordedEvents(self._recorder)
         self._overview = self._recorder.overview
         self._timelines = Timelines()
         self._scalings = Scalings(self._recorder, self._timelines)
@@ -182,7 +184,7 @@ class Dashboard(Component):
         self._show_at = now.monotonic + SHOW_EVERY_S * max(1, len(self._overview.workloads) / LARGE)
         sections = sections_of(self._overview, self._scalings.latest(), self._form_use, now.epoch_ms)
         sections["requested"] = self._requested.rows()
-        sections |= self._episodes.sections()
+        sections |= self._episodes.sections() | self._events.sections()
         change = difference(self._shown, sections)
         self._shown = sections
         if self._viewers and (any(change.values()) or now.monotonic >= self._beat_at):

@@ -75,9 +75,13 @@ def _kill_row(kill: Kill) -> Document:
     return _document(key, alone, Level.BAD, text, lines_of(alone, cause_of(alone)))
 
 
+def level_of_peak(peak: MemoryPeak) -> Level:
+    """A peak without a kill is a rescue."""
+    return Level.BAD if peak.oom_kills else Level.GOOD
+
+
 def _peak_row(peak: MemoryPeak) -> Document:
-    level = Level.BAD if peak.oom_kills else Level.GOOD
-    return _document(peak.peak_id, peak, level, describe_peak(peak), lines_of_peak(peak))
+    return _document(peak.peak_id, peak, level_of_peak(peak), describe_peak(peak), lines_of_peak(peak))
 
 
 def _row(episode: Episode) -> Document:

@@ -26,7 +26,6 @@ WORKLOADS_SHOWN_MAX: Final = 2_000
 """If there are more, the healthy ones are left out first."""
 
 ACTIONS_SHOWN: Final = 500
-EVENTS_SHOWN: Final = 40
 ATTENTION_SHOWN: Final = 50
 MEMBERS_SHOWN: Final = 100
 
@@ -72,7 +71,6 @@ def difference(before: Sections, after: Sections) -> dict[str, Any]:
 def sections_of(overview: Overview, timelines: Iterable[Timeline], form_use: FormUse, now_ms: int) -> Sections:
     """The whole picture of this moment."""
     needs, noted = attention(overview, now_ms), notes(overview)
-    events = list(overview.events)[-EVENTS_SHOWN:]
     actions = (*overview.actions.present(now_ms)[:ACTIONS_SHOWN], *overview.actions.latest)
     return {
         "about": {
@@ -100,7 +98,6 @@ def sections_of(overview: Overview, timelines: Iterable[Timeline], form_use: For
         "workloads": {"/".join(key): _workload_row(overview, key, now_ms) for key in _shown(overview)},
         "actions": {one.status.action_id: _action_row(one) for one in actions},
         "timelines": {line.key: timeline_row(line) for line in timelines},
-        "events": {"latest": {"items": [vars(event) | {"at": event.at_ms} for event in events]}},
         "components": {
             f"{component}/{instance}": {
                 "name": component if instance == "main" else f"{component} {instance}",

@@ -1,13 +1,20 @@
-"""The bodies of those entries of the history that are no message and no episode."""
+"""The scalings, decisions and notices of the history, as they are stored and read."""
 
-from typing import Self
+import heapq
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple, Self
 
 from pydantic import BaseModel
 from pydantic_core import to_json
 
+from components.tools.episodes.store import Kind
 from components.tools.overview.actions import Action
 from schemas.limits import Limits
+from schemas.performance import PerfOutcome
 from schemas.scaling import ScalingStatus
+
+LATEST: Final = 20
+"""`history` and the page list this many entries of each kind, unless more are asked for."""
 
 
 class Scaling(BaseModel):
@@ -31,6 +38,18 @@ class Scaling(BaseModel):
         return Action(one.final, one.target, one.current or Limits(), at_ms, at_ms)
 
 
+class Decision(NamedTuple):
+    """The outcome of a performance event, and its time."""
+
+    at_ms: int
+    outcome: PerfOutcome
+
+    @classmethod
+    def of_stored(cls, at_ms: int, body: str) -> "Decision":
+        """An entry of the history. Raises ValueError."""
+        return cls(at_ms, PerfOutcome.model_validate_json(body))
+
+
 class Remark(BaseModel):
     """A silence, or a notice. One without a workload is about its node, and one without a node about all."""
 
@@ -41,6 +60,22 @@ class Remark(BaseModel):
     def id_at(self, at_ms: int) -> str:
         """Its id, from the time at which its author made it."""
         return f"{self.node or ''}/{self.workload_id or ''}/{at_ms}/{self.message}"
+
+
+class Notice(Remark):
+    """A change that was no scaling, such as a silence, or a pause that ended because its topic was deleted."""
+
+    at_ms: int
+
+    @classmethod
+    def of_stored(cls, at_ms: int, body: str) -> Self:
+        """An entry of the history. Raises ValueError."""
+        return cls(at_ms=at_ms, **dict(Remark.model_validate_json(body)))
+
+
+def newest_notices(read: Callable[[Kind], Iterable[Notice]], limit: int) -> list[Notice]:
+    """Silences and notices as one list. `read` gives those of one kind, the newest first."""
+    return [*heapq.merge(read(Kind.SILENCE), read(Kind.NOTICE), key=lambda one: -one.at_ms)][:limit]
 
 
 def text_of(body: object) -> str:

@@ -88,6 +88,11 @@ class ListedKill(OomKill):
     node: str
     workload_id: str
 
+    @property
+    def text(self) -> str:
+        """What happened, in words."""
+        return describe_kills(self.number, self.cause, self.limit, likely=bool(self.likely))
+
 
 def each_kill(kills: Iterable[Kill]) -> list[ListedKill]:
     """The kills in stored reports, each once, the newest first. A report repeats those of the last minutes."""

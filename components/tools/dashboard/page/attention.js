@@ -2,7 +2,7 @@
 
 import { byId, h, keyed, set, setText, show } from './dom.js';
 import { about, rows, sections } from './live.js';
-import { clock } from './words.js';
+import { moment } from './words.js';
 
 const SIGNS = { bad: '✗', warn: '▲', busy: '◐', good: '●', quiet: '○' };
 
@@ -67,7 +67,7 @@ export function drawEvents() {
 
 function makeEvent(item) {
   const about = [item.workload, item.node].filter(Boolean).join(' · ');
-  const time = h('time', { datetime: new Date(item.at_ms).toISOString() }, clock(item.at_ms));
+  const time = h('time', {}, moment(item.at_ms));
   const text = h('span', { class: 'text' }, about ? h('b', {}, `${about} · `) : null, item.text);
   return { element: h('li', { 'data-level': item.level }, time, text) };
 }

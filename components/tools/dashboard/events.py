@@ -1,0 +1,61 @@
+"""The list "What happened": the rows of `piriscale history`, in the order of time."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+from components.common.database.storage import StorageError
+from components.tools.dashboard.episodes import level_of_peak
+from components.tools.dashboard.items import Document
+from components.tools.episodes.entries import LATEST, Decision, Notice, Scaling, newest_notices
+from components.tools.episodes.outcomes import beside_scalings, of_decisions, of_scalings, without_repeats
+from components.tools.episodes.peaks import describe_peak, duration_of
+from components.tools.episodes.recorder import Recorder
+from components.tools.episodes.store import Filter, Kind
+from components.tools.overview.events import Event, Level
+from components.tools.overview.kills import each_kill
+from components.tools.overview.words import dotted
+from schemas.performance import PerfEffect
+from schemas.wording import for_people
+
+_WANTED: Final = Filter(limit=LATEST)
+
+
+class RecordedEvents:
+    """The latest entries of each kind, so that many scalings hide no kill. They are read only after a change."""
+
+    def __init__(self, recorder: Recorder) -> None:
+        self._recorder = recorder
+        self._revision = -1
+        self._items: list[Document] = []
+
+    def sections(self) -> dict[str, Document]:
+        """Their section of the picture. The latest comes last."""
+        if self._revision != self._recorder.revision:
+            with suppress(StorageError):  # the recorder reports a failing disk
+                events = [*self._notices(), *self._outcomes(), *self._memory()]
+                events.sort(key=lambda one: -one.at_ms)
+                self._items = [vars(one) | {"at": one.at_ms} for one in reversed(events)]
+                self._revision = self._recorder.revision
+        return {"events": {"latest": {"items": self._items}}}
+
+    def _notices(self) -> Iterator[Event]:
+        for one in newest_notices(lambda kind: self._recorder.entries(kind, _WANTED, Notice.of_stored), LATEST):
+            yield Event(one.at_ms, Level.WARN, "state", for_people(one.message), one.node, one.workload_id)
+
+    def _outcomes(self) -> Iterator[Event]:
+        read = self._recorder.entries
+        judged = read(Kind.EFFECT, _WANTED, lambda _, body: PerfEffect.model_validate_json(body))
+        effects = {one.action_id: one for one in judged}
+        scalings = of_scalings(read(Kind.SCALING, _WANTED, Scaling.action), effects)
+        decisions = of_decisions(read(Kind.DECISION, _WANTED, Decision.of_stored), effects)
+        for kind, outcomes in (("action", scalings), ("perf", beside_scalings(decisions, scalings))):
+            for one in without_repeats(outcomes):
+                yield Event(one.at_ms, one.level, kind, dotted(*one.words), one.end.node, one.end.workload_id)
+
+    def _memory(self) -> Iterator[Event]:
+        for kill in each_kill(self._recorder.kills(_WANTED))[:LATEST]:
+            yield Event(kill.at, Level.BAD, "perf", kill.text, kill.node, kill.workload_id)
+        for peak in self._recorder.peaks(_WANTED):
+            text = dotted(describe_peak(peak), duration_of(peak))
+            yield Event(peak.since, level_of_peak(peak), "perf", text, peak.node, peak.workload_id)
