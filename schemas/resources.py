@@ -56,6 +56,7 @@ class ValidateRequest(Request):
     base_generation: Count | None = None
     reserve: bool = False
     as_floor: bool | None = Field(None, description="true: the limits are asked for only for a while")
+    as_created: tuple[Name, ...] | None = Field(None, description="the limits that return to the created ones")
     keeps_room: bool = Field(False, description="in a shortage, keep freed capacity for it for 10 s")
 
     @property

@@ -85,6 +85,7 @@ class Workflow:
             base_generation=action.base_generation,
             reserve=not action.dry_run,
             as_floor=action.for_s is not None or None,
+            as_created=tuple(action.target.by_name) if task.id.startswith(CREATED_ID) else None,
             keeps_room=action.keeps_room,
         )
         return self._send_request(task, Phase.VALIDATING, request, now)
@@ -115,7 +116,8 @@ class Workflow:
     def _check(self, task: Task, reply: ValidateReply, now: Instant) -> Step:
         """A dry run has the capacity. Ask the agent whether it would write the limits."""
         free = reply.available
-        text = f"would be granted on {task.action.node}: {task.action.target}"
+        asked = "the created limits" if task.id.startswith(CREATED_ID) else task.action.target
+        text = f"would be granted on {task.action.node}: {asked}"
         if free is not None:
             text += f"; available now: {free}"
         if task.awaits_headroom:

@@ -13,7 +13,7 @@ from schemas.codec import Cleared
 from schemas.enums import CauseType
 from schemas.limits import Amount, Limits
 from schemas.message import Message
-from schemas.resources import ResourceState
+from schemas.resources import ResourceState, ValidateRequest
 from schemas.scaling import Cause, ScalingAction, ScalingControl, ScalingStatus
 from tests.integration import vehicle
 from tests.integration.status import needs, overview_of
@@ -50,7 +50,7 @@ def make(tmp_path):
         yield started
 
 
-def ask(car, for_s=30, *, name="web", prefix="", **target):
+def ask(car, for_s=30, *, name="web", prefix="", dry_run=False, **target):
     """Send an action, and return its final status."""
     action = ScalingAction(
         action_id=f"{prefix}{next(car._ids)}",
@@ -58,6 +58,7 @@ def ask(car, for_s=30, *, name="web", prefix="", **target):
         workload_id=name,
         target=Limits(**target or {"cpu_limit": ASKED[0], "memory_limit": ASKED[1]}),
         for_s=for_s,
+        dry_run=dry_run,
         cause=Cause(type=CauseType.CLI),
     )
     car.publish(action)
@@ -317,3 +318,13 @@ def test_after_the_created_limits_nothing_is_desired_or_manual_and_a_new_contain
     assert (baseline.value, baseline.manual) == (200, None)
     car.add("web", *CREATED, needs=10, **KINDS["service"])
     assert during(car, 5) == {CREATED}
+
+
+@pytest.mark.parametrize("dry_run", [True, False])
+def test_a_dry_run_is_validated_as_a_return_to_the_created_limits_too(make, dry_run):
+    car = make()
+    ask(car, None)
+    final = ask(car, None, prefix=CREATED_ID, dry_run=dry_run, cpu_limit=200, memory_limit=64)
+    assert [one.as_created for one in car.all(ValidateRequest)] == [None, ("cpu_limit", "memory_limit")]
+    assert (final.outcome, limits(car)) == ("COMPLETED", ASKED if dry_run else CREATED)
+    assert ("would be granted on hpc-1: the created limits" in final.message) == dry_run

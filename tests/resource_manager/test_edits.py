@@ -105,3 +105,20 @@ def test_a_container_recreated_with_another_option_keeps_that_limit(bench, befor
     raised(bench, cam(1, 200, options=before))
     bench.snapshot(cam(2, 900, options={"cpu_limit": "cpu.max=90000"}), NAV)
     assert bench.state().desired == desired
+
+
+@pytest.mark.parametrize("first", [cam(1, 200, 20), cam(1, 900, ceiling=900)], ids=["unit", "pod"])
+@pytest.mark.parametrize("reserve", [True, False], ids=["action", "dry run"])
+def test_a_limit_from_above_cannot_return_to_the_created_one(bench, first, reserve):
+    raised(bench, first)
+    refused = bench.validate("a-2", cpu=800, reserve=reserve, as_created=("cpu_limit",))
+    assert (refused.allowed, refused.reason) == (False, "UNSUPPORTED")
+    assert "had its cpu_limit from its unit, pod or slice" in refused.message
+
+
+@pytest.mark.parametrize(
+    "first", [cam(1, 200, own=Limits(cpu_limit=200), ceiling=900), cam(1, None)], ids=["own", "none"]
+)
+def test_a_limit_that_did_not_come_from_above_can_return_to_the_created_one(bench, first):
+    raised(bench, first)
+    assert bench.validate("a-2", cpu=200, as_created=("cpu_limit",)).allowed

@@ -12,6 +12,7 @@ from components.common.component import Refusal
 from components.resource_manager.capacity import Share, allocated, share, shortfall, why_refused
 from components.resource_manager.completion import end_reconcile, free_reservation, start_lease
 from components.resource_manager.floors import why_no_floor
+from components.resource_manager.ownership.creation import why_creation_unknown
 from components.resource_manager.pinning import parts_for
 from components.resource_manager.records import (
     ActionRow,
@@ -188,6 +189,8 @@ def _refuse_limits(
     if record.policy is not None and record.policy.untouchable:
         return Refusal(Reason.UNSUPPORTED, record.policy.refusal(record.name))
     if text := why_bound_unreadable(record, wanted) or (request.as_floor and why_no_floor(record, wanted)):
+        return Refusal(Reason.UNSUPPORTED, text)
+    if request.as_created and (text := why_creation_unknown(record, request.as_created)):
         return Refusal(Reason.UNSUPPORTED, text)
     generation = record.generation if record.managed else 0
     if request.base_generation is not None and request.base_generation != generation:

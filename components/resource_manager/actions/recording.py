@@ -6,7 +6,6 @@ from components.common.component import Refusal
 from components.resource_manager.actions.admission import why_bound_unreadable, why_no_capacity
 from components.resource_manager.completion import close_action, defer_to_next_start, roll_back, start_lease
 from components.resource_manager.ownership import instant
-from components.resource_manager.ownership.creation import why_creation_unknown
 from components.resource_manager.records import (
     ActionRow,
     Ended,
@@ -118,8 +117,6 @@ def _why_not_recorded(
         return failed(short.reason, f"{text}. Else it {short.message}")
     unsupported = work.node(row.node).unsupported
     text = why_unsupported(row.node, unsupported, request.target) or why_bound_unreadable(record, request.target)
-    if request.as_created:
-        text = text or why_creation_unknown(record, request.target)
     return failed(Reason.UNSUPPORTED, text) if text else None
 
 

@@ -1,5 +1,7 @@
 """A new container under a known name: whether the desired limits apply to it, and what its baselines are."""
 
+from collections.abc import Collection
+
 from components.resource_manager import baselines
 from components.resource_manager.completion import cancel_open_work, release
 from components.resource_manager.records import WorkloadRecord, replace
@@ -51,12 +53,12 @@ def _renew_baselines(work: UnitOfWork, record: WorkloadRecord, created: Limits) 
     return replace(baselines.set_by_owner(record, created.only(outdated), work.now.epoch_ms), floors=record.floors)
 
 
-def why_creation_unknown(record: WorkloadRecord, limits: Limits) -> str:
+def why_creation_unknown(record: WorkloadRecord, limits: Collection[str]) -> str:
     """Why these limits cannot return to the created ones; empty: they can."""
     remedy = f"Run `piriscale release {record.name}`, and create it again"
     if record.created_with is None:
         return f"the limits with which {record.name} was created are not known. {remedy}"
-    for name in limits.by_name.keys() - record.created_with.by_name.keys():
+    for name in sorted(set(limits) - record.created_with.by_name.keys()):
         if record.unit_limits.get(name) or any(parent.limits.number(name) for parent in record.parents):
             return f"{record.name} had its {name} from its unit, pod or slice. {remedy}"
     return ""
