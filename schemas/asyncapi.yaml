@@ -7177,6 +7177,14 @@ components:
           minimum: 0
           type: integer
           description: its present maximum, MiB, if it needs the label memory-max to keep that with these limits
+        cpu_max:
+          maximum: 9007199254740992
+          minimum: 0
+          type: integer
+          description: its present maximum, millicores, if `max_factor` would lower that with these limits
+        labels_are_anothers:
+          type: boolean
+          description: 'true: piriscale.container gives the labels of its pod or model to another member'
         overall:
           description: what the advice for a fleet rests on
           allOf:
@@ -8617,6 +8625,12 @@ components:
         as_floor:
           type: boolean
           description: 'true: the limits are asked for only for a while'
+        as_created:
+          items:
+            pattern: ^[A-Za-z0-9._-]{1,128}$
+            type: string
+          type: array
+          description: the limits that return to the created ones
         keeps_room:
           default: false
           description: in a shortage, keep freed capacity for it for 10 s

@@ -36,4 +36,10 @@ class Recommendation(Message):
         None,
         description="its present maximum, MiB, if it needs the label memory-max to keep that with these limits",
     )
+    cpu_max: Count | None = Field(
+        None, description="its present maximum, millicores, if `max_factor` would lower that with these limits"
+    )
+    labels_are_anothers: bool | None = Field(
+        None, description="true: piriscale.container gives the labels of its pod or model to another member"
+    )
     overall: Overall | None = Field(None, description="what the advice for a fleet rests on")

@@ -1,6 +1,6 @@
 """Handlers for the reports of other components. They only edit inputs."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from components.common.clock_steps import age_ms
@@ -84,6 +84,7 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
                 workload.name,
                 background=workload.policy.background,
                 max_memory_factor=_max_memory_factor(state, workload),
+                max_cpu_factor=_max_cpu_factor(state, workload),
             )
             _note_memory_usage(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
@@ -161,6 +162,18 @@ def _max_memory_factor(state: State, workload: Workload) -> float | None:
     return of_models if is_from_model else None
 
 
+def _max_cpu_factor(state: State, workload: Workload) -> float | None:
+    """The `max_factor` from which its CPU maximum follows. A job has none: a written one would let it borrow."""
+    policy, labels, factor = workload.policy, workload.labels, state.settings.pullpiri.max_factor
+    if (
+        not (factor and workload.watched)
+        or policy.background
+        or (labels and (labels.untouchable or labels.cpu_max))
+    ):
+        return None
+    return factor if policy.max.cpu_limit == int((policy.baseline.cpu_limit or 0) * factor) else None
+
+
 def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: float) -> None:
     """Count the time that a job at the lowest weight waits for a CPU.
 
@@ -174,6 +187,17 @@ def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: flo
     job.lost_s = starvation.lost_time(job.lost_s, sample, now - job.sampled_at if job.sample else 0, baseline)
     if job.lost_s >= starvation.STARVED_S:
         state.mark_changed(job)
+
+
+def _note_named_members(state: State, found: Sequence[tuple[Workload, ContainerReport]]) -> None:
+    """Tell the sizing which members of a pod or model `piriscale.container` passes over."""
+    named = {
+        one.name: report.group or report.model for one, report in found if one.labels and one.labels.container
+    }
+    groups = set(filter(None, named.values()))
+    for one, report in found:
+        is_passed_over = (report.group or report.model) in groups and one.name not in named
+        state.sizing.note_labels(one.node, one.name, are_anothers=is_passed_over)
 
 
 def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
@@ -190,6 +214,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         node.boot_id = snapshot.boot_id
         node.follow_permit()
     found = _store_reports(state, snapshot.node, snapshot.containers)
+    _note_named_members(state, found)
     if node := state.nodes.get(snapshot.node):
         at_risk = policy_at_risk(
             state.settings, {one.workload_id: one.labels or {} for one in snapshot.containers}

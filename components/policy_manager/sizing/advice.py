@@ -39,11 +39,12 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
     """The recommendation for the present mode."""
     is_pause = record.deployment is not None and record.deployment.tool == "pause"
     if is_pause:
-        cpu, memory, memory_max, reasons = 0, 0, None, ["a pod's pause container needs no limits"]
+        cpu, memory, reasons = 0, 0, ["a pod's pause container needs no limits"]
+        cpu_max = memory_max = None
     else:
         (cpu, cpu_why), (memory, memory_why) = _cpu_advice(record), _memory_advice(record)
-        memory_max, falls = _falling_maximum(record, memory)
-        cpu_why = "; ".join(filter(None, (cpu_why, _collector(record, cpu))))
+        (cpu_max, cpu_falls), (memory_max, falls) = _falling_cpu_max(record, cpu), _falling_maximum(record, memory)
+        cpu_why = "; ".join(filter(None, (cpu_why, _collector(record, cpu), cpu_falls)))
         reasons = [cpu_why, memory_why, falls, *_doubts(record), f"in mode {record.mode}" if record.mode else ""]
     return Recommendation(
         node=node,
@@ -55,6 +56,8 @@ def advise(node: str, workload: str, record: Profile) -> Recommendation:
         message="; ".join(filter(None, reasons)),
         deployment=record.deployment,
         memory_max=memory_max,
+        cpu_max=cpu_max,
+        labels_are_anothers=record.labels_are_anothers or None,
         overall=None if is_pause else _overall(record),
     )
 
@@ -105,7 +108,19 @@ def _falling_maximum(record: Profile, memory: int) -> tuple[int | None, str]:
         return None, ""
     now, then = (min(math.floor(limit * factor), LARGEST_QUANTITY) for limit in (own, memory))
     falls = f"its maximum would fall from {MEMORY.words(now)} to {MEMORY.words(then)}"
+    if record.labels_are_anothers:
+        return now, f'{falls}: keep it with max.memory = "{now}Mi" in its [[policy]]'
     return now, f"{falls}: keep it with the label piriscale.memory-max={now}Mi"
+
+
+def _falling_cpu_max(record: Profile, cpu: int) -> tuple[int | None, str]:
+    """The present maximum in millicores if the advised limit would lower it, and a remark that says so."""
+    own, factor = record.baseline.cpu_limit or 0, record.max_cpu_factor
+    if factor is None or not 0 < cpu < own:
+        return None, ""
+    now, then = (min(math.floor(limit * factor), LARGEST_QUANTITY) for limit in (own, cpu))
+    falls = f"its maximum would fall from {CPU.words(now)} to {CPU.words(then)}"
+    return now, f'{falls}: keep it with max.cpu = "{now}m" in its [[policy]]'
 
 
 def _cpu_advice(record: Profile) -> tuple[int, str]:

@@ -163,6 +163,9 @@ class Profile:
     background: bool = False
     max_memory_factor: float | None = None
     """Its maximum is this multiple of its memory baseline; None: its maximum does not depend on the baseline."""
+    max_cpu_factor: float | None = None
+    labels_are_anothers: bool = False
+    """Whether `piriscale.container` gives the labels of its pod or model to another member."""
     earlier: list["Profile"] = field(default_factory=list)
     """The profiles of its last images, the oldest first. An update may be rolled back."""
 
@@ -177,7 +180,8 @@ class Profile:
     def emptied(self) -> "Profile":
         """A profile of the same container that has learnt nothing yet."""
         of_run = ("mode", "seen_s", "name", "image_id", "runtime_id", "started_at", "run_peak")
-        kept = (*of_run, "heap", "deployment", "background", "max_memory_factor")
+        of_policy = ("background", "max_memory_factor", "max_cpu_factor", "labels_are_anothers")
+        kept = (*of_run, *of_policy, "heap", "deployment")
         return Profile(self.baseline, **{name: getattr(self, name) for name in kept})
 
     @property

@@ -52,7 +52,9 @@ WITHDRAW_AFTER_S: Final = 300.0
 """The retained recommendation of a removed one-off container is deleted after this long. Its profile stays."""
 WITHDRAW_EVERY_S: Final = 60.0
 
-_SUBSTANCE: Final = attrgetter("recommended", "current", "name", "deployment", "memory_max")
+_SUBSTANCE: Final = attrgetter(
+    "recommended", "current", "name", "deployment", "memory_max", "cpu_max", "labels_are_anothers"
+)
 
 
 class Sizing:
@@ -204,12 +206,25 @@ class Sizing:
             self._changed((node, workload))
 
     def classify(
-        self, node: str, workload: str, *, background: bool, max_memory_factor: float | None = None
+        self,
+        node: str,
+        workload: str,
+        *,
+        background: bool,
+        max_memory_factor: float | None = None,
+        max_cpu_factor: float | None = None,
     ) -> None:
-        """Note whether a workload is a background job, and how its maximum follows its memory baseline."""
+        """Note whether a workload is a background job, and how its maxima follow its baselines."""
+        record, told = self._records.get((node, workload)), (background, max_memory_factor, max_cpu_factor)
+        if record is not None and (record.background, record.max_memory_factor, record.max_cpu_factor) != told:
+            record.background, record.max_memory_factor, record.max_cpu_factor = told
+            self._changed((node, workload))
+
+    def note_labels(self, node: str, workload: str, *, are_anothers: bool) -> None:
+        """Note whether the labels of a workload's pod or model count only for another member."""
         record = self._records.get((node, workload))
-        if record is not None and (record.background, record.max_memory_factor) != (background, max_memory_factor):
-            record.background, record.max_memory_factor = background, max_memory_factor
+        if record is not None and record.labels_are_anothers != are_anothers:
+            record.labels_are_anothers = are_anothers
             self._changed((node, workload))
 
     def note_leak(self, node: str, workload: str, leak: Leak | None) -> None:

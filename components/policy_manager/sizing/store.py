@@ -25,7 +25,7 @@ MIGRATIONS: Final = (
     "SELECT 1",  # and `leaks`, `leak_killed`
     "SELECT 1",  # and `leak_held_back`
     "SELECT 1",  # and `earlier`
-    "SELECT 1",  # and `heap_enlarged_to`, `memory_with_own_heap`
+    "SELECT 1",  # and `heap_enlarged_to`, `memory_with_own_heap`, `max_cpu_factor`, `labels_are_anothers`
 )
 ALL_ROWS: Final = "SELECT node, workload, body FROM records"
 PROFILE: Final = TypeAdapter(Profile)

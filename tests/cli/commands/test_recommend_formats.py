@@ -198,3 +198,10 @@ def test_the_table_has_a_remark_for_all_once(capsys):
     advised = [advice("a"), advice("b")]
     print_table(advised, nodes(advised))
     assert capsys.readouterr().out.count("too little data") == 1
+
+
+def test_a_pod_whose_labels_mean_another_member_gets_a_policy_and_no_label(printed):
+    passed_over = falling("car-map", 128, 512, member="map").model_copy(update={"labels_are_anothers": True})
+    text = printed(Format.KUBE, [passed_over, advice("car-db", member="db")])
+    assert "metadata" not in yaml.safe_load(text)
+    assert 'car-map alone; write this in its [[policy]]: max = { memory = "512Mi" }' in text

@@ -1,4 +1,4 @@
-"""The label that keeps a container's maximum of memory. Without it, that falls together with the limit."""
+"""The labels that keep a container's maxima. Without them, those fall together with the limits."""
 
 import math
 from collections.abc import Sequence
@@ -6,9 +6,10 @@ from typing import Final
 
 from components.common.labels import LABEL_OF
 from schemas.sizing import Recommendation
-from schemas.units import format_memory
+from schemas.units import format_cpu, format_memory
 
 LABEL: Final = LABEL_OF["memory_max"]
+CPU_LABEL: Final = LABEL_OF["cpu_max"]
 
 
 def of_container(one: Recommendation) -> str:
@@ -30,3 +31,9 @@ def of_pod(changed: Sequence[Recommendation], members: Sequence[Recommendation])
     limits = (each.memory_limit or 0 for one in members for each in (one.current, one.recommended))
     kept = (one.memory_max or 0 for one in members)
     return format_memory(max(*kept, math.floor(max(limits) * max(factors))))
+
+
+def cpu_of_model(members: Sequence[Recommendation]) -> str:
+    """Only if all need it, because this label would let a background job among them borrow beside a Policy."""
+    kept = [one.cpu_max or 0 for one in members]
+    return format_cpu(max(kept)) if kept and all(kept) else ""

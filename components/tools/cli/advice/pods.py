@@ -10,6 +10,7 @@ from components.tools.cli.advice import maxima
 from components.tools.cli.advice.fit import Nodes
 from components.tools.cli.advice.spelling import UNKNOWN, comment, metadata, quantities
 from schemas.sizing import Recommendation
+from schemas.units import format_cpu, format_memory
 
 
 def is_played(one: Recommendation) -> bool:
@@ -29,13 +30,30 @@ def _pod_of(one: Recommendation) -> tuple[str, str]:
     return one.node, one.workload_id.removesuffix(member)[:-1] if member else one.workload_id
 
 
-def shared_metadata(chosen: Sequence[Recommendation], nodes: Nodes) -> list[str]:
-    """The `metadata` that keeps the maxima of these members of one pod or model; empty: they need none."""
-    members = [one for one in nodes.advised if _pod_of(one) == _pod_of(chosen[0])] or chosen
-    if not (maximum := maxima.of_pod(chosen, members)):
-        return []
-    shared = comment("the label counts for all containers, so it has the highest of their maxima")
-    return [*[shared] * (len(members) > 1), metadata(maximum)]
+def shared_metadata(chosen: Sequence[Recommendation], nodes: Nodes, *heading: str) -> list[str]:
+    """The lines that keep the maxima of these members of one pod or model; empty: they need none."""
+    known = [one for one in nodes.advised if _pod_of(one) == _pod_of(chosen[0]) and not one.labels_are_anothers]
+    changed = [one for one in chosen if not one.labels_are_anothers]
+    members = known or changed
+    memory, cpu = maxima.of_pod(changed, members), maxima.cpu_of_model(known) if changed else ""
+    policies = [line for one in chosen for line in _in_policy(one, has_cpu_label=bool(cpu))]
+    labels = {key: value for key, value in ((maxima.CPU_LABEL, cpu), (maxima.LABEL, memory)) if value}
+    if not labels:
+        return policies
+    shared = comment("a label counts for all containers, so it has the highest of their maxima")
+    return [*policies, *heading, *[shared] * (len(members) > 1), metadata(labels)]
+
+
+def _in_policy(one: Recommendation, *, has_cpu_label: bool) -> Iterator[str]:
+    """A comment with the maxima that no label can keep, if it has any."""
+    keys = []
+    if one.cpu_max and (one.labels_are_anothers or not has_cpu_label):
+        keys.append(f'cpu = "{format_cpu(one.cpu_max)}"')
+    if one.memory_max and one.labels_are_anothers:
+        keys.append(f'memory = "{format_memory(one.memory_max)}"')
+    if keys:
+        lead = f"no label can keep the maximum of {one.workload_id} alone; write this in its [[policy]]"
+        yield comment(f"{lead}: max = {{ {', '.join(keys)} }}")
 
 
 def pod_patches(chosen: Sequence[Recommendation], nodes: Nodes) -> Iterator[str]:

@@ -22,9 +22,8 @@ def model_blocks(chosen: Sequence[Recommendation], nodes: Nodes, paths: Sequence
     for members in by_pod(chosen):
         for one in members:
             yield from _block(one, described.get(one.workload_id))
-        if labels := shared_metadata(members, nodes):
-            yield comment(f"at the top of the model {(members[0].deployment or UNKNOWN).name}")
-            yield from labels
+        heading = comment(f"at the top of the model {(members[0].deployment or UNKNOWN).name}")
+        yield from shared_metadata(members, nodes, heading)
 
 
 def _block(one: Recommendation, own: Described | None) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """Limits in the syntax of each tool. Pullpiri silently ignores `500m`, and Podman refuses `512Mi`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Final
 
@@ -45,7 +45,7 @@ def lines(form: Format, limits: Limits, deployment: Deployment = UNKNOWN, maximu
     `maximum` is the value of its label memory-max; empty: it gets none.
     """
     if form in (Format.KUBE, Format.PULLPIRI):
-        found, label = "\n".join(("resources:", *quantities("limits", limits))), f"\n{metadata(maximum)}"
+        found, label = "\n".join(("resources:", *quantities("limits", limits))), f"\n{metadata({LABEL: maximum})}"
     elif form is Format.COMPOSE:
         keys = (
             ("cpus", limits.cpu_limit and cpus(limits.cpu_limit)),
@@ -61,9 +61,9 @@ def lines(form: Format, limits: Limits, deployment: Deployment = UNKNOWN, maximu
     return found + label if maximum else found
 
 
-def metadata(maximum: str) -> str:
-    """The label memory-max, for the top of a pod or model."""
-    return f'metadata:\n  labels:\n    {LABEL}: "{maximum}"'
+def metadata(labels: Mapping[str, str]) -> str:
+    """Labels for the top of a pod or model."""
+    return "metadata:\n  labels:" + "".join(f'\n    {key}: "{value}"' for key, value in labels.items())
 
 
 def quantities(key: str, limits: Limits) -> Iterator[str]:

@@ -38,7 +38,7 @@ from schemas.topics import Role, address_of
 
 RESET_WITHIN_S: Final = 10.0
 _NONE_YET: Final = "no recommendation yet: policy_manager needs a few seconds of a running container"
-_KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message", "memory_max"}
+_KEYS: Final = {"node", "workload_id", "observed_s", "current", "recommended", "message", "memory_max", "cpu_max"}
 
 
 class _Choice(NamedTuple):

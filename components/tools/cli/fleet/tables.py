@@ -116,6 +116,7 @@ def to_paste(rows: Sequence[Row]) -> Iterator[Recommendation]:
                 "recommended": limits,
                 "observed_s": sum(row.observed_s for row in images),
                 "memory_max": _kept_maximum(example, limits),
+                "cpu_max": example.cpu_max if (limits.cpu_limit or 0) < (example.current.cpu_limit or 0) else None,
                 "message": listed(
                     covers + (f" with {len(images)} images" if len(images) > 1 else ""),
                     *dict.fromkeys(row.remarks for row in images),
