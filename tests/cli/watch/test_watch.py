@@ -80,6 +80,7 @@ def test_one_workload_is_opened_scaled_and_paused_by_keys(system: Configuration)
         pane.wait("● live sim-2 · hpc-1")
         pane.wait("memory ")
         pane.wait("why      it has its baseline")
+        pane.wait("for earlier events, see `piriscale history sim-2`")
 
         pane.press("s")
         pane.wait("Limits of sim-2 on hpc-1")

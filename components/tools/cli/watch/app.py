@@ -262,7 +262,8 @@ class Detail(View):
         self._line.data, self._line.display = values, bool(values)
         about = [event for event in reversed(overview.events) if (event.node, event.workload) == self._key]
         lines = [event_line(event) for event in about[:EVENTS_SHOWN]]
-        self.query_one("#events", Static).update(Text("\n").join(lines or [Text("nothing happened yet", "dim")]))
+        lines.append(Text(f"for earlier events, see `piriscale history {workload}`", "dim"))
+        self.query_one("#events", Static).update(Text("\n").join(lines))
 
 
 class ScaleForm(ModalScreen[None]):
