@@ -96,6 +96,10 @@ class Scrape:
             raise SourceError(f"{name} has more than {SERIES_MAX} series; choose a smaller metric")
         found: Series = {}
         for written, value in lines:
+            if len(written) > LABELS_LENGTH_MAX:
+                raise SourceError(
+                    f"a series of {name} has more than {LABELS_LENGTH_MAX} characters of labels; shorten them"
+                )
             try:
                 found[_labels(written)] = float(value)
             except (ValueError, IndexError):
@@ -149,7 +153,5 @@ def _shared(pair: tuple[str, str]) -> tuple[str, str]:
 
 @cached(LRUCache(LABELS_BYTES_MAX, _bytes_of), key=str, lock=threading.Lock())
 def _labels(text: str) -> Labels:
-    if len(text) > LABELS_LENGTH_MAX:
-        raise ValueError
     (family,) = text_string_to_metric_families(f"series{text} 0")
     return tuple(map(_shared, sorted(family.samples[0].labels.items())))
