@@ -88,6 +88,16 @@ def is_ours(key: str) -> bool:
     return len(key) <= LENGTH_MAX and _meant(key) is not None
 
 
+def begins_like_ours(key: str) -> bool:
+    """Whether a key has our prefix, or nearly. Then it is slow to decide whether it `is_ours`."""
+    return len(key) <= LENGTH_MAX and _with_our_prefix(key) is not None
+
+
+def _with_our_prefix(key: str) -> re.Match[str] | None:
+    match = _KEY.fullmatch(key)
+    return match if match and nearest(match["owner"], [OURS]) else None
+
+
 def only_restricts(key: str, value: str) -> bool:
     """Whether a label merely keeps piriscale from changing its container. A maximum may lift the default one."""
     own = own_policy({key: value})
@@ -127,8 +137,7 @@ def _meant(key: str) -> tuple[str, bool] | None:
     """The label that a key means ("": none), and whether it surely does. None: the key is somebody else's."""
     if letters(key) == letters(OURS):  # as in piriscale=false
         return "enabled", False
-    match = _KEY.fullmatch(key)
-    if match is None or nearest(match["owner"], [OURS]) is None:
+    if (match := _with_our_prefix(key)) is None:
         return None
     certainly_ours = letters(match["owner"]) == letters(OURS)
     if certainly_ours and not match["rest"] and (name := _SPELLINGS.get(letters(match["name"]))):

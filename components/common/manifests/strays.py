@@ -1,7 +1,7 @@
 """Finds the labels that stand where the reader of a manifest does not look."""
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Final, NamedTuple
 
 import yaml
@@ -27,11 +27,13 @@ class Stray(NamedTuple):
     """The container of a pod, or the model of a package, under which it stands."""
 
 
-def strays_in(top: Place, read: Collection[yaml.Node]) -> Iterator[Stray]:
+def strays_in(
+    top: Place, read: Collection[yaml.Node], is_label: Callable[[str], bool] = is_ours
+) -> Iterator[Stray]:
     """Each of our labels below `top` whose value is not among those that were `read`."""
     for place, member, prefix in walk(top):
         for key, text, where in _entries(place, prefix):
-            if where.node not in read and is_ours(key):
+            if where.node not in read and is_label(key):
                 yield Stray(key, text, where, member)
 
 

@@ -204,3 +204,11 @@ def test_variables_are_filled_in_as_compose_does(text, filled):
 def test_a_variable_that_cannot_be_filled_in_is_refused(text, cause):
     with pytest.raises(ValueError, match=cause):
         expand(text, {"E": "", "L": "x" * 3000})
+
+
+@pytest.mark.parametrize("name", ["a.CONTAINER", "a.Pod"])
+def test_a_quadlet_with_an_upper_case_ending_is_told_to_be_renamed(check, name):
+    found = check({name: UNIT})
+    assert found.code == 2 and found.errors[0].endswith(
+        f"ignores a file with this ending; write it as {name[1:].lower()}"
+    )

@@ -6,6 +6,7 @@ map, and its maps in override files.
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 from pathlib import Path
 from typing import Final
 
@@ -66,6 +67,9 @@ class Project:
     def __init__(self, files: Sequence[Place], findings: Findings) -> None:
         self._given, self._findings = files, findings
         self._variables = environment_in(files[0].file.parent)
+        self._expand = cache(partial(expand, variables=self._variables))
+        self._expand_if_set = cache(partial(expand_if_set, variables=self._variables))
+        """Both remember, because aliases can repeat a long value thousands of times."""
         self._others: dict[Path, list[Place]] = {}
         self._read: set[yaml.Node] = set()
 
@@ -188,19 +192,21 @@ class Project:
         if part.is_map:
             pairs = ((key, value.scalar, value) for key, value in part.entries() if value.node.tag != "!reset")
         else:
-            pairs = ((*self._split(one.scalar), one) for one in part.each())
+            pairs = ((*one.once("assignment", partial(self._split, one.scalar)), one) for one in part.each())
         for written, text, place in pairs:
-            if self._findings.is_ours(key := expand_if_set(written, self._variables)) and place.node in self._read:
+            if self._findings.is_ours(key := self._expand_if_set(written), part.file) and place.node in self._read:
                 yield Label(key, self._expanded(text, place), place.line)
 
     def _split(self, assignment: str) -> tuple[str, str]:
         key, _, text = assignment.partition("=")
         if not text:  # a variable may hold both
-            key, _, text = expand_if_set(key, self._variables).partition("=")
+            key, _, text = self._expand_if_set(key).partition("=")
         return key, text
 
     def _tell_strays(self, document: Place) -> None:
-        for key, _, place, _ in strays_in(document, self._read):
+        for key, _, place, _ in strays_in(
+            document, self._read, partial(self._findings.is_ours, file=document.file)
+        ):
             place.warn(f"{key!r} has no effect here; write it under the labels of a service, and those only once")
 
     def _text(self, place: Place) -> str:
@@ -208,13 +214,13 @@ class Project:
 
     def _expanded(self, text: str, place: Place) -> str:
         try:
-            return expand(text, self._variables)
+            return self._expand(text)
         except ValueError as error:
             raise place.wrong(str(error)) from error
 
     def _loosely(self, place: Place | None) -> str:
         """A value that is not judged, and may therefore have an unset variable."""
-        return expand_if_set(place.scalar, self._variables) if place else ""
+        return self._expand_if_set(place.scalar) if place else ""
 
 
 def _map_at(document: Place, key: str) -> dict[str, Place]:

@@ -1,11 +1,11 @@
 """What manifests declare, whatever their kind, and what was found in them."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cache
+from pathlib import Path
 from typing import Final, NamedTuple
 
-from components.common.labels import is_ours, own_policy
+from components.common.labels import begins_like_ours, is_ours, own_policy
 from components.common.labels.scope import combine, scope_to_member
 from components.common.manifests.places import ManifestError
 from components.common.pullpiri.models import Described
@@ -18,6 +18,8 @@ CONTAINERS_MAX: Final = 5000
 """In all files together, without their replicas."""
 OUR_LABELS_MAX: Final = 100
 """In one map or list. piriscale has less than a third as many."""
+OUR_KEYS_MAX: Final = 1000
+"""How many different keys may look like our labels. Each misspelt one is slow to compare with them."""
 REPLICAS_MAX: Final = 100_000
 _TEXT_MAX: Final = 1000
 
@@ -81,8 +83,21 @@ class Findings:
     mistakes: dict[Remark, None] = field(default_factory=dict)
     notes: dict[Remark, None] = field(default_factory=dict)
     """What could not be judged, or may be meant."""
-    is_ours: Callable[[str], bool] = field(default_factory=lambda: cache(is_ours))
+    _similar_keys: int = 0
+    _is_ours: dict[str, bool] = field(default_factory=dict)
     """Aliases can repeat more keys than the shared cache holds, and each is slow to compare with ours."""
+
+    def is_ours(self, key: str, file: Path) -> bool:
+        """Whether a key is one of our labels, or a misspelt one. Raises ManifestError if there are too many."""
+        if key not in self._is_ours:
+            self._similar_keys += (is_similar := begins_like_ours(key))
+            if is_similar and self._similar_keys > OUR_KEYS_MAX:
+                raise ManifestError(
+                    f"{file}: more than {OUR_KEYS_MAX:,} different keys look like piriscale's labels; "
+                    "remove those that are none"
+                )
+            self._is_ours[key] = is_ours(key)
+        return self._is_ours[key]
 
     def mistake(self, place: str, service: str, text: str) -> None:
         """Add a mistake, unless it is known."""

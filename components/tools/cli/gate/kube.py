@@ -5,6 +5,8 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from decimal import Decimal
+from functools import partial
+from itertools import chain
 from typing import Final
 
 import yaml
@@ -57,7 +59,8 @@ def declare(file: Sequence[Place], findings: Findings) -> None:
             effective.update((one.key, one.text) for each in labels for one in each)
             for one in _containers(document, pod):
                 findings.add(findings.labelled(one, *labels))
-    for key, text, place, _ in (stray for document in file for stray in strays_in(document, read)):
+    strays = (strays_in(one, read, partial(findings.is_ours, file=one.file)) for one in file)
+    for key, text, place, _ in chain.from_iterable(strays):
         is_copy = (key, text) in effective and place.path.startswith("metadata.labels.")  # as Kustomize writes
         if ".selector." not in place.path and not is_copy:
             place.warn(
@@ -68,7 +71,7 @@ def declare(file: Sequence[Place], findings: Findings) -> None:
 
 def _labels(part: Place, findings: Findings) -> Iterator[Label]:
     for key, value in part.entries():
-        if isinstance(value.node, yaml.ScalarNode) and findings.is_ours(key):
+        if isinstance(value.node, yaml.ScalarNode) and findings.is_ours(key, part.file):
             yield Label(key, value.scalar, value.line)
 
 

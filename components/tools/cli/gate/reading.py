@@ -16,7 +16,7 @@ _YAML: Final = (".yaml", ".yml", ".json")
 
 def is_manifest(file: Path) -> bool:
     """Whether a file's name says that it creates containers."""
-    return file.suffix.lower() in _YAML or file.suffix in quadlet.SUFFIXES
+    return file.suffix.lower() in (*_YAML, *quadlet.SUFFIXES)
 
 
 def read_manifests(files: Iterable[Path], settings: Settings) -> Findings:
@@ -31,6 +31,8 @@ def read_manifests(files: Iterable[Path], settings: Settings) -> Findings:
                 seen.add(real)
                 if file.suffix in quadlet.SUFFIXES:
                     waiting += quadlet.declare(file, findings)
+                elif (suffix := file.suffix.lower()) in quadlet.SUFFIXES:
+                    raise ManifestError(f"{file}: Quadlet ignores a file with this ending; write it as {suffix}")
                 else:
                     composed += _read_yaml(file, settings.pullpiri.models, findings)
     with _noting_errors(findings):
