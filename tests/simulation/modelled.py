@@ -20,6 +20,8 @@ BUSY_HOSTS, HOST_SHARE = 0.3, (0.1, 0.4)
 class ModelledNode(System):
     """A subclass creates the containers, with `_create`."""
 
+    charges_overhead = True
+
     def __init__(self, world, directory, processors, capacity=None, busy_hosts=BUSY_HOSTS):
         """`capacity`: the configured millicores of the node; None: all of its processors."""
         rng = Random(f"host {world.seed}")
@@ -28,7 +30,7 @@ class ModelledNode(System):
         super().__init__(world, directory, ("enforce",), instant=True)
         self.kernel = self.kernels["n1"]
         self.kernel.cpu = self.new_cpu()
-        self.kernel.overhead = Overhead(world, processors)
+        self.kernel.overhead = Overhead(world, processors) if self.charges_overhead else None
         self.agents["n1"].idle_tick_s = TICK_S
         self._ticks = self.kernel.processor_times()
         has_psi = "with" if self.kernel.has_psi else "without"
@@ -40,8 +42,8 @@ class ModelledNode(System):
         return cpu
 
     def step(self, step_us):
-        changed_at = self.monitor.instant.changed_at.get("n1", -math.inf)
-        run_programs(self.kernel, step_us, self.kernel.overhead.charge(step_us / 1e6, changed_at))
+        overhead, changed_at = self.kernel.overhead, self.monitor.instant.changed_at.get("n1", -math.inf)
+        run_programs(self.kernel, step_us, overhead.charge(step_us / 1e6, changed_at) if overhead else 0.0)
         self.peaks.watchers["n1"].look()
 
     def _configure(self):

@@ -19,6 +19,9 @@ STOPPED_S = 4.0
 class DoubtfulNode(ModelledNode):
     """One node with services and their neighbours, all of which are configured by labels."""
 
+    charges_overhead = False
+    """With it, no seed shows that a slow mean must keep its raise."""
+
     def __init__(self, world, directory):
         self.cast, self.actors = Cast(world.seed), []
         super().__init__(world, directory, self.cast.processors, self.cast.capacity)
