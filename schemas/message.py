@@ -71,10 +71,12 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
     return None
 
 
-def _named_in(word: str, restraints: Iterable[str]) -> str | None:
-    """The restraint that a longer name holds, as `dryRunEnabled` and `expected_generation` do."""
+def _named_in(word: str, restraints: tuple[str, ...]) -> str | None:
+    """The restraint that a longer name holds, as `dryRunEnabled`, `ttl_ms` and `expected_generation` do."""
     if "dryrun" in letters(word):
         return "dry_run"
+    if "for_s" in restraints and letters(word).startswith(("duration", "ttl")):
+        return "for_s"
     generation = letters(word).endswith(("generation", "basegen"))
     return next((name for name in restraints if generation and name.endswith("generation")), None)
 

@@ -34,6 +34,9 @@ def test_another_spelling_of_the_generation_is_read():
     [
         ({"for": 600}, "write for_s"),
         ({"for_ms": 600}, "write for_s"),
+        ({"duration": "10m"}, "write for_s"),
+        ({"duration_ms": 600}, "write for_s"),
+        ({"TTL": 600}, "write for_s"),
         ({"for_s": 0}, "for_s"),
         ({"for_s": 86_401}, "for_s"),
         ({"dry_rn": True}, "write dry_run"),
