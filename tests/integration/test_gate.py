@@ -112,9 +112,11 @@ def test_an_event_on_a_full_node_gets_its_action_and_its_verdict(queues):
 @pytest.mark.thorough
 def test_a_raise_that_the_watcher_makes_while_its_action_waits_gets_a_verdict(queues):
     vehicle = queues()
-    vehicle.add_job()
+    other = vehicle.serve("other", labels={"class": "service"}, threshold_ms=None, load=1.5, threads=2)
     app = vehicle.serve("app", load=0.04)
-    vehicle.wait(6)
+    vehicle.wait(5)
+    other.load = 0.04
+    vehicle.wait(3)
     vehicle.update_s, app.load = 1.0, 0.7
     vehicle.wait(12)
     assert Reason.SUPERSEDED in {one.reason for one in vehicle.all(PerfOutcome, "app")}, vehicle.history()

@@ -121,7 +121,8 @@ def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     record = replace(record, ended_at=facts.now, generation=generation)
     if cause.type is CauseType.LEND and CPU_LIMIT in target and facts.borrows:
         return replace(record, borrowed_at=facts.now)
-    if cause.type is not CauseType.PERF:
+    is_for_rank = facts.rival and target.keys() == {WEIGHT} and WEIGHT not in facts.episode.short
+    if cause.type is not CauseType.PERF or is_for_rank:  # no event has asked for it, so there is nothing to judge
         return record
     if CPU_LIMIT in target and record.useless_until == UNTIL_NEXT_RAISE:
         record = replace(record, useless_until=record.recovered_at)

@@ -72,6 +72,7 @@ topic write deadletter/policy_manager
 topic write perf/effect
 topic write node/+/status/get
 topic write scaling/loans/+
+topic write scaling/notice/policy_manager
 topic write scaling/demand/+/+
 topic write scaling/recommendation/+/+
 topic write resources/permit/+
