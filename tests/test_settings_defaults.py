@@ -40,8 +40,8 @@ def test_a_shipped_configuration_says_only_where_things_are(file):
 
 
 def test_the_table_of_policies_has_each_key_with_its_default():
-    table = PAGE.split("| key | default | meaning |")[1].split("\n\n")[0]
-    rows = [line.split("|")[1:3] for line in table.splitlines()[2:]]
+    section = PAGE.partition("\n### Policies\n")[2].partition("\n### ")[0]
+    rows = [line.split("|")[1:3] for line in section.splitlines() if line.startswith("| `")]
     defaults = {key: value.strip("` ") for keys, value in rows for key in re.findall(r"\w+", keys)}
     assert {*defaults, "mode"} == set(keys_of(PolicySettings))
     written = tomllib.loads("\n".join(f"{key} = {value}" for key, value in defaults.items() if value))

@@ -1,4 +1,4 @@
-# ejabberd as a broker for piriscale. compose/ejabberd/README.md says how to use it.
+# ejabberd as a broker for piriscale. components/docs/brokers.md says how to use it.
 hosts:
   - vehicles
 loglevel: warning

@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 OPTIONS = BrokerOptions(username=ANYBODY, password=ANYBODY)
 QUEUE_MAX = 10_000
-"""As compose/ejabberd/README.md says."""
+"""As components/docs/brokers.md says."""
 BATCH = 500
 """So many pass within one wait, on a busy machine too."""
 

@@ -16,7 +16,7 @@ from tests.cli.system import MEASURES_OFTEN, NODE, configuration, get, status, u
 from tests.fixtures.broker import free_port, running_broker
 
 ROOT = Path(__file__).parents[2]
-MANUAL = (ROOT / "compose/README.md").read_text(encoding="utf-8")
+MANUAL = (ROOT / "components/docs/installations.md").read_text(encoding="utf-8")
 LEAST = dict(re.findall(r"\| `([a-z0-9-]+)` \| ([\d.]+) \|", MANUAL.partition("## Python packages of a node")[2]))
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 ALL = dict(re.match(r"([a-z0-9-]+)>=([\d.]+)", one).groups() for one in PROJECT["dependencies"])

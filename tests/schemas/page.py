@@ -27,7 +27,7 @@ for machines. A client in any language needs nothing else, and MQTT 3.1.1 is eno
 
 - It is a MessagePack map, or JSON if the first byte is `{` or white space. JSON is answered in JSON.
 - It has at most 128 KiB and 16 levels, and no NaN, binary values or extensions.
-  [An application's metrics](../monitoring_server/README.md#what-is-read) are read more leniently.
+  [An application's metrics](metrics.md#what-is-read) are read more leniently.
 - Fields that are part of the topic are not listed here, and may be left out. A body that contradicts its topic is
   refused.
 - An unknown field is ignored, but an unknown limit is refused (`UNSUPPORTED`).
@@ -36,7 +36,7 @@ for machines. A client in any language needs nothing else, and MQTT 3.1.1 is eno
 - An empty payload deletes a retained message.
 - CPU is in millicores, memory in MiB. Absent values are left out, never null. A limit that is absent in `target`
   or `desired` is not asked for. In `actual` it is unlimited. Without `actual` the limits are not known.
-- `anyone` is any client that the [access rules](../../broker/README.md#who-may-do-what) allow.
+- `anyone` is any client that the [access rules](brokers.md#the-rights-of-each-identity) allow.
   The generated rules allow none.
 - Fields may be added. To rename or remove one, or to change its meaning, takes a new `v`.
 

@@ -107,7 +107,7 @@ def prepare(machine: Machine) -> None:
 
 
 def test_compose_starts_every_component_and_prometheus_scrapes_each(machine: Machine) -> None:
-    socket, up, _status = blocks("compose/README.md", "## With compose")[0].splitlines()
+    socket, up, _status = blocks("components/docs/installations.md", "## With compose")[0].splitlines()
     do(machine, f"{socket}; {NO_TIMERS} {up} {' '.join(STARTED)}")
     until_data(machine, 'sum(up{job="piriscale"}) == 7')
     until_data(machine, "sum(piriscale_component_up) == 7")
@@ -153,7 +153,7 @@ def test_compose_is_taken_down_and_no_service_had_to_restart(machine: Machine) -
 
 def test_an_application_beside_the_quadlets_gets_more_cpu_in_the_kernel(machine: Machine) -> None:
     do(machine, f"systemctl set-environment {NO_TIMERS}; {SLOW_STARTS}")
-    do(machine, blocks("compose/README.md", "## As quadlets")[0])
+    do(machine, blocks("components/docs/installations.md", "## As quadlets")[0])
     do(machine, BUSY)
     until_enforced(machine, 100, SLOW)
     until(machine, get(9465, ""), "piriscale")

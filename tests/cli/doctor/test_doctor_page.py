@@ -6,8 +6,9 @@ from schemas.enums import Reason
 from schemas.operations import RejectReason
 
 ROOT = Path(__file__).parents[3]
-REASONS = (ROOT / "components/docs/reference.md").read_text(encoding="utf-8").partition("\n## Reasons\n")[2]
-DEAD_LETTERS = (ROOT / "broker/README.md").read_text(encoding="utf-8").partition("\n## Dead letters\n")[2]
+REFERENCE = (ROOT / "components/docs/reference.md").read_text(encoding="utf-8")
+REASONS = REFERENCE.partition("\n## Reasons\n")[2]
+DEAD_LETTERS = REFERENCE.partition("\n## Dead letters\n")[2]
 
 
 def test_every_reason_has_its_section_and_says_whether_it_is_retried():

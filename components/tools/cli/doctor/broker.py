@@ -121,7 +121,7 @@ def check_cluster(settings: BrokerSettings) -> list[Finding]:
         return [
             note("its members cannot be compared: no component has published", "start them, and run doctor again")
         ]
-    remedy = "join the members; ejabberd also needs mod_retained_index on each: compose/ejabberd/README.md"
+    remedy = "join the members; ejabberd also needs mod_retained_index on each: see brokers.md"
     return [
         wrong(f"{member} does not find what another member retains, such as {min(lasting - found)}", remedy)
         for member, found in zip(members, after, strict=True)
