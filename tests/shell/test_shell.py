@@ -174,6 +174,7 @@ def test_items_of_a_components_own_thread_are_handled() -> None:
 
 
 def test_messages_do_not_starve_the_tick() -> None:
+    """A tick that falls due during one batch can wait behind the next, so every second batch brings one."""
     ticks = []
 
     def work(_item: object) -> list[Output]:
@@ -187,7 +188,7 @@ def test_messages_do_not_starve_the_tick() -> None:
     probe = Probe(on_handle=work)
     probe.on_tick = tick
     with running(probe) as stage:
-        for handled in (100, 200, 300, 400, 500):  # the broker sends no more before these are acknowledged
+        for handled in range(100, 900, 100):  # the broker sends no more before these are acknowledged
             for number in range(100):
                 stage.bus.deliver(delivery("resources/validate", VALIDATE, packet_id=number + 1))
             until(lambda handled=handled: len(stage.probe.handled) == handled, "all handled")  # type: ignore[misc]
