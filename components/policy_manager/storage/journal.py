@@ -76,11 +76,12 @@ _MIGRATIONS: Final[tuple[Migration, ...]] = (
     DROP TABLE loans;
     """,
     # All raises of an episode now get one verdict. Raises that already have the verdict HELPED are dropped.
+    # Without json(), newer versions of SQLite would store the subquery's array as a string.
     """
-    UPDATE record SET body = json_set(body, '$.episode.steps', (
+    UPDATE record SET body = json_set(body, '$.episode.steps', json((
         SELECT json_group_array(json_set(value, '$.at', json_extract(body, '$.ended_at')))
         FROM json_each(body, '$.episode.steps') WHERE json_extract(value, '$.verdict') IS NOT 'HELPED'
-    )) WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.episode.steps') = 'array' END;
+    ))) WHERE CASE WHEN json_valid(body) THEN json_type(body, '$.episode.steps') = 'array' END;
     """,
     # Peaks age only while PolicyManager runs, so the clock also stores the time in which it did not.
     """
