@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from components.common.paths import exists
 from components.common.settings import Settings, SettingsError, load_settings
 from components.tools.cli.errors import UsageError
 
@@ -22,7 +23,9 @@ def load(context: typer.Context, path: Path | None = None) -> Settings:
 
 def load_if_there(context: typer.Context, path: Path | None = None) -> Settings:
     """As `load`, for a command that may run before the configuration of all commands is written."""
-    if path is None and context.obj is not None and not context.obj.exists():
+    with UsageError.instead_of(OSError):
+        is_unwritten = path is None and context.obj is not None and not exists(context.obj)
+    if is_unwritten:
         typer.echo(f"piriscale: {context.obj} does not exist yet, so the default configuration is used", err=True)
         return Settings()
     return load(context, path)

@@ -12,6 +12,7 @@ import typer
 
 from components.common.database.storage import StorageError
 from components.common.measurement.memory_peaks import MemoryPeak
+from components.common.paths import exists
 from components.tools.cli.errors import CliError
 from components.tools.cli.moments import read_moment
 from components.tools.episodes import unwritten
@@ -45,8 +46,8 @@ Until = Annotated[int | None, typer.Option(parser=parse_moment, metavar="WHEN", 
 def read_file(path: Path | None, read: Callable[[Path], T]) -> T | None:
     """What `read` gives; None when there is no such file here. Raises CliError when it cannot be read."""
     try:
-        with CliError.instead_of(StorageError, PermissionError):
-            return read(path) if path and path.exists() else None
+        with CliError.instead_of(StorageError, OSError):
+            return read(path) if path and exists(path) else None
     except ValueError as error:
         why = " ".join(str(error).split())
         raise CliError(f"{path}: a row is damaged, or was written by a newer version: {why}") from error

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from components.common.database.readonly import open_readonly
 from components.common.database.storage import StorageError, read_rows
+from components.common.paths import exists
 from components.common.settings import Settings
 from components.tools.episodes.entries import Remark, Scaling, text_of
 from components.tools.episodes.store import Entry, Filter, Kind, Store, is_kept_up, read_bodies
@@ -59,8 +60,8 @@ def catch_up(store: Store, databases: Mapping[Role, Path], since_ms: int = 0) ->
     )
     for role, read in readers:
         try:
-            found = list(read(databases[role])) if role in databases and databases[role].exists() else []
-        except (StorageError, PermissionError) as error:
+            found = list(read(databases[role])) if role in databases and exists(databases[role]) else []
+        except (StorageError, OSError) as error:
             reading.problems[str(error)] = None
         else:
             store.insert([one for one in found if one.at_ms >= since_ms])
@@ -76,11 +77,11 @@ def caught_up(history: Path, databases: Mapping[Role, Path]) -> Iterator[tuple[P
     with ExitStack() as stack:
         problems: list[str] = []
         try:
-            if history.exists() and is_kept_up(history):
+            if exists(history) and is_kept_up(history):
                 _await_recorder(history, databases)
-            elif any(map(Path.exists, databases.values())):
+            elif any(map(exists, databases.values())):
                 copy = Path(stack.enter_context(TemporaryDirectory()), history.name)
-                if history.exists():
+                if exists(history):
                     with open_readonly(history) as source, closing(sqlite3.connect(copy)) as target:
                         source.backup(target)
                 with closing(Store(copy, _UNBOUNDED_BYTES)) as store:

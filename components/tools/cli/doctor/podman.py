@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from components.common.paths import exists
 from components.common.settings import NodeAgentSettings, Settings
 from components.node_agent.cgroup import paths
 from components.node_agent.cgroup.kinds import CGROUP_KINDS, CONTROLLERS
@@ -101,8 +102,8 @@ def check_podman(settings: NodeAgentSettings, cgroups: Cgroups, policies: Settin
 def _judge_socket(path: Path, url: str) -> Finding | None:
     """Why this socket cannot be used. None if it may work."""
     try:
-        there = path.is_socket()
-    except PermissionError:
+        there = exists(path) and path.is_socket()
+    except OSError:
         there = True
     if there and os.access(path, os.R_OK | os.W_OK):
         return None

@@ -11,6 +11,7 @@ from typing import Annotated, Final
 import typer
 
 from components.common.database.storage import StorageError
+from components.common.paths import exists
 from components.policy_manager.sizing.store import Key, read_recommendations
 from components.tools.cli.bundles.layout import HISTORY, SIZING, STATE, BundleError
 from components.tools.cli.bundles.reading import manifest_in, manifest_of, unpacked
@@ -53,7 +54,7 @@ def recommendations_in(folder: Path, origin: str) -> list[Recommendation]:
     wanted = topic_of(Recommendation).filter().partition("+")[0]
     published = [one.decoded for one in heard or () if one.topic.startswith(wanted)]
     try:
-        stored = read_recommendations(file, on_damage=report) if file.exists() or heard is None else []
+        stored = read_recommendations(file, on_damage=report) if exists(file) or heard is None else []
     except (sqlite3.Error, StorageError, OSError) as error:
         raise BundleError(f"cannot read {SIZING}: {error}") from error
     except (ValueError, ArithmeticError) as error:
