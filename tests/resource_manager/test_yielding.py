@@ -97,6 +97,17 @@ def test_a_successor_ends_the_hold_also_after_a_power_loss_but_a_sibling_does_no
     assert held(kept) == left
 
 
+@pytest.mark.parametrize(("name", "is_held"), [("maps", False), ("radio", True)])
+def test_a_successor_ends_the_hold_of_a_killed_container_that_is_still_listed(bench, name, is_held):
+    maps = OwnPolicy(name="maps")
+    only(bench, container("maps-1", 1000, policy=maps))
+    bench.scaled("maps-1", "maps-1", cpu_limit=2000)
+    killed = container("maps-1", 1000, policy=maps, running=False, exit_code=137, oom_killed=True)
+    only(bench, killed)
+    only(bench, killed, container("next", 1000, policy=OwnPolicy(name=name)))
+    assert bench.capacity().allocated.cpu == (3000 if is_held else 1000)
+
+
 def test_holds_go_on_yielding_after_a_restart_until_the_permit_is_known(kept):
     fill_with_absent(kept)
     kept.reopen()

@@ -77,14 +77,17 @@ def _waits_for_raised(work: UnitOfWork, record: WorkloadRecord) -> bool:
 
 
 def end_obsolete(work: UnitOfWork, snapshot: NodeSnapshot) -> None:
-    """End the holds of removed containers that finished their work, or that will not return under their name."""
+    """End the holds of containers that have a successor, and of removed ones that will not return."""
     successors = {one.history_name: one.workload_id for one in snapshot.containers if one.running}
-    gone = [one for one in work.ledger.workloads_of(snapshot.node) if work.live.missing[one.key]]
-    for record in (one for one in gone if is_idle(one, work.ledger.active_rows(one.key))):
+    records = work.ledger.workloads_of(snapshot.node)
+    gone = [one for one in records if work.live.missing[one.key]]
+    # The agent still lists a killed container for some seconds after its removal.
+    killed = [one for one in records if one.awaits_start and not work.live.missing[one.key]]
+    for record in (one for one in (*gone, *killed) if is_idle(one, work.ledger.active_rows(one.key))):
         successor = None if record.model else successors.get(record.stable_name)  # a model's members share theirs
         if successor and record.managed:
             work.notice(*record.key, f"replaced by {successor}, which begins with its own limits")
-        if successor or record.exit_code == 0 or record.generated_name:
+        if successor or (work.live.missing[record.key] and (record.exit_code == 0 or record.generated_name)):
             end_hold(work, record)
     for record in sorted((one for one in gone if one.dormant), key=lambda one: one.stamp)[:-GONE_MAX]:
         text = f"its desired limits ({record.desired}) were dropped: {GONE_MAX} containers were removed after it"
