@@ -82,9 +82,10 @@ def test_command_can_be_typed_as_it_stands(command: Path) -> None:
     assert command.read_text().startswith("#!/bin/bash\n")
 
 
-@pytest.mark.parametrize("broken", ["", "ruff", "mypy", "lint-imports", "test", "python"])
+@pytest.mark.parametrize("broken", ["", "ruff", "mypy", "lint-imports", "test", "oldest", "python"])
 def test_ci_runs_every_stage_once_and_fails_if_one_does(tmp_path: Path, broken: str) -> None:
-    for name in (".venv/bin/ruff", ".venv/bin/mypy", ".venv/bin/lint-imports", ".venv/bin/python", "compose/test"):
+    tools = (f".venv/bin/{name}" for name in ("ruff", "mypy", "lint-imports", "python"))
+    for name in (*tools, "compose/test", "tests/oldest"):
         program = tmp_path / name
         program.parent.mkdir(parents=True, exist_ok=True)
         program.write_text(f'#!/bin/sh\necho {program.name} "$@" >>calls\nexit {int(program.name == broken)}\n')
