@@ -17,7 +17,7 @@ from urllib3.response import HTTPResponse
 from urllib3.util import make_headers
 
 from components.common.settings.sources import DEFAULT_PORTS
-from components.metrics_adapter.response import BoundedResponse, time_left_s
+from components.metrics_adapter.response import BoundedResponse, FloodError, time_left_s
 from components.metrics_adapter.source import (
     ANSWER_MAX,
     DAMAGED,
@@ -62,6 +62,8 @@ def get(url: str, timeout_s: float, ca_file: Path | None = None, *, verify: bool
         if isinstance(cause, TimeoutError):
             kind = UnfinishedError if is_open_ended else NoAnswerError
             raise kind(f"no whole answer within {timeout_s:g} s") from error
+        if isinstance(cause, FloodError):
+            raise TooLargeError(TOO_LARGE) from error
         if isinstance(cause, _HANG_UPS):
             raise _hung_up(over_tls=context is not None) from error
         raise _in_words(cause, _host_and_port(parts)) from error
@@ -99,7 +101,9 @@ def _body_of(response: HTTPResponse) -> bytes:
         raise TooLargeError(TOO_LARGE)
     body = bytearray()
     if response.length_remaining != 0:  # 204 and 304 have no body, whatever their headers say
-        for count, piece in enumerate(response.stream(_READ_BYTES, decode_content=False), 1):
+        # `stream` would refuse a chunk size that is padded with spaces, as hand-written servers print it.
+        read = partial(response.read1, _READ_BYTES, decode_content=False)
+        for count, piece in enumerate(iter(read, b""), 1):
             body += piece
             if len(body) > ANSWER_MAX:
                 raise TooLargeError(TOO_LARGE)

@@ -10,10 +10,8 @@ from typing import Any, Final
 from components.metrics_adapter.source import (
     ANSWER_MAX,
     DAMAGED,
-    TOO_LARGE,
     OtherProtocolError,
     SourceError,
-    TooLargeError,
 )
 
 HEAD_MAX: Final = 128 * 2**10
@@ -25,6 +23,10 @@ _OTHER_PROTOCOLS: Final = {b"\x00\x00": "/1, but perhaps gRPC (grpc://)", b"\x15
 """By their first bytes: a short frame of HTTP/2, and an alert of TLS."""
 _INTERIM: Final = re.compile(rb"\S++\s++1\d\d\b")
 _USED_HEADERS: Final = (b"content-length", b"transfer-encoding", b"content-encoding", b"location")
+
+
+class FloodError(OSError):
+    """More than `RECEIVED_MAX` has arrived. http.client would take a ValueError for a damaged chunk size."""
 
 
 def time_left_s(deadline: float) -> float:
@@ -51,7 +53,7 @@ class _BoundedStream(io.RawIOBase):
         count = self._file.readinto(buffer) or 0
         self._received += count
         if self._received > RECEIVED_MAX:
-            raise TooLargeError(TOO_LARGE)
+            raise FloodError
         return count
 
     def close(self) -> None:
@@ -60,7 +62,7 @@ class _BoundedStream(io.RawIOBase):
 
 
 class BoundedResponse(http.client.HTTPResponse):
-    """The `response_class` of a connection. Reading it raises TimeoutError after `deadline`, or SourceError."""
+    """The `response_class` of a connection. Reading raises TimeoutError, FloodError or SourceError."""
 
     def __init__(self, connection: socket.socket, method: str, *, deadline: float) -> None:
         super().__init__(connection, method=method)

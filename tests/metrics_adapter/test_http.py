@@ -93,7 +93,7 @@ for url in sys.argv[1:]:
         print(error)
 """
 BY_VERSION = "damaged|limit of 2 MiB"
-"""Newer versions of urllib3 refuse some floods before our limit does."""
+"""Newer versions of Python refuse some floods before our limit does."""
 FLOODS = [
     (CHUNKED + b"-1\r\n", b"x", BY_VERSION),
     (CHUNKED, b"2\r\nxx\r\n", "more than 65536 chunks"),
