@@ -1,5 +1,6 @@
 """The managed broker: Mosquitto as a child process. It is restarted when it dies, and it ends when we end."""
 
+import ctypes
 import errno
 import logging
 import os
@@ -43,6 +44,7 @@ FULL_BYTES: Final = MEMORY_MAX * 3 // 4
 FULL_CHECK_S: Final = 2.0
 """A disposable broker that has grown to `FULL_BYTES` is restarted, because it would soon refuse every client."""
 
+_MFD_CLOEXEC: Final = 1
 _UNREAD: Final = "Error: Couldn't open database."
 """Mosquitto logs this when it cannot read its database."""
 SOCKET: Final = Path("socket", "mqtt.sock")
@@ -172,7 +174,10 @@ class ManagedBroker:
             except OSError:
                 _log.error("the broker has no Unix socket until it is started again")
                 self.socket = None
-        self._in_memory.append(descriptor := os.memfd_create("mosquitto.conf"))
+        # Some builds of Python, such as conda's, have no `os.memfd_create`.
+        if (descriptor := ctypes.CDLL(None, use_errno=True).memfd_create(b"mosquitto.conf", _MFD_CLOEXEC)) < 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        self._in_memory.append(descriptor)
         os.write(descriptor, replace(self._configuration, socket=self.socket).text(data, "root").encode())
         return Path(f"/proc/self/fd/{descriptor}")
 
