@@ -32,8 +32,8 @@ _LINE: Final = re.compile(
     rf'[ \t]*+(\{{(?:[^"}}\n]++|{_STRING})*+\}})?[ \t]*+(\S*+)'
 )
 """The keyword of a comment, a name, labels, and a value. A time stamp or an exemplar may follow them."""
-_TERM: Final = re.compile(rf'(?:[^",]++|{_STRING})++')
-"""What stands between two commas of the labels."""
+_TERM: Final = re.compile(rf'(?:[^",]++|{_STRING}?)++')
+"""What stands between two commas of the labels. The closing quote is optional, so that no text is read twice."""
 _START_TIME: Final = "process_start_time_seconds"
 _PARTS: Final = ("_bucket", "_sum", "_count")
 
