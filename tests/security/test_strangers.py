@@ -25,6 +25,7 @@ from tests.system.foreign import ForeignClient
 NOBODY = 65534
 AS_NOBODY = f"""
 import os, sys
+sys.path[:] = map(os.path.realpath, sys.path)
 from typer.testing import CliRunner
 from components.tools.cli.main import app, main
 from components.tools.cli import doctor
@@ -33,7 +34,7 @@ import encodings.idna, rich._emoji_codes
 os.setgroups([]); os.setgid({NOBODY}); os.setuid({NOBODY})
 main()
 """
-"""It imports first, because that user may not be able to read this checkout."""
+"""It imports first, because that user may not be able to read this checkout, or a link to this Python."""
 
 
 @pytest.fixture(scope="module")
@@ -90,7 +91,9 @@ def test_the_client_id_of_a_component_displaces_nobody(system):
 
 
 def test_another_user_reads_the_status_and_is_told_how_to_scale_or_pause(system):
-    assert len(json.loads(as_nobody(system, "status", "--json").stdout)["workloads"]) == 3
+    shown = as_nobody(system, "status", "--json")
+    assert shown.stdout, shown.stderr
+    assert len(json.loads(shown.stdout)["workloads"]) == 3
     for words, exit_code in ((("scale", "sim-2", "--cpu", "10m"), 3), (("pause",), 1)):
         refused = as_nobody(system, *words)
         assert refused.returncode == exit_code, refused.stderr

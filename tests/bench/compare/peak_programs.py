@@ -1,6 +1,7 @@
 """Real programs that wait in their containers, and then need much more memory at once."""
 
 import contextlib
+import ctypes
 import functools
 import json
 import os
@@ -37,7 +38,8 @@ class Piped(Pipes):
         options = [f"--volume={self.folder}:/pipes", *OPTIONS, *options]
         self.box = programs.program(podman, name, *command, options=options, **how)
         self.box.directory("memory")  # it cannot be found after the container's end
-        self._process = os.pidfd_open(self.box.pid)
+        self._process = ctypes.CDLL(None).pidfd_open(self.box.pid, 0)  # not every build of Python has it in `os`
+        assert self._process >= 0, f"{name} has ended"
         self.callback(os.close, self._process)
 
     @property

@@ -46,7 +46,7 @@ import mmap, time
 held = mmap.mmap(-1, {HELD_MIB} << 20, flags=mmap.MAP_PRIVATE)
 pages = bytes([1]) * (len(held) // mmap.PAGESIZE)
 held[::mmap.PAGESIZE] = pages
-held.madvise(mmap.MADV_FREE)
+held.madvise(8)  # MADV_FREE, which some builds of Python do not name
 held[::mmap.PAGESIZE] = pages
 open("/ready", "w").close()
 time.sleep(1000)
@@ -117,7 +117,7 @@ def test_a_file_in_memory_is_use(box: MakeBox, update: Updater) -> None:
 
 @pytest.mark.parametrize("program", [LOCKED, REUSED], ids=["a locked file", "MADV_FREE pages in use again"])
 def test_pages_that_look_like_cache_but_cannot_be_dropped_are_usage(box, update, program):
-    mounts = {"/usr", "/lib", "/lib64", sys.base_prefix}
+    mounts = {"/usr", "/lib", "/lib64", str(Path(sys.base_prefix).resolve())}
     volumes = [option for path in mounts if Path(path).is_dir() for option in ("--volume", f"{path}:{path}:ro")]
     python = f"exec {Path(sys.executable).resolve()} -c '{program}'"
     options = ["--cap-add", "IPC_LOCK", *volumes]
