@@ -31,8 +31,6 @@ from components.metrics_adapter.source import (
     refused,
 )
 
-CHUNKS_MAX: Final = 65_536
-"""Each chunk costs CPU time, however small it is. A server may still send each line as a chunk."""
 _HEADERS: Final = {"User-Agent": "piriscale", "Accept": "*/*", "Connection": "close"}
 _MAKING_CONTEXT: Final = threading.Lock()
 _READ_BYTES: Final = 65_536
@@ -102,13 +100,10 @@ def _body_of(response: HTTPResponse) -> bytes:
     body = bytearray()
     if response.length_remaining != 0:  # 204 and 304 have no body, whatever their headers say
         # `stream` would refuse a chunk size that is padded with spaces, as hand-written servers print it.
-        read = partial(response.read1, _READ_BYTES, decode_content=False)
-        for count, piece in enumerate(iter(read, b""), 1):
+        while piece := response.read1(_READ_BYTES, decode_content=False):
             body += piece
             if len(body) > ANSWER_MAX:
                 raise TooLargeError(TOO_LARGE)
-            if count > CHUNKS_MAX:
-                raise TooLargeError(f"the answer has more than {CHUNKS_MAX} chunks; name a smaller one")
     return bytes(body)
 
 

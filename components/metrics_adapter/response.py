@@ -12,12 +12,15 @@ from components.metrics_adapter.source import (
     DAMAGED,
     OtherProtocolError,
     SourceError,
+    TooLargeError,
 )
 
 HEAD_MAX: Final = 128 * 2**10
 """The most bytes of all heads together, including those of interim answers such as 103 Early Hints."""
 RECEIVED_MAX: Final = 2 * ANSWER_MAX
 """The most bytes that are read from the connection, including the framing of chunks."""
+CHUNKS_MAX: Final = 65_536
+"""Each chunk costs CPU time, however small it is. A server may still send each line as a chunk."""
 _FIRST_BYTES: Final = b"HTTP/"
 _OTHER_PROTOCOLS: Final = {b"\x00\x00": "/1, but perhaps gRPC (grpc://)", b"\x15\x03": ", but TLS (https://)"}
 """By their first bytes: a short frame of HTTP/2, and an alert of TLS."""
@@ -26,7 +29,11 @@ _USED_HEADERS: Final = (b"content-length", b"transfer-encoding", b"content-encod
 
 
 class FloodError(OSError):
-    """More than `RECEIVED_MAX` has arrived. http.client would take a ValueError for a damaged chunk size."""
+    """More than `RECEIVED_MAX` has arrived.
+
+    This is not a TooLargeError, because that is a ValueError. If one is raised while http.client reads the size of
+    a chunk, http.client reports a damaged answer instead.
+    """
 
 
 def time_left_s(deadline: float) -> float:
@@ -68,6 +75,16 @@ class BoundedResponse(http.client.HTTPResponse):
         super().__init__(connection, method=method)
         self.fp.close()
         self.fp = io.BufferedReader(_BoundedStream(connection, deadline))
+        self._chunks = 0
+
+    def read1(self, n: int = -1) -> bytes:
+        """The next piece of the body. A chunk may arrive in several pieces, and counts with its last one."""
+        piece = super().read1(n)
+        if self.chunk_left == 0:
+            self._chunks += 1
+        if self._chunks > CHUNKS_MAX:
+            raise TooLargeError(f"the answer has more than {CHUNKS_MAX} chunks; name a smaller one")
+        return piece
 
     def begin(self) -> None:
         """Parse the final head. http.client would take 103 Early Hints for it, and end it at a sloppy line."""

@@ -33,7 +33,11 @@ _LINE: Final = re.compile(
 )
 """The keyword of a comment, a name, labels, and a value. A time stamp or an exemplar may follow them."""
 _TERM: Final = re.compile(rf'(?:[^",]++|{_STRING}?)++')
-"""What stands between two commas of the labels. The closing quote is optional, so that no text is read twice."""
+"""What stands between two commas of the labels.
+
+The `?` makes a string's closing quote optional. Without it, a string that never closes would be searched again
+from each quote in it, which takes quadratic time.
+"""
 _START_TIME: Final = "process_start_time_seconds"
 _PARTS: Final = ("_bucket", "_sum", "_count")
 

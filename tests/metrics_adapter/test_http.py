@@ -54,6 +54,16 @@ def test_chunks_are_read_wherever_the_bytes_are_split():
         assert get(url, 30).body == b"1\r\n0\r\n\r\n56789"
 
 
+def test_the_limit_of_chunks_counts_chunks_and_not_reads():
+    def answer(chunks):
+        return CHUNKED + (b"1e\r\n" + b"x" * 30 + b"\r\n") * chunks + b"0\r\n\r\n"
+
+    with serving(answer(65_536)) as (url, _):
+        assert len(get(url, 60).body) == 30 * 65_536
+    with serving(answer(65_537)) as (url, _), pytest.raises(SourceError, match="more than 65536 chunks"):
+        get(url, 60)
+
+
 def test_a_sloppy_head_is_not_logged_because_the_url_may_hold_a_token(caplog):
     head = b"HTTP/1.1 200 OK\r\nno header\r\nContent-Length: 9\r\n" + b"X: y\r\n" * 200
     with serving(head + b"Transfer-Encoding: Chunked \r\n\r\n2\r\nhi\r\n0\r\n\r\n") as (url, _):

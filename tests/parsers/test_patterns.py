@@ -10,6 +10,7 @@ import time
 
 import pytest
 
+from components.metrics_adapter import scrape
 from tests.parsers.cpu_cap import cpu_cap
 from tests.parsers.patterns import ANCHORED, attacks, uses
 
@@ -46,6 +47,12 @@ def assert_linear(pattern, methods):
 @pytest.mark.parametrize("use", USES, ids=[f"{use.module}:{use.call.lineno}" for use in USES])
 def test_a_pattern_takes_linear_time(use):
     assert_linear(use.compiled(), use.methods)
+
+
+def test_labels_with_a_quote_that_never_closes_are_split_in_linear_time():
+    """The short trials above choose this text only now and then."""
+    for length in LENGTHS:
+        run(scrape._TERM, "search", ('"', '\\"', "\n!"), length)
 
 
 def test_the_patterns_of_all_packages_are_found():
