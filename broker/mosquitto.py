@@ -1,31 +1,32 @@
 """The managed broker: Mosquitto as a child process. It is restarted when it dies, and it ends when we end."""
 
 import ctypes
-import errno
 import logging
 import os
-import pwd
 import shutil
-import socket
 import stat
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import BinaryIO, Final
+from typing import Final
 
 import psutil
 
 from broker import leash
+from broker.accounts import account_for
 from broker.backoff import Backoff
 from broker.configuration import MEMORY_MAX, MosquittoConfiguration
 from broker.disk import REFUSALS, unless_refused
+from broker.errors import BrokerError
+from broker.mosquitto_log import MosquittoLog
 from broker.options import BrokerOptions
+from broker.ports import check_port
 from broker.probe import Probe
 
 _log = logging.getLogger(__name__)
@@ -35,11 +36,8 @@ ANSWER_S: Final = 120.0
 END_S: Final = 5.0
 """How long Mosquitto may take to save its messages and exit."""
 SIGNAL_AGAIN_S: Final = 0.5
-LOG_BYTES_MAX: Final = 5 * 1024 * 1024
-"""Above this size the log is moved to `mosquitto.log.1`."""
 LOG_CHECK_S: Final = 60.0
 FOLDER_RETRY_S: Final = 0.5
-LOG_TAIL_LINES: Final = 5
 FULL_BYTES: Final = MEMORY_MAX * 3 // 4
 FULL_CHECK_S: Final = 2.0
 """A disposable broker that has grown to `FULL_BYTES` is restarted, because it would soon refuse every client."""
@@ -50,12 +48,7 @@ _UNREAD: Final = "Error: Couldn't open database."
 SOCKET: Final = Path("socket", "mqtt.sock")
 """Below the broker's directory. It has a folder of its own to mount, because each start makes a new socket."""
 SOCKET_BYTES_MAX: Final = 107
-_USERS: Final = ("mosquitto", "nobody")
 _PLACES: Final = ("/usr/sbin", "/usr/local/sbin", "/usr/local/bin")
-
-
-class BrokerError(Exception):
-    """The managed broker cannot run; the text says why, and what to do."""
 
 
 def find_mosquitto() -> str:
@@ -99,7 +92,7 @@ class ManagedBroker:
         self.socket = configuration.socket or (_socket_in(self._home) if configuration.anonymous else None)
         """Its Unix socket, such as for containers without a network; None: it has none."""
         self._configuration = replace(configuration, socket=self.socket)
-        self._log_from = 0
+        self._output = MosquittoLog(self._directory / "mosquitto.log")
         self._command: list[str] = []
         self._owner = (os.geteuid(), os.getegid())
         self._in_memory: list[int] = []
@@ -113,7 +106,7 @@ class ManagedBroker:
     @property
     def log_file(self) -> Path:
         """The path of Mosquitto's log."""
-        return self._directory / "mosquitto.log"
+        return self._output.file
 
     @property
     def store(self) -> Path:
@@ -226,10 +219,10 @@ class ManagedBroker:
                 self._open_socket()
                 self._settled.set()
                 self._await_end(process)
-                self.problem = f"it ended with exit code {process.wait()}{self._log_tail()}"
+                self.problem = f"it ended with exit code {process.wait()}{self._output.tail()}"
         finally:
             _end(process)
-        if spare.exists() and _UNREAD in self._logged():
+        if spare.exists() and _UNREAD in self._output.of_last_run():
             # The database may be too large for the memory limit. Our components republish what matters.
             _log.error("mosquitto starts without its saved messages; their file is set aside: %s", self.problem)
             spare.replace(self._aside_name(saved))
@@ -246,19 +239,10 @@ class ManagedBroker:
             finally:
                 os.close(descriptor)
 
-    def _open_log(self) -> BinaryIO:
-        with unless_refused(), suppress(FileNotFoundError):  # its folder may not exist yet
-            self.log_file.touch()
-            self.log_file.chmod(0o600)  # it has the client ids, and whoever knows one can displace that client
-            return self.log_file.open("ab")
-        return Path(os.devnull).open("ab")
-
     def _spawn(self) -> subprocess.Popen[bytes] | None:
-        self._trim_log()
-        with self._lock, self._open_log() as log:
+        with self._output.open_for_run() as log, self._lock:
             if self._stopping.is_set():
                 return None
-            self._log_from = log.tell()
             self._process = subprocess.Popen(
                 self._command,
                 stdin=subprocess.DEVNULL,
@@ -275,11 +259,11 @@ class ManagedBroker:
         address = BrokerOptions(self.host, self.port) if self.port else BrokerOptions().on_socket(str(self.socket))
         while time.monotonic() < until:
             if process.poll() is not None:
-                return f"it ended with exit code {process.returncode}{self._log_tail()}"
+                return f"it ended with exit code {process.returncode}{self._output.tail()}"
             if _answers(address):
                 return None
             self._stopping.wait(0.01)
-        return f"{address} does not answer after {ANSWER_S} s{self._log_tail()}"
+        return f"{address} does not answer after {ANSWER_S} s{self._output.tail()}"
 
     def _await_end(self, process: subprocess.Popen[bytes]) -> None:
         """A thread waits: `wait` with a time-out would poll, and some builds of Python have no `pidfd_open`."""
@@ -295,26 +279,7 @@ class ManagedBroker:
             if homeless:
                 with suppress(OSError):
                     self._make_folders()
-            self._trim_log()
-
-    def _trim_log(self) -> None:
-        """Rotate the log when it is too large. If the copy fails on a full disk, still truncate, to free space."""
-        try:
-            if self.log_file.exists() and self.log_file.stat().st_size > LOG_BYTES_MAX:
-                try:
-                    shutil.copy(self.log_file, self.log_file.with_suffix(".log.1"))
-                finally:
-                    os.truncate(self.log_file, 0)  # Mosquitto keeps writing to the same open file
-        except OSError as error:
-            _log.warning("%s cannot be moved aside: %s", self.log_file, error)
-
-    def _logged(self) -> str:
-        """What the last Mosquitto has logged."""
-        return self.log_file.read_bytes()[self._log_from :].decode(errors="replace")
-
-    def _log_tail(self) -> str:
-        lines = self.log_file.read_text(encoding="utf-8", errors="replace").splitlines()[-LOG_TAIL_LINES:]
-        return f"; the end of {self.log_file}:\n" + "\n".join(lines) if lines else ""
+            self._output.rotate()
 
 
 def _socket_in(directory: Path) -> Path | None:
@@ -340,25 +305,6 @@ def _spare_of(saved: Path) -> Path:
             except OSError:  # not every file system has links
                 shutil.copy(saved, spare)
     return spare
-
-
-def account_for(directory: Path) -> pwd.struct_passwd | None:
-    """The account that runs the broker instead of root, or None if root must run it."""
-    accounts = {each.pw_name: each for each in pwd.getpwall()}
-    account = next((accounts[name] for name in _USERS if name in accounts), None)
-    if account is None or not all(_may_enter(account, each) for each in (directory, *directory.parents)):
-        _log.warning("mosquitto runs as root: no other user (%s) may enter %s", " or ".join(_USERS), directory)
-        return None
-    return account
-
-
-def _may_enter(account: pwd.struct_passwd, directory: Path) -> bool:
-    found = directory.stat()
-    if found.st_uid == account.pw_uid:
-        return bool(found.st_mode & stat.S_IXUSR)
-    if found.st_gid == account.pw_gid:
-        return bool(found.st_mode & stat.S_IXGRP)
-    return bool(found.st_mode & stat.S_IXOTH)
 
 
 def _answers(address: BrokerOptions) -> bool:
@@ -388,28 +334,3 @@ def _end(process: subprocess.Popen[bytes]) -> None:
     _log.warning("mosquitto (pid %d) did not end within %s s and is killed", process.pid, END_S)
     process.kill()
     process.wait()
-
-
-def check_port(host: str, port: int) -> None:
-    """Raises BrokerError if no broker can listen there."""
-    try:
-        socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET).close()
-    except OSError as error:
-        if error.errno != errno.EADDRINUSE:
-            text = f"port {port} on {host} cannot be used ({error.strerror}); choose another [broker] port"
-            raise BrokerError(text) from error
-        who = ""
-        with suppress(psutil.Error, OSError):  # this user may not see the process
-            who = next((f" ({one.name()}, process id {one.pid})" for one in listeners(port)), "")
-        raise BrokerError(
-            f"port {port} on {host} is taken by another process{who}. Does `piriscale up` run already, or the "
-            "mosquitto service? End it (Ctrl-C there; systemctl disable --now mosquitto), or choose another "
-            "[broker] port"
-        ) from error
-
-
-def listeners(port: int) -> Iterator[psutil.Process]:
-    """The processes that listen on a port, as far as this user sees them. Raises psutil.Error and OSError."""
-    for one in psutil.net_connections("tcp"):
-        if one.status == psutil.CONN_LISTEN and one.laddr and one.laddr.port == port and one.pid:
-            yield psutil.Process(one.pid)

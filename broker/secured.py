@@ -21,9 +21,9 @@ from broker.access import (
     guests_text,
     with_adapters,
 )
+from broker.accounts import account_for
 from broker.certificates import BROKER, CA_FILE, GUESTS_FILE, CertificateError, give, issued_in, put
 from broker.configuration import CONNECTIONS_MAX, MosquittoConfiguration, ServerTls
-from broker.mosquitto import account_for
 from schemas.shell import command
 from schemas.topics import RESERVED, reserved_text
 

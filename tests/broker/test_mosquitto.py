@@ -14,10 +14,11 @@ from pathlib import Path
 
 import pytest
 
-from broker import mosquitto
+from broker import mosquitto, mosquitto_log
 from broker.bus import Identity, Subscription
 from broker.configuration import MosquittoConfiguration, ServerTls
-from broker.mosquitto import BrokerError, find_mosquitto
+from broker.errors import BrokerError
+from broker.mosquitto import find_mosquitto
 from schemas.codec import MESSAGE_BYTES_MAX, Frame
 from tests.broker.started import Started
 from tests.fixtures.broker import RunningBroker, WatchedBroker, free_port, has_mosquitto, running_broker
@@ -237,8 +238,8 @@ class TestLiving:
         self, managed: WatchedBroker, monkeypatch: pytest.MonkeyPatch
     ) -> None:
         wait(lambda: managed.log_file.read_text().count("piriscale-start-") >= 2)  # the probe has come and gone
-        monkeypatch.setattr(mosquitto, "LOG_BYTES_MAX", 1)
-        managed._trim_log()
+        monkeypatch.setattr(mosquitto_log, "BYTES_MAX", 1)
+        managed._output.rotate()
         assert managed.log_file.stat().st_size == 0
         assert managed.log_file.with_suffix(".log.1").stat().st_size > 0
         socket.create_connection((managed.host, managed.port)).close()
@@ -251,13 +252,19 @@ class TestLiving:
         with WatchedBroker(tiny_disk / "broker", MosquittoConfiguration(port=free_port())) as managed:
             first = managed.pid
             fill(tiny_disk)
-            monkeypatch.setattr(mosquitto, "LOG_BYTES_MAX", 1)
+            monkeypatch.setattr(mosquitto_log, "BYTES_MAX", 1)
             wait(lambda: managed.log_file.stat().st_size == 0)
             assert managed.pid == first
             assert first is not None
             os.kill(first, signal.SIGKILL)
             wait(lambda: managed.pid not in (None, first))
             wait(lambda: managed.problem is None)
+
+    def test_it_starts_on_a_disk_that_has_no_room_for_its_configuration(self, tiny_disk, real_processes) -> None:
+        fill(tiny_disk)
+        with WatchedBroker(tiny_disk / "broker", MosquittoConfiguration(port=free_port())) as managed:
+            assert managed.problem is None
+            socket.create_connection((managed.host, managed.port)).close()
 
     def test_what_it_saved_and_cannot_read_again_is_set_aside(self, tmp_path: Path, real_processes: None) -> None:
         """As after it was filled up to its memory_limit: it never started again."""

@@ -12,6 +12,7 @@ import psutil
 import pytest
 
 from broker import mosquitto
+from broker.ports import listeners
 from components.common.settings import load_settings
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.private_socket import own_socket, socket_for, stands_behind
@@ -108,7 +109,7 @@ def test_doctor_finds_it_closed(system):
 
 def test_a_public_broker_that_is_filled_restarts_and_metrics_are_heard_again(system):
     def public_pid():
-        return next((one.pid for one in mosquitto.listeners(system.broker_port)), None)
+        return next((one.pid for one in listeners(system.broker_port)), None)
 
     before = public_pid()
     with PlainClient("127.0.0.1", system.broker_port, "filler") as filler:

@@ -6,7 +6,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from broker.configuration import MosquittoConfiguration
-from broker.mosquitto import SOCKET_BYTES_MAX, BrokerError, ManagedBroker, check_port
+from broker.errors import BrokerError
+from broker.mosquitto import SOCKET_BYTES_MAX, ManagedBroker
+from broker.ports import check_port
 from components.common.set_aside import new_name
 from components.common.settings import Settings, state_directory
 from components.tools.cli.errors import CliError

@@ -93,7 +93,7 @@ def _of_ordinary_user(settings: BrokerSettings) -> Iterator[Path]:
     """The socket of an `up` that an ordinary user runs: that of the user whose broker has the port."""
     import psutil  # most commands do without it
 
-    from broker.mosquitto import listeners
+    from broker.ports import listeners
 
     ending = str(_below(Path("/"), settings))
     with suppress(psutil.Error, OSError):

@@ -8,8 +8,9 @@ from typing import Final
 from broker.bus import Connected, Disconnected, Identity, Inbox
 from broker.client import MqttBus
 from broker.configuration import PACKET_MAX
+from broker.errors import BrokerError
 from broker.limits import BrokerLimits
-from broker.mosquitto import BrokerError, find_mosquitto
+from broker.mosquitto import find_mosquitto
 from broker.options import BrokerOptions
 from broker.probe import Probe
 from components.common.settings.broker import BrokerSettings

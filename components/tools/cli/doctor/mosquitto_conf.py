@@ -10,7 +10,7 @@ from typing import Final
 import psutil
 
 from broker.configuration import GONE_IN_3, is_loopback
-from broker.mosquitto import listeners
+from broker.ports import listeners
 from components.common.settings.broker import BrokerSettings
 from components.tools.cli.doctor.checks import Finding, note, ok, wrong
 from components.tools.cli.identity import options_of
