@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import requests
 import yaml
 
 from tests.fixtures.broker import free_port
@@ -88,8 +89,9 @@ def scraping(metrics_port: int, folder: Path) -> Iterator[Prometheus]:
 def _await_ready(port: int, process: "subprocess.Popen[bytes]", log: Path) -> None:
     def ready() -> bool:
         assert process.poll() is None, log.read_text(encoding="utf-8", errors="replace")
-        with contextlib.suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}/-/ready", timeout=2):
-            return True
+        # It answers 503 while it starts. urlopen would raise that as an error that must be closed.
+        with contextlib.suppress(OSError):
+            return requests.get(f"http://127.0.0.1:{port}/-/ready", timeout=2).ok
         return False
 
     eventually(ready, "Prometheus does not start")
