@@ -1,4 +1,4 @@
-"""Instant raises: the chain grants a permit in advance, and the agent applies it at the moment of need."""
+"""The permit says what each container may have, and the agent's watcher decides what it has now."""
 
 from typing import Annotated, Final, Literal
 
@@ -6,35 +6,49 @@ from pydantic import Field
 
 from schemas.limits import Amount, Limits, MiB, Millicores
 from schemas.message import Count, Frozen, LongMessage, Message, Name, Text
+from schemas.proposals import NeedKind, Purpose
 from schemas.resources import HOLDS_MAX, SETS_MAX, ProcessorSet
 
 PERMITTED_MAX: Final = 500
 """The most workloads in one permit, so that it fits into a message."""
 REFUSALS_MAX: Final = 50
-"""The most entries in each of a status's two lists of refusals."""
+"""The most entries in each of a status's lists of refusals and proposals."""
 PASSED_MAX: Final = 16
 """The most neighbours that `pinned` names for one container."""
 
 
-class MemoryBounds(Frozen):
-    """How far the agent may lower a memory limit by itself."""
+class Range(Frozen):
+    """What both kinds of limit have in a permit, in millicores or MiB."""
 
-    floor: MiB | None = Field(None, description="unused memory above this may go to others; absent: none does")
     restore_after_s: float | None = Field(
         None, gt=0, allow_inf_nan=False, description="an unused raise steps back after this long; absent: never"
     )
-    baseline: MiB | None = Field(
-        None, description="a run that sizes its heap by its limit starts with this, not with an action's raise"
+    rest: Count | None = Field(
+        None, description="an undisturbed limit drifts to this, and gets it from free capacity; absent: its floor"
+    )
+    need: Count | None = Field(None, description="the agent makes room for this limit, and proposes what fits")
+    need_kind: NeedKind | None = Field(None, description="why it needs that; absent: its limit is nearly used")
+    lowest: Count | None = Field(None, description="it gives even what is below its floor, down to this")
+    lowest_for: Count | None = Field(
+        None, description="the least priority that gets that; 101: only baselines and manual actions, 102: floors"
     )
 
 
-class CpuBounds(Frozen):
-    """The rank with which a container gets and gives CPU."""
+class MemoryBounds(Range):
+    """The range of a memory limit."""
+
+    floor: MiB | None = Field(None, description="unused memory above this may go to others; absent: none does")
+    baseline: MiB | None = Field(
+        None, description="set if an action has raised the limit; a run that sizes its heap starts with this"
+    )
+
+
+class CpuBounds(Range):
+    """The range of a CPU limit, and the rank with which its container gets and gives CPU."""
 
     job: bool = Field(False, description="true: nobody waits for it, so it yields to services of its priority")
     most_borrowed: Millicores | None = Field(
-        None,
-        description="set for a job that borrows; what the agent has taken returns up to this limit",
+        None, description="set for a job that borrows idle CPU, which it gets up to this limit"
     )
 
 
@@ -49,7 +63,7 @@ class Protection(Frozen):
 
 
 class InstantBounds(Frozen):
-    """How far the agent may change the limits of one container by itself."""
+    """What one container may have."""
 
     workload_id: Name
     runtime_id: str = Field(max_length=256, description="the container; a re-created one needs a new permit")
@@ -58,13 +72,10 @@ class InstantBounds(Frozen):
         None, description="it may lower the CPU limit to this for another container; absent: not at all"
     )
     factor: float = Field(2.0, ge=1, le=100, description="one raise multiplies a limit by this")
-    memory: MemoryBounds | None = Field(
-        None, description="set if the agent alone moves the memory limit; absent: it only raises that limit"
-    )
-    cpu: CpuBounds | None = Field(
-        None,
-        description="set if the agent alone moves CPU between such containers; absent: it takes only unused CPU",
-    )
+    memory: MemoryBounds | None = Field(None, description="absent: the agent leaves the memory limit alone")
+    cpu: CpuBounds | None = Field(None, description="absent: the agent leaves the CPU limit alone")
+    proposes: bool | None = Field(None, description="true: the agent writes no limit of it, and only proposes")
+    observed: bool | None = Field(None, description="true: no neighbour is lowered for what it is proposed")
     priority: Count | None = Field(None, description="who is served first when several need the last capacity")
 
 
@@ -145,6 +156,7 @@ class Permit(LongMessage):
     protection: _Protection = None
     pinned: _Pinned = None
     kept_for_host: Count | None = Field(None, description="the MiB of `grantable` that no automatic raise takes")
+    for_peaks: Count | None = Field(None, description="the MiB of `ceiling` that only a memory peak takes")
     host_margin: Count | None = Field(
         None, description="MiB that stay available on the machine if all limits are filled; absent: not checked"
     )
@@ -184,10 +196,22 @@ class InstantRefusal(Frozen):
     ts: Count | None = Field(None, description="when it was refused, UTC epoch ms; absent: it has not asked")
 
 
+class Proposal(Frozen):
+    """A change that the agent has decided, but leaves to an action. It holds while the limit is `before`."""
+
+    workload_id: Name
+    runtime_id: str = Field(max_length=256)
+    limit: Literal["cpu_limit", "memory_limit"]
+    before: Count = Field(description="the limit in force, in millicores or MiB")
+    after: Count = Field(description="the limit that it should have; the same: there is no room for its need")
+    purpose: Purpose
+    for_workload: Name | None = Field(None, description="with ROOM: who gets the capacity")
+
+
 class PermitStatus(LongMessage):
     """The part of its permit that an agent applies now. It answers a permit, and follows each change."""
 
-    divisible = ("workloads", "unwatched", "refusals", "earlier_refusals", "blocked")
+    divisible = ("workloads", "unwatched", "proposing", "proposals", "refusals", "earlier_refusals", "blocked")
 
     node: Name
     boot_id: Count
@@ -195,6 +219,12 @@ class PermitStatus(LongMessage):
     workloads: _Workloads = Field((), description="the containers that are watched; empty after expiry")
     unwatched: dict[Name, Text] = Field(
         {}, description="permitted workloads with a limit that the agent cannot raise by itself, and why"
+    )
+    proposing: dict[Name, Limits] | None = Field(
+        None, max_length=PERMITTED_MAX, description="the limits up to which the agent only proposes raises"
+    )
+    proposals: tuple[Proposal, ...] | None = Field(
+        None, max_length=REFUSALS_MAX, description="the changes that it asks PolicyManager for; absent: none"
     )
     covers_starts: bool | None = Field(None, description="true: it also applies to runs that begin later")
     expired: bool = Field(False, description="the permit was not renewed in time")
@@ -230,4 +260,5 @@ class InstantChange(Message):
     growth_mib_s: Count | None = Field(None, description="how fast that memory grew, MiB per second")
     used_cpu: Count | None = Field(None, description="the recent usage of a lowered container, millicores")
     in_use: bool | None = Field(None, description="true: a lowered container may have been using that CPU")
+    makes_room: bool | None = Field(None, description="true: it was lowered so that other limits fit")
     throttled_ms: Count | None = Field(None, description="for how long the CPU limit had just held it back")

@@ -187,8 +187,8 @@ TOPICS: Final[tuple[Topic, ...]] = (
     Topic("node/{node}/instant", InstantChange, {_NA}, {_CLI, _ANY}),
     Topic("node/{node}/update", UpdateRequest, {_AC, _ANY}, {_NA}),
     Topic("node/{node}/update/reply", UpdateReply, {_NA}, {_AC, _ANY}),
-    Topic("node/{node}/status/get", StatusRequest, {_RM, _PM, _CLI, _ANY}, {_NA}),
-    Topic("node/{node}/status/reply", StatusReply, {_NA}, {_RM, _PM, _CLI, _ANY}),
+    Topic("node/{node}/status/get", StatusRequest, {_RM, _CLI, _ANY}, {_NA}),
+    Topic("node/{node}/status/reply", StatusReply, {_NA}, {_RM, _CLI, _ANY}),
     Topic(
         "node/{node}/actual", NodeSnapshot, {_NA}, {_MS, _PM, _AC, _RM, _MA}, retained=True, deleters={_CLI, _RM}
     ),

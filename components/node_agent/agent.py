@@ -30,6 +30,7 @@ from components.node_agent.permit.supervisor import (
     WatcherChanged,
     WatcherHealth,
     WatcherMeasured,
+    WatcherProposed,
     WatcherRefused,
 )
 from components.node_agent.permit.validity import RENEWERS
@@ -176,6 +177,7 @@ class NodeAgent(Component):
             self.handlers[ComponentStatus] = self._permits.on_status
             self.handlers[WatcherChanged] = self._permits.on_change
             self.handlers[WatcherRefused] = self._refused
+            self.handlers[WatcherProposed] = self._permits.on_proposal
             self.handlers[WatcherMeasured] = self._measured
             self.handlers[WatcherHealth] = self._permits.on_health
 

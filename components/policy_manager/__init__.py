@@ -1,12 +1,11 @@
-"""PolicyManager: shares each node between its workloads, and answers each performance event.
+"""PolicyManager: says what each workload may have, and answers each performance event.
 
-    samples ─▶ measurement ─▶ inputs ─▶ rules ─▶ allocation ─▶ output ─▶ scaling/action
+    samples ─▶ measurement ─▶ inputs ─▶ rules ─▶ output ─▶ resources/permit, scaling/action
 
-These five packages are pure. `handlers` runs them, `state` holds their inputs, and `storage` keeps those on disk.
-`ownership` keeps the baselines in step with ResourceManager, which knows the limits that each owner has set.
+These four packages are pure. `handlers` runs them, `state` holds their inputs, and `storage` keeps those on disk.
 `manager` is the component. `sizing` computes the advice of `piriscale recommend`, and steers nothing.
 
-PolicyManager reserves nothing and touches no runtime: ResourceManager alone grants capacity.
+PolicyManager looks at one workload at a time. The node's watcher shares the node, and ResourceManager grants.
 """
 
 import uuid

@@ -25,7 +25,7 @@ from schemas.codec import BadRequest, Cleared
 from schemas.enums import EventOutcome, Reason
 from schemas.instant import PermitStatus
 from schemas.metrics import ContainerMetrics
-from schemas.node import NodeSnapshot, StatusReply
+from schemas.node import NodeSnapshot
 from schemas.performance import PerfDegraded, PerfEvent, PerfRecovered
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import ControlState, NodeLoans, ScalingControl, ScalingStatus, VehicleMode
@@ -54,7 +54,6 @@ _HANDLERS: Final[dict[type, _Handler]] = {
     NodeCapacity: reports.on_capacity,
     ContainerMetrics: reports.on_samples,
     NodeSnapshot: reports.on_snapshot,
-    StatusReply: reports.on_agent_reply,
     PermitStatus: permits.on_status,
     WorkloadDemand: reports.on_demand,
     NodeLoans: reports.on_loans,
@@ -75,8 +74,6 @@ class PolicyManager(Durable):
         self.state = State(settings, journal, new_id, self.requests)
         self._waiting_events: dict[str, tuple[PerfEvent, float]] = {}
         """The events that wait for the state of their workload, each with the time at which it stops waiting."""
-        self._active: set[str] = set()
-        """The nodes on which time alone may change something."""
         self._sampled: set[str] = set()
         """The nodes that new samples caused to be reconciled within this second. The periodic pass skips them."""
         self._informed_at = math.inf
@@ -147,14 +144,16 @@ class PolicyManager(Durable):
         """Reconcile a node. An event cannot wait for a tick, so it is decided in the same commit."""
         node, informed = self.state.nodes.get(name), now.monotonic >= self._informed_at
         self.state.changed.discard(name)
-        self._active.add(name)  # if the commit fails, this node is retried each second and blocks no other node
+        self.state.active.add(
+            name
+        )  # if the commit fails, this node is retried each second and blocks no other node
         with self.state.work(now) as work:
             if event is not None:
                 events.on_event(self.state, event, work)
             plans = settle(self.state, node, work, informed=informed) if node else []
         if node is None or (informed and is_at_rest(node, plans, work.at)):
-            self._active.discard(name)
-        # The permit goes first, so that the agent does not give away the capacity which an action frees.
+            self.state.active.discard(name)
+        # The permit goes first, so that the agent does not give away the capacity which an action waits for.
         asked = [*permits.update(self.state, node, plans, work.at, now.monotonic)] if node and informed else []
         if event is not None and work.change.begins:  # send the action now, and the plan at the next tick
             self.state.changed.add(name)
@@ -170,7 +169,7 @@ class PolicyManager(Durable):
         """
         if now.monotonic >= self._chore_at:
             self._chore_at = now.monotonic + CHORE_S
-            self.state.changed |= self._active - self._sampled
+            self.state.changed |= self.state.active - self._sampled
             self._sampled.clear()
             self._expire_plans(self.state.journal.clock(now))
             if now.monotonic >= self._informed_at + CHORE_S:  # by then a first plan has found the baselines
@@ -192,7 +191,7 @@ class PolicyManager(Durable):
         for name, kept in list(self.state.standing.items()):
             for workload in [one for one, plan in kept.items() if plan.facts.now <= self._expired_at]:
                 del kept[workload]
-                self.state.changed |= self._active & {name}
+                self.state.changed |= self.state.active & {name}
             if not kept:
                 del self.state.standing[name]
         self._expired_at = at

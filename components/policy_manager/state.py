@@ -17,9 +17,8 @@ from components.common.messaging.repeater import Repeater
 from components.common.pullpiri.cpu_thresholds import must_not_borrow
 from components.common.ranking import is_service
 from components.common.settings import Settings
-from components.policy_manager.allocation.background import why_not_yielding
-from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.marks import baselines, new_mark, valid_record
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import Record
 from components.policy_manager.inputs.workload import Workload
@@ -27,9 +26,9 @@ from components.policy_manager.measurement.tuning import STALE_S
 from components.policy_manager.measurement.usage import Usage
 from components.policy_manager.output.exposition import Counts
 from components.policy_manager.output.messages import Stamp, outcome_of
-from components.policy_manager.ownership.accounts import unchanged_accounts, valid_record
-from components.policy_manager.rules import refusals
+from components.policy_manager.rules.background import why_not_yielding
 from components.policy_manager.rules.bottlenecks import MEMORY_METRIC
+from components.policy_manager.rules.plan import Plan
 from components.policy_manager.sizing import Sizing
 from components.policy_manager.sizing.store import file_beside
 from components.policy_manager.storage.control import Control
@@ -49,7 +48,7 @@ NODES_MAX: Final = 10_000
 KEPT_LONGER: Final = 50
 """The record of a vanished workload is kept this many times longer if it has a changed limit or headroom.
 
-That makes 100 days instead of two, so that a vehicle which was parked for weeks still knows its baselines.
+That makes 100 days instead of two, so that a vehicle which was parked for weeks still knows its peaks.
 """
 _NO_CHANGE: Final = Change()
 
@@ -108,6 +107,8 @@ class State:
         self.nodes: dict[str, Node] = {}
         self.changed: set[str] = set()
         """The nodes that must be reconciled."""
+        self.active: set[str] = set()
+        """The nodes on which time alone may change something."""
         self.standing: dict[str, dict[Workload, Plan]] = {}
         """By node, the plans that its next pass need not make again."""
         self.names = NodeNames()
@@ -119,7 +120,7 @@ class State:
         self.earlier: dict[Key, LegacyRecord] = {}
         """The rows of a journal up to version 7. Each is converted when its workload's limits are reported."""
         self.adopts_until = -math.inf
-        """Until this monotonic time, a new journal takes its baselines from the plans that are still retained."""
+        """Until this monotonic time, a new journal takes its peaks from the plans that are still retained."""
         self._new_id, self._requests, self._size = new_id, requests, 0
         self.policy_checksum = policy_checksum(settings)
         self._identity = DECIDER if settings.broker.names_identities else ""
@@ -184,7 +185,7 @@ class State:
             quiet_s = work.at - max(
                 workload.record.ended_at, workload.record.recovered_at, workload.record.needed_baseline_at
             )
-            off_baseline = any(account.given != account.baseline for account in workload.record.accounts.values())
+            off_baseline = any(mark.cause for mark in workload.record.marks.values())
             old = quiet_s >= after_s * (KEPT_LONGER if off_baseline or workload.record.headroom else 1)
             if old and not (workload.reported or workload.actions or workload.record.pending_event_id):
                 work.change.records |= (
@@ -234,6 +235,8 @@ class State:
         node, policy = self.nodes[workload.node], workload.policy
         if (priority := workload.priority) != policy.priority:
             policy = policy.model_copy(update={"priority": priority})
+        record, limits = valid_record(workload, at), workload.limits(at)
+        known = workload.reported.baselines if workload.reported else {}
         facts = Facts(
             name=workload.name,
             now=at,
@@ -242,18 +245,19 @@ class State:
             watched=workload.watched,
             serves=workload.is_service,
             preallocates=workload.preallocates,
-            instant=frozenset(node.instant_limits(workload)),
             node_moves_cpu=node.moves_cpu(workload),
             node_moves_memory=node.moves_memory(workload),
-            refusal=partial(refusals.in_force, node, workload, at),
-            can_free_memory=partial(refusals.can_free_memory, node, workload, at),
+            refusal=partial(node.refusal, workload, at),
+            stopped=workload.stopped,
+            makes_way=workload.stopped and node.awaits_room,
             running_since=at if workload.stopped else workload.running_since,
-            fills_memory=workload.fills_memory(at),
             default_weight=node.default_weight,
             policy=policy,
-            record=valid_record(workload, at),
-            limits=workload.limits(at),
-            unchanged=unchanged_accounts(workload, at),
+            record=record,
+            limits=limits,
+            own=baselines(workload, record, limits),
+            by_hand=frozenset(name for name, one in known.items() if one.manual),
+            new_mark=partial(new_mark, workload.reported),
             floors=workload.reported.floors if workload.reported else {},
             requested=workload.reported.requested if workload.reported else frozenset(),
             possible=node.possible(workload),
@@ -268,8 +272,6 @@ class State:
             neighbourhood=partial(node.neighbourhood, workload),
             rival=workload.rival,
             peer_needing_weight=partial(node.peer_needing_weight, workload),
-            fair_share=partial(node.fair_share, workload),
-            waits_for_extra=workload.waits_for_extra,
             may_borrow=workload.borrows_above is not None,
         )
         if node.policy_at_risk and must_not_borrow(self.settings, policy) and workload.serves is None:

@@ -3,7 +3,7 @@
 from random import Random
 
 from components.node_agent.permit.claims import SharedPool
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherProposed, WatcherRefused
 from components.node_agent.watcher.meters.throttling import Throttling
 from components.node_agent.watcher.plan import MEMORY, CpuCounters, Memory
 from components.node_agent.watcher.pool import Pool
@@ -163,6 +163,8 @@ class WatcherProcess:
             self._post(WatcherChanged(report))
         for refusal in self._own_pool.refusals.take():
             self._post(WatcherRefused(refusal))
+        for proposal in self._own_pool.proposals.take():
+            self._post(WatcherProposed(proposal))
 
     def _restart(self):
         self._start()

@@ -65,8 +65,6 @@ class PolicySettings(Section):
     baseline: WrittenLimits = Limits()
     """The limits to return to after `restore_after_s`; by default the limits before the first scaling."""
     cooldown_s: Annotated[float, Field(ge=0, le=86_400)] = 10.0
-    patience: Annotated[int, Field(ge=1, le=100)] = 2
-    """Only where it is set: a search ends after so many raises in a row that left the metric as it was."""
     undo: bool = True
     """Whether scalings that did not help are undone."""
     restore_after_s: Annotated[Seconds | None, _none_for("never")] = 60.0

@@ -18,7 +18,7 @@ from components.node_agent.permit.supervisor import WatcherHandle
 from components.node_agent.runtime import NO_LIMITS, Container
 from components.node_agent.watcher import plan as shared
 from components.node_agent.watcher.law.memory_rule import STEADY_S
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Plan, State, range_of
 from components.node_agent.watcher.pool import VALUES_KEPT, Pool, is_claimed
 from schemas.enums import Reason
 from schemas.instant import PERMITTED_MAX
@@ -152,9 +152,17 @@ class SharedPool:
                     self._pool.store.save(state)
             self._in_use, self._early_claims = True, {}
             self._pool.install(plan, self._clock())
-            self.most = {key: one["most"] for key, one in plan["members"].items() if one["most"] or one["least"]}
+            self.most = {
+                key: {name: most for name, most in one["most"].items() if name in written}
+                for key, one in plan["members"].items()
+                if (
+                    written := {
+                        it for it in (*one["most"], *one["least"]) if not range_of(one, it).get("proposes")
+                    }
+                )
+            }
             self.revertible &= self.most.keys()
-        if self.most or stand_by:
+        if self.most or stand_by or any("ranges" in one for one in plan["members"].values()):
             self._watcher.start()
         self._watcher.wake()
 

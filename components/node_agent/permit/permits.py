@@ -13,13 +13,14 @@ from components.node_agent.permit.changes import Changes, is_raise
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.early_runs import EarlyRuns
 from components.node_agent.permit.planning import Planned, Planner, Starts
+from components.node_agent.permit.proposals import StandingProposals
 from components.node_agent.permit.refusals import RecentRefusals
 from components.node_agent.permit.runs import Runs
 from components.node_agent.permit.saving import Saver
 from components.node_agent.permit.scopes import Scopes
 from components.node_agent.permit.standing import StandingPermit
 from components.node_agent.permit.store import PermitStore
-from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherRefused
+from components.node_agent.permit.supervisor import WatcherChanged, WatcherHealth, WatcherProposed, WatcherRefused
 from components.node_agent.permit.validity import Validity
 from components.node_agent.runtime import Container, ContainerRuntime, RunBegins
 from components.node_agent.watcher.plan import CPU
@@ -58,7 +59,7 @@ class Permits:
         stored = self._saver.saved
         self._standing, self._runs = StandingPermit(settings, stored), Runs(stored)
         self._permit = self._stored_terms = stored.terms if stored else None
-        self._early, self._refusals = EarlyRuns(), RecentRefusals()
+        self._early, self._refusals, self._proposals = EarlyRuns(), RecentRefusals(), StandingProposals()
         self._validity, self._changes, self._scopes = Validity(), Changes(), Scopes(runtime, pool)
         self._expired = False
         self._moved: set[str] = set()
@@ -81,7 +82,7 @@ class Permits:
     def due_at(self) -> float:
         """When the permit expires, deferred changes are published, or a failed plan is tried again."""
         retry_at = self._poller.due_at if self._install_problem else math.inf
-        parts = (self._changes, self._scopes, self._saver, self._refusals)
+        parts = (self._changes, self._scopes, self._saver, self._refusals, self._proposals)
         return min(self._expires_at, retry_at, *(part.due_at for part in parts))
 
     @property
@@ -166,8 +167,9 @@ class Permits:
             self._permit = self._permit.model_copy(update={"workloads": (), "starts": None})
             self._expired = self._outdated = True
         deferred: Sequence[Output] = self._changes.flush() if now.monotonic >= self._changes.due_at else ()
-        if now.monotonic >= self._refusals.due_at:
+        if now.monotonic >= min(self._refusals.due_at, self._proposals.due_at):
             self._refusals.expire(now.monotonic)
+            self._proposals.expire(now.monotonic)
             deferred = [*deferred, *self._publish()]
         return [*deferred, *self._scopes.tick(now), *self._begin(now), *self._saver.tick(now)]
 
@@ -185,6 +187,11 @@ class Permits:
         """Publish what the watcher could not give, and why."""
         terms = self._installed[1].permit if self._installed else None
         self._refusals.add(news.refusal, terms, now.monotonic, now.epoch_ms)
+        return self._publish()
+
+    def on_proposal(self, news: WatcherProposed, now: Instant) -> list[Output]:
+        """Publish which actions the watcher asks for."""
+        self._proposals.add(news.proposal, now.monotonic)
         return self._publish()
 
     def on_health(self, health: WatcherHealth, now: Instant) -> list[Output]:
@@ -231,7 +238,9 @@ class Permits:
         before = {one.runtime_id for one in self._installed[1].watched} if self._installed else set()
         self._installed, self._install_problem = (permit, planned), None
         self._moved = {one.runtime_id for one in planned.watched if one.memory and one.most.memory_limit}
-        self._followed = {one.runtime_id for one in planned.watched if one.cpu and one.most.cpu_limit}
+        self._followed = {
+            one.runtime_id for one in planned.watched if one.cpu and not one.cpu.job and one.most.cpu_limit
+        }
         withdrawn = self._withdrawn(now) if before - self._pool.most.keys() else ()
         # An earlier agent may have died between a raise and its protection.
         protection = self._scopes.protect(self._pool.most.keys() - before, now)
@@ -255,6 +264,8 @@ class Permits:
             generation=permit.generation if permit else 0,
             workloads=planned.watched if planned and self._pool.most else (),
             unwatched=planned.unwatched if planned else {},
+            proposing=(planned and planned.proposing) or None,
+            proposals=self._proposals.all or None,
             covers_starts=bool(permit and permit.starts) or None,
             expired=self._expired and permit is self._permit,
             problem=self.problem and self.problem[:4096],

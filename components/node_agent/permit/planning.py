@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from functools import partial
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 from components.node_agent.errors import ContainerRuntimeError
 from components.node_agent.memo import Memo
@@ -12,7 +12,7 @@ from components.node_agent.observing.observe import ContainerSample, Observation
 from components.node_agent.permit.claims import SharedPool
 from components.node_agent.permit.refusals import blocked, with_all_holders
 from components.node_agent.runtime import NO_LIMITS, ContainerRuntime, Enforced
-from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Place, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, Amounts, Member, Place, Plan, Range, range_of
 from schemas.instant import REFUSALS_MAX, InstantBounds, InstantRefusal, Permit
 from schemas.limits import ROOMS, Limits, parse_cpuset, rooms
 from schemas.node import Parent
@@ -42,6 +42,8 @@ class Planned(NamedTuple):
     """The watched limits for which there is no room at all. Only the first ones are published."""
     permit: Permit
     """The terms that the plan was made from."""
+    proposing: dict[str, Limits]
+    """By workload, the limits up to which raises are only proposed."""
 
 
 class Starts(NamedTuple):
@@ -104,7 +106,7 @@ class Planner:
         """The plan for the containers in `seen`. `epoch_ms` is the wall time of that observation."""
         starts = starts or Starts({}, frozenset(), frozenset(), is_stored=False)
         permitted = {bounds.runtime_id: bounds for bounds in permit.workloads}
-        members, watched, unwatched = {}, [], {}
+        members, watched, unwatched, proposing = {}, [], {}, {}
         runs = {(one.id, one.pid): seen.at - max(0, epoch_ms - one.started_at) / 1000 for one in seen.containers}
         self._started_at = {run: self._started_at.get(run, at) for run, at in runs.items()}
         reused_s = max(OBSTACLES_S, OBSTACLES_EACH_S * len(runs))
@@ -125,6 +127,8 @@ class Planner:
             member, applied = self._made.get(key, inputs, partial(_member, *inputs))
             members[key] = self._starting(key, member, starts) if applied else member
             watched += [applied] if applied else []
+            if (most := member["most"].get(CPU)) and range_of(member, CPU).get("proposes"):
+                proposing[run.name] = Limits(cpu_limit=most)
         self._made.keep_only(members)
         earlier = self._pool.members() if self._members is None else self._members
         ended_s = 0.0 if starts.is_stored else ENDED_S
@@ -140,13 +144,17 @@ class Planner:
             host_margin=permit.host_margin,
             members=members,
         )
+        if permit.for_peaks:
+            plan["for_peaks"] = permit.for_peaks
+        if permit.sets:
+            plan["usable_in_sets"] = {set_id(one.processors): one.usable for one in permit.sets}
         if permit.protection:
             plan["usable_cpu"] = permit.protection.usable_cpu
             plan["long_waiting_share"] = permit.protection.pressure_percent / 100
         used = {one.container.id: one.reading.memory_peak for one in seen.samples if one.reading}
         found = blocked(plan, used)
         refusals = (*(with_all_holders(one, permit) for one in islice(found, REFUSALS_MAX)), *found)
-        return Planned(plan, tuple(watched), unwatched, refusals, permit)
+        return Planned(plan, tuple(watched), unwatched, refusals, permit, proposing)
 
     def _starting(self, key: str, usual: Member, starts: Starts) -> Member:
         member = usual.copy()
@@ -212,7 +220,7 @@ class Planner:
         """Why the watcher must not write a limit, by the limit's name. An update must be able to follow it."""
         found = {}
         lowered = {CPU: bounds.least_cpu} if bounds.cpu and bounds.least_cpu else {}
-        for name, most in (lowered | _amounts(bounds.most)).items():
+        for name, most in {} if bounds.proposes else (lowered | _amounts(bounds.most)).items():
             if (
                 key := (sample.container.id, sample.container.pid, name, reading.memory_high)
             ) in self._writable_at:
@@ -289,13 +297,15 @@ def _member(
         member["unlimited"] = _amounts(run.unlimited)
     if run.protected_at is not None:
         member["protected"] = True
-    applied = bounds and _without(bounds, obstructed)
-    if applied is None or (applied.most.empty and not applied.cpu):
+    if bounds is None:
         return member, None
-    _permit(member, applied)
+    written = (
+        set[str]() if bounds.proposes else {*_amounts(bounds.most), *([CPU] if bounds.cpu else ())} - obstructed
+    )
+    _permit(member, bounds, written)
     if run.kept_cpu and CPU in member["least"]:
         member["least"][CPU] = max(member["least"][CPU], run.kept_cpu)
-    return member, applied
+    return member, _without(bounds, obstructed) if written else None
 
 
 def _without(bounds: InstantBounds, names: AbstractSet[str]) -> InstantBounds:
@@ -318,17 +328,37 @@ def _unwatched(member: Member, permit: Permit, *, ended: bool) -> Member:
     least = member["least"] if ended else {}
     limits = {name: min(limit, least.get(name, limit)) for name, limit in member["limits"].items()}
     owed = {} if ended else _amounts(_owed(permit, member["name"]))
-    return member | {"limits": limits, "most": {}, "least": {}, "owed": owed, "ended": ended}
+    found = member | {"limits": limits, "most": {}, "least": {}, "owed": owed, "ended": ended}
+    found.pop("ranges", None)
+    found.pop("most_borrowed", None)
+    return found
 
 
-def _permit(member: Member, bounds: InstantBounds) -> None:
-    member["most"] = bounds.most.numbers
+def _permit(member: Member, bounds: InstantBounds, written: AbstractSet[str]) -> None:
+    """Memory grows too fast for a proposal, so where it cannot be written, only an event asks for more."""
+    member["most"] = {name: most for name, most in _amounts(bounds.most).items() if name in {CPU, *written}}
     floors = {CPU: bounds.least_cpu, MEMORY: bounds.memory.floor if bounds.memory else None}
-    moved = member["most"].keys() | ({CPU} if bounds.cpu else set())
+    moved = member["most"].keys() | {name for name, own in ((CPU, bounds.cpu), (MEMORY, bounds.memory)) if own}
     member["least"] = {name: floor for name, floor in floors.items() if floor and name in moved}
+    ranges = {name: _range(bounds, name, is_written=name in written) for name in sorted(moved)}
+    if ranges := {name: own for name, own in ranges.items() if own}:
+        member["ranges"] = ranges
+    if bounds.observed:
+        member["observed"] = True
     if bounds.cpu:
         member["cpu_role"] = "job" if bounds.cpu.job else "service"
-    if bounds.cpu and bounds.cpu.most_borrowed:
+    if bounds.cpu and bounds.cpu.most_borrowed and CPU in member["least"]:
         member["most_borrowed"] = bounds.cpu.most_borrowed
     member["restore_after_s"] = bounds.memory.restore_after_s if bounds.memory else None
     member["factor"], member["priority"] = bounds.factor, bounds.priority or 0
+
+
+def _range(bounds: InstantBounds, name: str, *, is_written: bool) -> Range:
+    own = bounds.cpu if name == CPU else bounds.memory
+    fields = {"rest", "need", "need_kind", "lowest", "lowest_for", *(["restore_after_s"] if name == CPU else ())}
+    found = cast("Range", own.model_dump(mode="json", include=fields, exclude_none=True) if own else {})
+    if not is_written:
+        found["proposes"] = True
+    if name == MEMORY and bounds.memory and bounds.memory.baseline:
+        found["returns_by_action"] = True
+    return found

@@ -6,7 +6,7 @@ from typing import Final
 
 from components.node_agent.watcher.law.budget import Budget, is_worth
 from components.node_agent.watcher.law.refusals import refusal_of
-from components.node_agent.watcher.plan import CPU, MEMORY, Plan, Refusal
+from components.node_agent.watcher.plan import CPU, MEMORY, Plan, Refusal, range_of
 from schemas.instant import REFUSALS_MAX, InstantRefusal, Permit
 from schemas.limits import ROOMS, Amount
 from schemas.room import HOLDERS_NAMED, Bound
@@ -90,5 +90,8 @@ def blocked(plan: Plan, used_mib: Mapping[str, int]) -> Iterator[InstantRefusal]
         budget = Budget.of(plan, name, floors, floors, usage)
         for key, limit in limits.items():
             is_at_floor = limit == floors[key] < members[key]["most"].get(name, 0)
-            if is_at_floor and not is_worth(name, limit, budget.attainable(key)):
+            is_written = not range_of(members[key], name).get("proposes") and (
+                name == MEMORY or members[key].get("cpu_role") != "job"
+            )
+            if is_at_floor and is_written and not is_worth(name, limit, budget.attainable(key)):
                 yield InstantRefusal.model_validate(refusal_of(budget, key, budget.capacity.room(key), limit))

@@ -116,7 +116,7 @@ class Runs:
         self, permitted: tuple[InstantBounds, ...], seen: Observation, now: float, epoch_ms: int
     ) -> dict[str, int]:
         """Follow the runs. Returns, by container id, the limits that those which have just begun should get."""
-        bounds, found = {one.runtime_id: one for one in permitted if one.memory}, {}
+        bounds, found = {one.runtime_id: one for one in permitted if one.memory and one.most.memory_limit}, {}
         for sample in seen.samples:
             container, limit = sample.container, sample.reading and sample.reading.limits.memory_limit
             if limit and container.id in bounds:
@@ -131,7 +131,7 @@ class Runs:
 
     def later_limits(self, permitted: tuple[InstantBounds, ...], now: float) -> dict[str, int]:
         """By container id, the limits that runs should get when they have sized their heaps."""
-        runs = ((one, self._runs.get(one.workload_id)) for one in permitted)
+        runs = ((one, self._runs.get(one.workload_id)) for one in permitted if one.most.memory_limit)
         return {
             bounds.runtime_id: _limit_for(run.inherited, _floor(run, bounds), bounds)
             for bounds, run in runs
@@ -193,6 +193,7 @@ def _start_limit(run: _Run, bounds: InstantBounds) -> int | None:
     base = _heap_base(run, bounds)
     needed = min(run.inherited, run.ran_out_at) if base else run.inherited
     limit, created = _limit_for(needed, base or _floor(run, bounds), bounds), _created(run)
-    is_unused_raise = max(limit, created) < run.first_limit <= run.raised_to and bounds.memory.restore_after_s
+    returns = bounds.memory.restore_after_s and not bounds.memory.baseline
+    is_unused_raise = max(limit, created) < run.first_limit <= run.raised_to and returns
     is_due = min(run.inherited, limit) > run.first_limit or is_unused_raise
     return limit if is_due and run.limit <= max(limit, run.first_limit) else None

@@ -29,6 +29,7 @@ _NOT_STORED = {
     "pinned": None,
     "held": None,
     "for_unlimited": None,
+    "for_peaks": None,
     "unlimited": None,
     "protection": None,
     "sets": None,
@@ -169,7 +170,12 @@ class StandingPermit:
 
 
 def _of_memory(bounds: InstantBounds) -> InstantBounds:
-    return bounds.model_copy(update={"most": bounds.most.only([MEMORY]), "least_cpu": None, "cpu": None})
+    """What lasts of a workload's bounds. An action's raise does not step back before a permit names the run."""
+    own = bounds.memory or MemoryBounds()
+    after_s = None if own.baseline or own.rest else own.restore_after_s
+    memory = MemoryBounds(floor=own.floor, baseline=own.baseline, restore_after_s=after_s)
+    most = bounds.most.only([MEMORY])
+    return bounds.model_copy(update={"most": most, "least_cpu": None, "cpu": None, "memory": memory})
 
 
 def _rules(starts: StartTerms | None) -> object:

@@ -18,7 +18,7 @@ from broker.backoff import pause_after
 from components.node_agent.permit.watcher_scope import move_to_scope
 from components.node_agent.runtime import MemoryStep
 from components.node_agent.watcher.kernel.brake_files import remove_abandoned
-from components.node_agent.watcher.plan import Refusal
+from components.node_agent.watcher.plan import Proposal, Refusal
 
 _log = logging.getLogger(__name__)
 
@@ -46,6 +46,13 @@ class WatcherRefused:
     """The watcher could not give a container what it wanted."""
 
     refusal: Refusal
+
+
+@dataclass(frozen=True)
+class WatcherProposed:
+    """The watcher asks for an action, or no longer does."""
+
+    proposal: Proposal
 
 
 @dataclass(frozen=True)
@@ -179,6 +186,8 @@ class Supervisor:
                     self._report(fields["problem"] and f"the watcher cannot raise limits: {fields['problem']}")
                 elif "refused" in fields:
                     self._post(WatcherRefused(fields["refused"]))
+                elif "proposed" in fields:
+                    self._post(WatcherProposed(fields["proposed"]))
                 elif fields.keys() <= {"highest", "cpu_peaks", "braked"}:
                     self._post(WatcherMeasured(**fields))
                 else:

@@ -5,11 +5,14 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import cache, partial
 from typing import Final
 
+from components.node_agent.watcher import transfers
 from components.node_agent.watcher.kernel.idle_time import ProcessorLoad, Ticks
 from components.node_agent.watcher.law import cpu_rule
 from components.node_agent.watcher.law.budget import Budget, rounded_down
 from components.node_agent.watcher.law.cpu_rule import Party, Rank
 from components.node_agent.watcher.law.refusals import refusal_for_waiting
+from components.node_agent.watcher.law.rest import CALM_S
+from components.node_agent.watcher.law.room import Holder
 from components.node_agent.watcher.meters.cpu_meter import (
     CPU_PERIOD_S,
     PEAK_S,
@@ -20,10 +23,11 @@ from components.node_agent.watcher.meters.cpu_meter import (
     Usage,
 )
 from components.node_agent.watcher.meters.pressure import PRESSURE_PERIOD_S
-from components.node_agent.watcher.plan import CPU, Amounts, Member, Plan, Transfer
+from components.node_agent.watcher.plan import CPU, WORTH, Amounts, Member, Plan, Transfer, range_of
 from components.node_agent.watcher.pool import Change, Pool, Report
 from components.node_agent.watcher.watched import Watched
 from schemas.contention import FULL_SHARE, is_full, waiting_for_others
+from schemas.proposals import Purpose
 
 BUSY_SHARE: Final = 0.5
 """The node is busy while its services use more than this share of its CPU. A call to Podman takes a processor."""
@@ -39,7 +43,7 @@ Processors = frozenset[int]
 
 def moves_cpu(member: Member) -> bool:
     """Whether the watcher may raise or lower its CPU limit."""
-    return CPU in member["most"] or CPU in member["least"]
+    return CPU in member["most"] or CPU in member["least"] or "lowest" in range_of(member, CPU)
 
 
 def _party(member: Member, limit: int = 0, floor: int = 0, usage: Usage | None = None) -> Party:
@@ -61,29 +65,58 @@ class CpuControl:
         """For each rank that has waited for full processors, when it last waited at all, and which service did."""
         self._full_at: dict[Processors, float] = {}
         """When some processors were too full. It is forgotten after `RETURN_AFTER_S`."""
-        self._relieved_at = -math.inf
+        self._relieved_at = self.looked_at = -math.inf
+        """The containers that sleep have not run until `looked_at`."""
+        self._short_at: dict[Rank, float] = {}
+        """When a service of each rank was last held back by its limit."""
+        self.moved_at: dict[str, float] = {}
+        """When the limit of each background job was last written."""
+
+    @property
+    def short_at(self) -> float:
+        """When any service was last held back by its limit."""
+        return max(self._short_at.values(), default=-math.inf)
 
     def follow(self, plan: Plan, watched: Mapping[str, Watched]) -> bool:
         """Take a new plan. Returns whether the usage of all containers is needed, because a service may wait."""
         self._watched, members = watched, plan["members"]
         self._runs_on = {key: frozenset(it.get("processors") or self._load.online) for key, it in members.items()}
+        self.moved_at = {key: at for key, at in self.moved_at.items() if key in members}
         self._capacity = (plan.get("usable_cpu") or math.inf) / FULL_SHARE
         highest = max((_party(one).rank for one in members.values() if one.get("protected")), default=None)
         ranks = ((_party(one).rank, key) for key, one in members.items() if CPU in one["least"])
         self._donors = sorted(one for one in ranks if one[0] < highest) if highest else []
         return bool(self._donors)
 
-    def look_at(self, one: Watched, now: float, looked_at: float) -> Iterator[Report]:
-        """Read a container, and help it if it is held back. Those that sleep have not run until `looked_at`."""
+    def look_at(self, one: Watched, now: float) -> Iterator[Report]:
+        """Read a container, and help it if it is held back."""
         try:
             short, waits = self._read(one, now)
         except (OSError, ValueError):
             one.ended(CPU, now)
             return
         if short:
-            yield from self._raise(one, short, now, looked_at)
+            wanted = cpu_rule.next_limit(short, one.member["factor"])
+            yield from self._raise(one, short, wanted, Purpose.SHORTAGE, now)
         if waits or (one.cpu.catches_up(now) and self._has_donor(one)):
             yield from self._relieve(one, now)
+
+    def serve(self, one: Watched, need: int, now: float, *, has_queue: bool) -> Iterator[Report]:
+        """Make room for the need of an event, and propose as much of it as fits."""
+        if (limit := self._pool.limit(one.key, CPU)) and limit < need:
+            short = cpu_rule.shortage_of_need(limit, need, has_queue=has_queue)
+            yield from self._raise(one, short, need, Purpose.NEED, now)
+
+    def keeps(self, now: float, key: str) -> int | None:
+        """A container's usage with a margin; None: it is short of CPU, or that is not known."""
+        used = self._usage(key, now)
+        return used and max(1, math.ceil(max(used.mean * (1 + WORTH), used.busiest)))
+
+    def _usage(self, key: str, now: float) -> Usage | None:
+        if (one := self._watched.get(key)) is None:
+            return None
+        one.slept_until(self.looked_at)
+        return one.cpu.usage(now)
 
     def review(self, now: float) -> Iterator[Report]:
         """Give the background jobs back what is due, and let the agent know whether the node is busy."""
@@ -98,8 +131,8 @@ class CpuControl:
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
             least = RETURN_SHARE * min(THREAD * len(self._runs_on[one.key]), self._capacity) / len(jobs)
-            for change in self._pool.return_borrowed(one.key, more, least, now):
-                yield self._report(change, now)
+            for change in transfers.return_borrowed(self._pool, one.key, more, least, now):
+                yield self.report(change, now)
 
     def _read(self, one: Watched, now: float) -> tuple[Shortage | None, bool]:
         """How its limit holds it back, and whether it waits for processors while a lower rank has CPU to give."""
@@ -127,38 +160,43 @@ class CpuControl:
         lower = (self._watched[key] for rank, key in donors if rank < own)
         return (other for other in lower if self._runs_on[one.key] & self._runs_on[other.key])
 
-    def _raise(self, one: Watched, short: Shortage, now: float, looked_at: float) -> Iterator[Report]:
-        @cache
-        def usage(key: str) -> Usage | None:
-            if (other := self._watched.get(key)) is None:
-                return None
-            other.slept_until(looked_at)
-            return other.cpu.usage(now)
+    def _raise(self, one: Watched, short: Shortage, wanted: int, purpose: Purpose, now: float) -> Iterator[Report]:
+        usage, is_need = cache(partial(self._usage, now=now)), purpose is Purpose.NEED
+        taker = _party(one.member, short.limit, one.member["least"].get(CPU, 0))
+        if taker.role == "service" and not one.member.get("observed"):
+            self._short_at[taker.rank] = now
+        higher_at = (at for rank, at in self._short_at.items() if rank > taker.rank)
+        must_wait = taker.role == "job" and now - max(higher_at, default=-math.inf) < CALM_S
+        if must_wait and not is_need:
+            return
 
-        def decide(budget: Budget, floors: Amounts) -> Transfer:
-            allocated = {
-                key: budget.allocated[key] for key, floor in floors.items() if floor < budget.allocated[key]
+        def gives(holder: Holder) -> bool:
+            """A job gets no headroom that a service may need again before an action could return it."""
+            is_slow = range_of(holder.member, CPU).get("proposes") and holder.lowest == holder.floor
+            is_higher = holder.member.get("cpu_role") == "service" and _party(holder.member).rank > taker.rank
+            return not (taker.role == "job" and is_higher and (must_wait or is_slow))
+
+        def decide(budget: Budget, holders: Mapping[str, Holder]) -> Transfer:
+            neighbours = {
+                key: _party(it.member, it.limit, it.floor, usage(key))._replace(
+                    lowest=it.lowest if it.lowest < it.floor else None
+                )
+                for key, it in holders.items()
+                if gives(it)
             }
+            offered = wanted if is_need else budget.permitted(one.key, wanted)
+            if offered <= short.limit:
+                return Transfer(offered, offered + 1, {})
             return cpu_rule.transfer(
-                taker,
-                short,
-                budget.permitted(one.key, wanted),
-                {key: _party(budget.members[key], allocated[key], floors[key], usage(key)) for key in allocated},
-                lambda lowered: budget.having(lowered).attainable(one.key),
+                taker, short, offered, neighbours, lambda lowered: budget.having(lowered).attainable(one.key)
             )
 
-        taker = _party(one.member, short.limit, one.member["least"].get(CPU, 0))
-        wanted, (room, waiting) = cpu_rule.next_limit(short, one.member["factor"]), self._room(one, now)
-        if waiting:
-            allowed = max(taker.floor, rounded_down(CPU, short.limit + math.floor(room)))
-            if allowed < min(wanted, cpu_rule.smallest_worthwhile_limit(short.limit)):
-                if short.has_queue:
-                    size = THREAD * len(self._runs_on[one.key] | self._runs_on[waiting.key])
-                    refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, size)
-                    self._pool.refusals.add(refusal, short.limit, now)
-                return
-            wanted = min(wanted, allowed)
-        for change in self._pool.give_cpu(one.key, decide, now, has_queue=short.has_queue):
+        wanted = self._beside_waiting(one, short, wanted, now, says_why=short.has_queue or is_need)
+        if wanted <= short.limit:
+            if is_need:
+                self._pool.propose(Change(one.key, CPU, short.limit, short.limit), purpose, now)
+            return
+        for change in transfers.give_cpu(self._pool, one.key, decide, purpose, now, has_queue=short.has_queue):
             if change.container_id == one.key:
                 one.cpu.raised(short, change.after, now)
                 one.due_at[CPU] = now + one.cpu.period_s
@@ -166,7 +204,21 @@ class CpuControl:
                 continue
             used = usage(change.container_id)
             why = {"used_cpu": round(used.mean)} if used and used.mean < change.after else {"in_use": True}
-            yield self._report(change, now) | why | {"for_workload": one.member["name"]}
+            yield self.report(change, now) | why | {"for_workload": one.member["name"]}
+
+    def _beside_waiting(self, one: Watched, short: Shortage, wanted: int, now: float, *, says_why: bool) -> int:
+        """The part of a raise that leaves the processors to a higher rank which has waited for them."""
+        room, waiting = self._room(one, now)
+        if waiting is None:
+            return wanted
+        allowed = max(one.member["least"].get(CPU, 0), rounded_down(CPU, short.limit + math.floor(room)))
+        if allowed >= min(wanted, cpu_rule.smallest_worthwhile_limit(short.limit)):
+            return min(wanted, allowed)
+        if says_why:
+            size = THREAD * len(self._runs_on[one.key] | self._runs_on[waiting.key])
+            refusal = refusal_for_waiting(one.key, one.member, short.limit, waiting.member, size)
+            self._pool.refusals.add(refusal, short.limit, now)
+        return short.limit
 
     def _relieve(self, one: Watched, now: float) -> Iterator[Report]:
         """Lower the others for a service that waits or catches up. Usage shows the effect only after `PEAK_S`."""
@@ -196,9 +248,9 @@ class CpuControl:
             return {}
 
         self._full_at |= dict.fromkeys(full, now)
-        for change in self._pool.lower_cpu(one.key, decide, now):
+        for change in transfers.lower_cpu(self._pool, one.key, decide, now):
             self._relieved_at = now
-            yield self._report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
+            yield self.report(change, now) | {"in_use": True, "for_workload": one.member["name"]}
 
     def _waiting_for_lower_ranks(self, one: Watched, now: float) -> float:
         """The share of its waiting that they can have caused, with what they use above their baselines."""
@@ -254,7 +306,10 @@ class CpuControl:
             loads[part] = (self._capacity, load) if load / self._capacity > busy / size else (size, busy)
         return loads
 
-    def _report(self, change: Change, now: float) -> Report:
+    def report(self, change: Change, now: float) -> Report:
+        """Note a limit that was written, and return the fields that every change has."""
         if changed := self._watched.get(change.container_id):
             changed.cpu.changed_limit(change.after, now)
+            if "most_borrowed" in changed.member:
+                self.moved_at[changed.key] = now
         return self._pool.report(change)

@@ -24,6 +24,21 @@ class Place(TypedDict):
     period_us: int
 
 
+class Range(TypedDict, total=False):
+    """The fields of the permit's `Range` for one limit."""
+
+    restore_after_s: float
+    rest: int
+    need: int
+    need_kind: str
+    lowest: int
+    lowest_for: int
+    proposes: bool
+    """Set if the watcher must not write this limit."""
+    returns_by_action: bool
+    """Set for memory that an action has raised. A written value would end with the run."""
+
+
 class Member(TypedDict):
     """A container that takes capacity on the node."""
 
@@ -47,6 +62,9 @@ class Member(TypedDict):
     """The limits that may be raised, each with its bound."""
     least: Amounts
     """The limits that may be lowered for another container, each with its bound."""
+    ranges: NotRequired[dict[str, Range]]
+    observed: NotRequired[bool]
+    """Set if no neighbour is lowered for it."""
     owed: Amounts
     """The limits that the chain is about to give it. Nobody else gets that capacity."""
     base: int | None
@@ -58,9 +76,9 @@ class Member(TypedDict):
     ran_out: NotRequired[bool]
     """Set if a run was killed at its own memory limit, or has failed for lack of memory."""
     cpu_role: NotRequired[CpuRole]
-    """Set if the watcher alone moves CPU between it and the other members that have a role."""
+    """Set if the watcher moves its CPU limit."""
     most_borrowed: NotRequired[int]
-    """Set for a background job that borrows. What the watcher has taken comes back up to this CPU limit."""
+    """Set for a background job that borrows idle CPU, up to this limit."""
     protected: NotRequired[bool]
     """Set for a service for which the lower ranks give while it waits for processors."""
     restore_after_s: float | None
@@ -81,8 +99,12 @@ class Plan(TypedDict):
     """The memory within `grantable` that no automatic raise takes."""
     host_margin: int | None
     """The memory that must stay available on the machine if all limits are filled; None: that is not checked."""
+    for_peaks: NotRequired[int]
+    """The memory within `ceiling` that only a peak takes."""
     usable_cpu: NotRequired[int]
-    """What the containers may use together. It is set if a member is `protected`, and so is the next."""
+    """What the containers may use together. It is set if a member is `protected` or borrows."""
+    usable_in_sets: NotRequired[dict[str, int]]
+    """The same for each set of processors."""
     long_waiting_share: NotRequired[float]
     """From this share of waiting on, all lower ranks give to a `protected` member, not only background jobs."""
     members: dict[str, Member]
@@ -176,6 +198,24 @@ class Refusal(TypedDict):
     size: int
     parent: str | None
     holders: dict[str, int]
+
+
+class Proposal(TypedDict):
+    """A change that is left to an action, as the fields of the message part `Proposal`."""
+
+    workload_id: str
+    runtime_id: str
+    limit: str
+    before: int
+    after: int
+    purpose: str | None
+    """None: the proposal for this limit has ended."""
+    for_workload: str | None
+
+
+def range_of(member: Member, name: str) -> Range:
+    """The range of one of a member's limits."""
+    return member["ranges"].get(name, {}) if "ranges" in member else {}
 
 
 class Store(Protocol):

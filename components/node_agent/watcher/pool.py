@@ -11,33 +11,30 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, Final, NamedTuple
 
-from components.node_agent.watcher.law.budget import Budget, rounded_down
-from components.node_agent.watcher.law.refusals import Refusals, refusal_of
+from components.node_agent.watcher.law.budget import Budget
+from components.node_agent.watcher.law.proposals import Proposals
+from components.node_agent.watcher.law.refusals import Refusals
 from components.node_agent.watcher.meters.member_usage import MemberUsage
 from components.node_agent.watcher.plan import (
     CPU,
     MEMORY,
-    WORTH,
-    Amounts,
     Cgroup,
     Growth,
     Member,
-    Need,
     Note,
     Plan,
+    Proposal,
     State,
     Store,
-    Transfer,
     WriteClaim,
+    range_of,
 )
-from schemas.room import Bound
+from schemas.proposals import Purpose
 
 VALUES_KEPT: Final = 32
 """The most values in one note. It has several only while a call to Podman may still write an earlier one."""
 NO_PLAN: Final = Plan(ceiling={}, grantable={}, kept_for_host=0, host_margin=None, members={})
 
-Keeps = Callable[[str], int | None]
-"""Returns the lowest limit that a container can do with at this moment; None: it can give nothing."""
 Report = dict[str, Any]
 """One change, as the fields of the message `InstantChange`."""
 
@@ -69,134 +66,52 @@ class Pool:
         """The files of each member of the plan."""
         self.refusals = Refusals()
         """Why a container did not get what it wanted."""
+        self.proposals = Proposals()
         self._open_cgroup, self._available_mib, self._number = open_cgroup, available_mib, 0
         self._claims: dict[str, WriteClaim] = {}
         self.usage = MemberUsage()
 
-    # Moving limits.
+    # Moving limits, under the lock.
 
-    def give_memory(
-        self, key: str, need: Need, keeps: Keeps, now: float, *, can_wait: bool = False
+    def move(
+        self, state: State, change: Change, purpose: Purpose, now: float, taker: str | None = None
     ) -> list[Change]:
-        """Raise a limit as far as the plan and the capacity allow. Neighbours first give what the need lacks.
+        """Write a limit, or propose it where the watcher may not write. Returns what was written."""
+        member, name = self.plan["members"][change.container_id], change.name
+        goes_below_floor = change.after < min(change.before, member["least"].get(name, math.inf))
+        if goes_below_floor or range_of(member, name).get("proposes"):
+            self.propose(change, purpose, now, taker)
+            return []
+        self.proposals.end(change.container_id, name)
+        return self._write(state, change, now)
 
-        A container that `can_wait` gets nothing while a call may write its limit.
-        """
-        with self.locked() as state:
-            if can_wait and is_claimed(state, key, now):
-                return []
-            if key not in self.plan["members"] or (before := self.limit(key, MEMORY)) is None:
-                return []
-            budget = self.budget(state, MEMORY, now).with_floors(key)
-            wanted = budget.permitted(key, need.wanted)
-            budget, changes = self._within_host(budget, wanted - before), list[Change]()
-            more = min(need.needed, wanted) - budget.allocated[key]
-            if more > max(0, budget.free(key)):
-                if before < (first := budget.attainable(key)):
-                    # What is free comes first, because a neighbour may have to give up its page cache.
-                    changes, before = self._write(state, Change(key, MEMORY, before, first), now), first
-                budget, taken = self._take(state, budget, key, more, keeps, now)
-                changes += taken
-            if before < (after := min(wanted, budget.attainable(key))):
-                changes += self._write(state, Change(key, MEMORY, before, after), now)
-            if after < need.wanted and (limit := self.limit(key, MEMORY)):
-                self._refuse(state, budget.having({key: max(limit, budget.allocated[key])}), key, need, keeps, now)
-            return changes
+    def propose(self, change: Change, purpose: Purpose, now: float, taker: str | None = None) -> None:
+        """Leave a change to an action."""
+        key, members = change.container_id, self.plan["members"]
+        proposal = Proposal(
+            workload_id=members[key]["name"],
+            runtime_id=key,
+            limit=change.name,
+            before=change.before,
+            after=change.after,
+            purpose=purpose,
+            for_workload=members[taker]["name"] if taker else None,
+        )
+        self.proposals.add(proposal, members[key], now)
 
-    def give_cpu(
-        self, key: str, decide: Callable[[Budget, Amounts], Transfer], now: float, *, has_queue: bool
-    ) -> list[Change]:
-        """Carry out a transfer. `decide` gets the budget, and the floors of the neighbours that may be lowered.
+    def planned(self, state: State, name: str, taker: str | None, now: float) -> Budget:
+        """The budget once the urgent proposals are carried out, and all but `taker` have what they are owed."""
+        self.proposals.expire(self.limit, now)
+        return self.budget(state, name, now).having(self.proposals.limits(name)).with_floors(taker)
 
-        A mere burst that gets nothing is no refusal, because neighbours give more to a container that `has_queue`.
-        """
-        with self.locked() as state:
-            member = self.plan["members"].get(key)
-            if member is None or CPU not in member["most"] or (before := self.limit(key, CPU)) is None:
-                return []
-            budget, changes = self.budget(state, CPU, now).with_floors(key), list[Change]()
-            budget = budget.having({key: _own_cpu(state, key, before, budget.allocated[key])})
-            wanted, smallest, lowered = decide(budget, self._cpu_floors(state, key, now))
-            for other, limit in lowered.items():
-                if done := self._write(state, Change(other, CPU, budget.allocated[other], limit), now):
-                    budget, changes = budget.having({other: limit}), changes + done
-            if (after := min(budget.permitted(key, wanted), budget.attainable(key))) >= max(smallest, before + 1):
-                changes += self._write(state, Change(key, CPU, before, after), now)
-            elif has_queue:
-                room = budget.capacity.room(key, member["most"][CPU])
-                self.refusals.add(refusal_of(budget, key, room, before, wanted), before, now)
-            return changes
+    def in_force(self, budget: Budget) -> Budget:
+        """A planned budget without the decreases that are only proposed. A write must fit into this."""
+        waiting = self.proposals.limits(budget.name, Purpose.ROOM)
+        return budget.having({key: self.limit(key, budget.name) or limit for key, limit in waiting.items()})
 
-    def lower_cpu(self, taker: str, decide: Callable[[Amounts, Amounts], Amounts], now: float) -> list[Change]:
-        """Lower the neighbours that `decide` names. It gets the limits and floors of those that may be lowered."""
-        with self.locked() as state:
-            floors = self._cpu_floors(state, taker, now)
-            limits = {key: limit for key in floors if (limit := self.limit(key, CPU))}
-            lowered = (Change(key, CPU, limits[key], after) for key, after in decide(limits, floors).items())
-            return [done for change in lowered for done in self._write(state, change, now)]
-
-    def return_borrowed(self, key: str, more: float, least: float, now: float) -> list[Change]:
-        """Give a background job back up to `more` of what was taken from it. Less than `least` must be the rest.
-
-        Borrowed CPU takes no capacity. A raise that the job has given does, so that part must fit again.
-        """
-        with self.locked() as state:
-            note, member = self.note(state, key, CPU), self.plan["members"].get(key)
-            if not (note and member and (before := self.limit(key, CPU))) or is_claimed(state, key, now):
-                return []
-            lent, own = min(note["base"], member.get("most_borrowed", 0)), member["counts_up_to"].get(CPU, 0)
-            if before < own and (fits := self.budget(state, CPU, now).with_floors(key).attainable(key)) < own:
-                lent = min(lent, fits)
-            after = lent if before + more >= lent else rounded_down(CPU, before + math.floor(more))
-            is_due = before < after and (after == lent or more >= least)
-            return self._write(state, Change(key, CPU, before, after), now) if is_due else []
-
-    def _cpu_floors(self, state: State, taker: str, now: float) -> Amounts:
-        others = (key for key in self.plan["members"] if key != taker)
-        return {key: floor for key in others if (floor := self._floor(state, key, CPU, now))}
-
-    def _refuse(self, state: State, budget: Budget, key: str, need: Need, keeps: Keeps, now: float) -> None:
-        """Say what stops a memory peak. That is told early, so that the chain has time to free memory."""
-        limit, most = budget.allocated[key], budget.members[key]["most"].get(MEMORY, 0)
-        if not (is_short := need.needed > limit):
-            budget = budget.having(self._donors(state, budget, key, keeps, now))
-        room = budget.capacity.room(key, most)
-        if is_short or (room.limit < need.wanted and room.bound is not Bound.MAXIMUM):
-            self.refusals.add(refusal_of(budget, key, room, limit, need.needed if is_short else None), limit, now)
-
-    def make_room(self, keeps: Keeps, now: float) -> list[Change]:
-        """Take unused memory back while the limits and the floors exceed the node, a pod or a slice."""
-        with self.locked() as state:
-            # With half the host's margin, the jitter of its usage does not take back what was just given.
-            budget = self._within_host(self.budget(state, MEMORY, now).with_floors(None), 0, margin_share=0.5)
-            budget, changes = (
-                self._take(state, budget, None, 0, keeps, now) if budget.free(None) < 0 else (budget, [])
-            )
-            return changes + self._make_room_in_parents(state, budget, keeps, now)
-
-    def _make_room_in_parents(self, state: State, budget: Budget, keeps: Keeps, now: float) -> list[Change]:
-        """When a member that counts with its usage grows, a raise that is unused no longer fits beside it."""
-        changes = list[Change]()
-        for key in (key for key, member in budget.members.items() if member["parents"]):
-            allocated, floor = budget.allocated[key], self._floor(state, key, MEMORY, now)
-            if floor is None or floor >= allocated:
-                continue
-            tolerated = replace(budget.capacity, margin_share=0.5).in_parents(key)
-            if all(room.limit >= allocated for room in tolerated):
-                continue
-            after = max(
-                floor, keeps(key) or allocated, min(room.limit for room in budget.capacity.in_parents(key))
-            )
-            if after < allocated and (done := self._write(state, Change(key, MEMORY, allocated, after), now)):
-                budget, changes = budget.having({key: after}), changes + done
-        return changes
-
-    def step_back(self, key: str, before: int, after: int, now: float) -> list[Change]:
-        """Lower a memory limit that is still `before`, but not below its floor."""
-        with self.locked() as state:
-            after = max(after, self._floor(state, key, MEMORY, now) or before)
-            is_due = after < before == self.limit(key, MEMORY)
-            return self._write(state, Change(key, MEMORY, before, after), now) if is_due else []
+    def may_lower(self, state: State, key: str, name: str, now: float) -> bool:
+        """Whether no call and no action is about to change a limit."""
+        return not (is_claimed(state, key, now) or self.proposals.is_urgent(key, name))
 
     def is_from_last_run(self, key: str) -> bool:
         """Whether a memory limit was noted before this run. Podman 5.1 and later restart with that limit."""
@@ -216,44 +131,14 @@ class Pool:
             state["growth"][key] = growth
             self.store.save(state)
 
-    def _take(
-        self, state: State, budget: Budget, taker: str | None, more: int, keeps: Keeps, now: float
-    ) -> tuple[Budget, list[Change]]:
-        """Lower the neighbours of `taker`, the largest surplus first, until `more` is free."""
-        name, allocated, changes = budget.name, budget.allocated, list[Change]()
-        donors = self._donors(state, budget, taker, keeps, now)
-        if taker and budget.having(donors).attainable(taker) <= allocated[taker]:
-            return budget, []
-        for key in sorted(donors, key=lambda one: donors[one] - allocated[one]):
-            free = budget.free(taker)
-            if free < more and budget.having({key: donors[key]}).free(taker) > free:
-                gives = max(more - free, math.ceil(WORTH * allocated[key]))
-                # The usage is read again, because an earlier write may have taken a while.
-                after = max(self._lowest(state, budget, key, keeps, now), allocated[key] - gives)
-                if after < allocated[key] and (
-                    done := self._write(state, Change(key, name, allocated[key], after), now)
-                ):
-                    budget, changes = budget.having({key: after}), changes + done
-        return budget, changes
-
-    def _donors(self, state: State, budget: Budget, taker: str | None, keeps: Keeps, now: float) -> dict[str, int]:
-        """The neighbours that can give something, each with its lowest limit."""
-        lowest = {key: self._lowest(state, budget, key, keeps, now) for key in budget.allocated if key != taker}
-        return {key: low for key, low in lowest.items() if low < budget.allocated[key]}
-
-    def _lowest(self, state: State, budget: Budget, key: str, keeps: Keeps, now: float) -> int:
-        name, allocated = budget.name, budget.allocated[key]
-        floor = self._floor(state, key, name, now) or allocated
-        return max(floor, keeps(key) or allocated) if floor < allocated else allocated
-
-    def _floor(self, state: State, key: str, name: str, now: float) -> int | None:
+    def floor(self, state: State, key: str, name: str, now: float) -> int | None:
         """How far a limit may be lowered; None: not at all, as while Podman may write it.
 
         A limit that somebody else has set may be a new baseline. So it stays until the permit knows of it. For CPU
         the plan's `least` sees to that, as soon as the agent has seen the limit.
         """
         member = self.plan["members"].get(key)
-        if member is None or name not in member["least"] or is_claimed(state, key, now):
+        if member is None or name not in member["least"] or not self.may_lower(state, key, name, now):
             return None
         if name == MEMORY:
             base = self.base(state, key)
@@ -263,7 +148,7 @@ class Pool:
             unknown = limit if limit and limit > member["limits"].get(CPU, limit) else None
         return max(member["least"][name], member["owed"].get(name, 0), unknown or 0)
 
-    def _within_host(self, budget: Budget, more: int, margin_share: float = 1.0) -> Budget:
+    def within_host(self, budget: Budget, more: int, margin_share: float = 1.0) -> Budget:
         """The budget that also lets every container fill its limit without exhausting the machine."""
         if budget.name != MEMORY or (margin := self.plan["host_margin"]) is None:
             return budget
@@ -363,6 +248,7 @@ class Pool:
         self.plan, self.cgroups, self._number = plan, cgroups, number
         self.usage.keep_only(cgroups)
         self.refusals.keep_only(cgroups)
+        self.proposals.keep_only(cgroups)
 
     # Reading, under the lock.
 
@@ -402,16 +288,6 @@ class Pool:
             return 0 if used is None and members[key]["ended"] else used
 
         return Budget.of(self.plan, name, allocated, baselines, usage)
-
-
-def _own_cpu(state: State, key: str, limit: int, allocated: int) -> int:
-    """The CPU that a container may count on. What an update takes from it may be owed to another workload."""
-    claim = state["claims"].get(key)
-    return (
-        max(limit, claim["limits"].get(CPU, allocated))
-        if claim and allocated == claim["found"].get(CPU)
-        else allocated
-    )
 
 
 def is_claimed(state: State, key: str, now: float) -> bool:

@@ -1,8 +1,9 @@
 """The watcher's main loop. Its arguments are the directory of the shared files, and `brake` if it sets brakes.
 
 Each line on its input has it read the plan again. It ends with its input, so it never outlives the agent. Each
-line of its output is a JSON object: a change, a refusal under the key `refused`, the highest usages under the keys
-`highest` and `cpu_peaks`, the seconds at a brake under the key `braked`, or a heartbeat, with the key `problem`.
+line of its output is a JSON object: a change, a refusal under the key `refused`, a proposal under the key
+`proposed`, the highest usages under the keys `highest` and `cpu_peaks`, the seconds at a brake under the key
+`braked`, or a heartbeat, with the key `problem`.
 A change of a memory limit also has the fields of a `MemoryStep`, under the key `step`.
 """
 
@@ -89,6 +90,8 @@ def _look(watcher: Watcher, pool: Pool, now: float) -> None:
         _say(report | _step(report, pool.plan))
     for refusal in pool.refusals.take():
         _say({"refused": refusal})
+    for proposal in pool.proposals.take():
+        _say({"proposed": proposal})
 
 
 def _step(report: Report, plan: Plan) -> Report:

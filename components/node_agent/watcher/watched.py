@@ -5,9 +5,10 @@ from typing import Final
 
 from components.node_agent.watcher.law.brake import Brake
 from components.node_agent.watcher.law.memory_rule import LONGEST_PERIOD_S, MemoryRule
+from components.node_agent.watcher.law.rest import EarlyReturn, SlowReturn
 from components.node_agent.watcher.meters.activity import Activity
 from components.node_agent.watcher.meters.cpu_meter import CpuMeter
-from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member
+from components.node_agent.watcher.plan import CPU, MEMORY, Cgroup, Member, range_of
 
 ENDED_RETRY_S: Final = 0.05
 """A container whose files are gone is tried again after this long, because a restart brings them back."""
@@ -29,6 +30,7 @@ class Watched:
         """Whether its usage must be read even if its total is unchanged."""
         self.brake: Brake | None = None
         self.follows_cpu = False
+        self.slow_return, self.early_return = SlowReturn(), EarlyReturn()
 
     @property
     def period_s(self) -> float:
@@ -46,7 +48,15 @@ class Watched:
     @property
     def has_raise(self) -> bool:
         """Whether its memory limit is above its floor."""
-        return self.memory.limit > self.member["least"].get(MEMORY, math.inf)
+        is_followed = MEMORY in self.member["most"]
+        limit = self.memory.limit if is_followed else self.member["limits"].get(MEMORY, 0)
+        return limit > self.memory_floor
+
+    @property
+    def memory_floor(self) -> float:
+        """The memory limit to which a raise returns. One that keeps its raises against others returns them too."""
+        own = range_of(self.member, MEMORY)
+        return max(self.member["least"].get(MEMORY) or own.get("lowest", math.inf), own.get("rest", 0))
 
     def read_cpu_limit(self, now: float) -> int | None:
         """Read its CPU limit, which somebody else may have changed."""

@@ -5,20 +5,21 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
+from components.node_agent.watcher import transfers
 from components.node_agent.watcher.cpu_control import CpuControl, moves_cpu
 from components.node_agent.watcher.kernel.idle_time import Ticks
 from components.node_agent.watcher.law.brake import Brake, Lever
 from components.node_agent.watcher.law.memory_rule import SHORTEST_PERIOD_S
 from components.node_agent.watcher.meters.activity import Activity, Siblings
 from components.node_agent.watcher.meters.cpu_meter import PEAK_S
-from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan
+from components.node_agent.watcher.plan import CPU, MEMORY, Growth, Member, Need, Plan, range_of
 from components.node_agent.watcher.pool import Change, Pool, Report
+from components.node_agent.watcher.range_control import RangeControl
 from components.node_agent.watcher.watched import Watched
+from schemas.proposals import Purpose
 
 REVIEW_S: Final = 0.5
 """How often the raises of all containers are reviewed, including those of the sleeping ones."""
-ROOM_EACH_S: Final = 0.005
-"""Checking whether all limits still fit reads each of them. So it waits this long for each, or for a new plan."""
 REREAD_AT_ONCE: Final = 12
 """After a new plan, each look reads this many sleeping containers. Reading 500 takes longer than a peak."""
 
@@ -44,6 +45,7 @@ class Watcher:
         self.sets_brakes = open_lever is not None
         self._pool, self._open_lever = pool, open_lever
         self._cpu = CpuControl(pool, read_ticks)
+        self._ranges = RangeControl(pool, self._cpu, self._keeps_memory, self._report)
         self._unsettled: dict[str, Watched] = {}
         """The containers whose brakes may have to move. One stays here while it grows or is held."""
         self._plan: Plan | None = None
@@ -52,7 +54,7 @@ class Watcher:
         self._groups: list[Siblings] = []
         self._unread: list[Watched] = []
         self._growth: dict[str, Growth] = {}
-        self._looked_at = self._review_at = self._room_at = -math.inf
+        self._looked_at = self._review_at = -math.inf
         self._rest_s: float | None = None
         """The shortest period of all containers; None: a reading has outdated it."""
 
@@ -75,8 +77,9 @@ class Watcher:
         awake += [one for one in self._unread[:REREAD_AT_ONCE] if one not in awake]
         del self._unread[:REREAD_AT_ONCE]
         awake.sort(key=lambda one: -one.member["priority"])
+        self._cpu.looked_at = self._looked_at
         reports = [report for one in awake for report in self._look_at(one, now)]
-        self._looked_at = now
+        self._looked_at = self._cpu.looked_at = now
         if now >= self._review_at:
             self._review_at = now + REVIEW_S
             reports += self._review(now)
@@ -93,14 +96,15 @@ class Watcher:
         """Unwatched containers are followed too, so that their CPU time does not cause a reading of all others."""
         self._plan, before, groups = self._pool.plan, self._watched, dict[str, list[Activity]]()
         self._watched, self._by_activity, self._rest_s = {}, {}, None
-        self._review_at = self._room_at = -math.inf
+        self._review_at = -math.inf
+        self._ranges.follow(self._watched)
         follows_all = self._cpu.follow(self._plan, self._watched)
         for key, member in self._plan["members"].items():
             cgroup, known = self._pool.cgroups[key], before.get(key)
             is_same = known and known.cgroup is cgroup and known.member == member
             activity = known.activity if known and is_same else Activity(cgroup.cpu_time_us)
             groups.setdefault(cgroup.group, []).append(activity)
-            if member["most"] or member["least"] or follows_all:
+            if member["most"] or member["least"] or "ranges" in member or follows_all:
                 one = known if known and known.cgroup is cgroup else Watched(key, member, cgroup)
                 one.member, one.activity, one.due_at[MEMORY], one.is_outdated = member, activity, 0.0, True
                 one.follows_cpu = follows_all or moves_cpu(member)
@@ -122,7 +126,7 @@ class Watcher:
                 yield from self._carry_over(one, now)
                 yield from self._raise_memory(one, need, now) if need else self._step_back(one, now)
         if one.follows_cpu and now >= one.due_at[CPU]:
-            yield from self._cpu.look_at(one, now, self._looked_at)
+            yield from self._cpu.look_at(one, now)
             if CPU in one.member["most"] and (peak := round(one.cpu.recent_usage(now, PEAK_S))):
                 self.cpu_peaks[one.key] = max(peak, self.cpu_peaks.get(one.key, 0))
 
@@ -192,7 +196,7 @@ class Watcher:
         return need or (one.brake.waiting if one.brake else None)
 
     def _read_memory(self, one: Watched, now: float) -> None:
-        limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"][MEMORY], one.period_s
+        limit, period_s = one.cgroup.limit(MEMORY) or one.member["most"].get(MEMORY, 0), one.period_s
         if growth := one.memory.add(self._pool.usage.memory(one.key, one.cgroup), limit, now):
             self._growth[one.key] = growth
         self._unsettle(one)
@@ -202,7 +206,8 @@ class Watcher:
             self._rest_s = None
 
     def _keeps_memory(self, now: float, key: str) -> int | None:
-        if (one := self._watched.get(key)) is None or MEMORY not in one.member["most"]:
+        one = self._watched.get(key)
+        if one is None or not (MEMORY in one.member["most"] or range_of(one.member, MEMORY)):
             return None
         one.slept_until(self._looked_at)
         try:
@@ -213,7 +218,10 @@ class Watcher:
 
     def _raise_memory(self, one: Watched, need: Need, now: float) -> Iterator[Report]:
         can_wait = bool(one.brake and one.brake.can_hold(now))
-        changes = self._pool.give_memory(one.key, need, partial(self._keeps_memory, now), now, can_wait=can_wait)
+        keeps = partial(self._keeps_memory, now)
+        changes = transfers.give_memory(self._pool, one.key, need, keeps, now, can_wait=can_wait)
+        self._ranges.asked_for_memory(now)
+        one.early_return.raised()
         if one.brake:
             one.brake.waiting = need if can_wait and self._pool.memory_in_call(one.key, now) else None
         for change in changes:
@@ -233,15 +241,25 @@ class Watcher:
             for report in self._raise_memory(one, Need(wanted, limit, {}), now):
                 yield report | {"carried_over": True}
         elif limit == one.member["base"] or self._pool.is_from_last_run(one.key):
-            for change in self._pool.step_back(one.key, limit, max(wanted, one.memory.keeps()), now):
+            for change in transfers.step_back(self._pool, one.key, limit, max(wanted, one.memory.keeps()), now):
                 yield self._memory_report(change, now)
 
     def _step_back(self, one: Watched, now: float) -> Iterator[Report]:
-        member, limit = one.member, one.memory.limit
-        if one.has_raise and (after_s := member["restore_after_s"]):
-            lower = one.memory.step_back(member["least"][MEMORY], member["factor"], after_s)
-            for change in self._pool.step_back(one.key, limit, lower, now) if lower else ():
-                yield self._memory_report(change, now)
+        member, limit, after_s = one.member, one.memory.limit, one.member["restore_after_s"]
+        if not (after_s and one.has_raise):
+            return
+        own = range_of(member, MEMORY)
+        is_early = one.key in self._ranges.displacing and not own.get("returns_by_action")
+        after_s = min(after_s, one.early_return.after_s(now)) if is_early else after_s
+        if (lower := one.memory.step_back(int(one.memory_floor), member["factor"], after_s)) is None:
+            return
+        if own.get("returns_by_action") or MEMORY not in member["least"]:
+            self._pool.propose(Change(one.key, MEMORY, limit, lower), Purpose.RETURN, now)
+            return
+        for change in transfers.step_back(self._pool, one.key, limit, lower, now):
+            if is_early:
+                one.early_return.returned(now)
+            yield self._memory_report(change, now)
 
     def _review(self, now: float) -> Iterator[Report]:
         yield from self._cpu.review(now)
@@ -253,10 +271,10 @@ class Watcher:
         for one in raised:
             if self._keeps_memory(now, one.key):
                 yield from self._step_back(one, now)
-        if raised and now >= self._room_at:
-            self._room_at = now + ROOM_EACH_S * len(self._pool.cgroups)
-            for change in self._pool.make_room(partial(self._keeps_memory, now), now):
-                yield self._memory_report(change, now)
+        yield from self._ranges.review(now)
+
+    def _report(self, change: Change, now: float) -> Report:
+        return self._memory_report(change, now) if change.name == MEMORY else self._cpu.report(change, now)
 
     def _memory_report(self, change: Change, now: float) -> Report:
         one, self._rest_s = self._watched[change.container_id], None

@@ -6,19 +6,17 @@ from typing import Final
 from broker.backoff import pause_after
 from components.common.messaging.manual_action import RESTORE_ID
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Record
+from components.policy_manager.inputs.marks import new_mark, valid_record
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT, Mark, Record
 from components.policy_manager.inputs.reported import Foreign, Refused
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.output.exposition import EVENT_TO_VERIFIED
 from components.policy_manager.output.messages import action_id_of, identity_of
-from components.policy_manager.ownership.accounts import valid_record
-from components.policy_manager.ownership.guessing import restored
 from components.policy_manager.rules import episodes
-from components.policy_manager.rules.degradation import Decision, decide
-from components.policy_manager.rules.demand import demand
+from components.policy_manager.rules.degradation import Decision, decide, next_limit
 from components.policy_manager.state import State, Work
 from schemas.enums import ActionOutcome, CauseType, EventOutcome, Phase, Reason
-from schemas.limits import SHORTAGES, Limits
+from schemas.limits import ROOMS, SHORTAGES, Limits
 from schemas.performance import PerfEvent, PerfRecovered
 from schemas.scaling import ScalingAction, ScalingStatus
 from schemas.wording import compared
@@ -109,6 +107,10 @@ def _on_action_ended(
     began_at = work.at - (work.now.epoch_ms - (action.ts or 0)) / 1000
     outdated = action.cause.event_id and facts.record.recovered_at >= began_at - ROUNDED_S
     is_repeat = any(refusal.reason is status.reason for refusal in earlier)
+    if shortage_of(status) and workload.runs and action.cause.type is CauseType.PERF and earlier:
+        # A second refusal for a shortage ends this need. The next event asks again.
+        record = facts.record.without_needs(action.target.by_name.keys() & ROOMS.keys())
+        work.edit(workload, record.with_episode(denied=facts.episode.denied | action.target.by_name.keys()))
     if _is_unsupported_weight(action, status.reason):
         wait_s = UNSUPPORTED_WEIGHT_S
     elif facts.record.pending_event_id is not None or outdated:
@@ -123,11 +125,14 @@ def _on_action_ended(
         wait_s = 0.0  # each limit is now tried in its own action, and some of them may be supported
     elif status.outcome is not ActionOutcome.REJECTED and action.cause.type is CauseType.PERF:
         wait_s = max(wait_s, facts.policy.cooldown_s)
-    text, shortage = f"{status.reason}: {status.message}", status.reason if status.reason in SHORTAGES else None
-    refused = Refused(
-        times + 1, work.at, work.at + wait_s, action, status.reason, text, status.shortage or shortage
-    )
+    text = f"{status.reason}: {status.message}"
+    refused = Refused(times + 1, work.at, work.at + wait_s, action, status.reason, text, shortage_of(status))
     workload.refusals |= dict.fromkeys(action.target.by_name, refused)
+
+
+def shortage_of(status: ScalingStatus) -> Reason | None:
+    """What the node lacked, if the action was refused or waited in vain for that."""
+    return status.shortage or (status.reason if status.reason in SHORTAGES else None)
 
 
 def _is_unsupported_weight(action: ScalingAction, reason: Reason | None) -> bool:
@@ -154,9 +159,9 @@ def _answer(
     identity |= action.model_dump(include={"node", "workload_id", "action_id"})
     text = status.message
     if action.cause.type is CauseType.PERF and status.outcome is ActionOutcome.COMPLETED:
-        wanted = Limits.model_validate(
-            {name: demand(facts, name).limit for name in action.replaced.numbers.keys() & facts.limits.keys()}
-        )
+        earlier = replace(facts, limits={**facts.limits, **action.replaced.numbers})
+        denied = facts.episode.denied & action.target.numbers.keys()
+        wanted = action.target.merged(Limits.model_validate({name: next_limit(earlier, name) for name in denied}))
         text = text if wanted.at_most(action.target) == wanted else compared(action.target, "of", wanted)
         took_s = max(0, work.now.epoch_ms - (action.ts or 0)) / 1000
         state.counts.durations.labels(EVENT_TO_VERIFIED).observe(took_s)
@@ -176,12 +181,28 @@ def _on_manual_action(workload: Workload, status: ScalingStatus, work: Work) -> 
         workload.refusals = {}
         target, record = status.target or Limits(), workload.record
         if status.action_id.startswith(RESTORE_ID):
-            # The baselines and the remembered peaks stay, so scaling continues as it did before the pause.
-            accounts = {name: restored(record.accounts.get(name), limit) for name, limit in target.numbers.items()}
-            record = valid_record(workload, work.at).without(accounts).with_accounts(**accounts)
+            # The remembered peaks stay, so scaling continues as it did before the pause.
+            record = valid_record(workload, work.at)
+            marks = {
+                name: _restored(record.marks.get(name), it, workload, name) for name, it in target.numbers.items()
+            }
+            record = record.without(marks).with_marks(**marks)
             record = replace(record, generation=status.generation or 0, ended_at=work.at)
         elif status.for_s is None:
             record = replace(
                 record.without(target.by_name), headroom=None if target.cpu_limit else record.headroom
             )
         work.edit(workload, record)
+
+
+def _restored(old: Mark | None, limit: int, workload: Workload, name: str) -> Mark:
+    """The mark after `piriscale restore` has set a limit, as if PolicyManager had done so itself."""
+    old = old or new_mark(workload.reported, name, limit)
+    return Mark(
+        limit=limit,
+        revision=old.revision,
+        stand_in=old.stand_in,
+        cause=CauseType.RESTORE,
+        earned=min(old.earned, limit),
+        preallocated=old.preallocated and limit > workload.baseline(name),
+    )

@@ -5,67 +5,45 @@ from dataclasses import replace
 from typing import Final
 
 from components.common.component import Output
-from components.common.messaging.repeater import request_id
+from components.common.refusal_wording import kind_of_parent
 from components.common.settings import MonitoringSettings
-from components.policy_manager.allocation import background, standing
-from components.policy_manager.allocation.claims import is_idle_lender
-from components.policy_manager.allocation.moves import next_moves
-from components.policy_manager.allocation.plan import Declined, Plan
-from components.policy_manager.allocation.preallocation import is_contended
-from components.policy_manager.allocation.reconcile import PEAK_FRESH_S, reconcile
-from components.policy_manager.allocation.weights import is_starting, rivals
-from components.policy_manager.handlers import dependencies
+from components.policy_manager.handlers import dependencies, standing
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.record import WEIGHT
 from components.policy_manager.inputs.workload import Workload
+from components.policy_manager.output.demands import demand_of, loans_of
 from components.policy_manager.output.diagnosis import Survey, diagnose
-from components.policy_manager.output.messages import action_of, demand_of, describe_dry_run, effects_of, loans_of
-from components.policy_manager.ownership import guessing
-from components.policy_manager.ownership.accounts import must_store
+from components.policy_manager.output.messages import action_of, describe_dry_run, effects_of
+from components.policy_manager.output.shortages import why_no_room
 from components.policy_manager.rules import (
-    control_law,
     episodes,
     giving_up,
     leak,
-    memory_growth,
+    peaks,
     preallocation,
-    spare,
     startup,
     starvation,
     verdict,
 )
+from components.policy_manager.rules.moves import next_moves, plan_for
+from components.policy_manager.rules.plan import Declined, Plan
+from components.policy_manager.rules.weights import is_starting, rivals
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType, EventOutcome, Reason
 from schemas.limits import ROOMS
-from schemas.node import StatusRequest
 from schemas.scaling import NodeLoans, ScalingAction
 
 SILENT_REPEATS: Final = 3
 """An open episode repeats its event. It counts as ended when this many repetitions are missing."""
-ANSWER_S: Final = 1.0
-"""How long an event waits for the agent to report the peak needs of lenders."""
-ASK_AGAIN_S: Final = 5.0
-"""How often the agent is asked for those peak needs while capacity is short but no event waits."""
-_RULES: Final = (
-    startup.end_if_due,
-    background.drop_need,
-    preallocation.mark_accounts,
-    giving_up.reconsider,
-    control_law.remember_peaks,
-    control_law.next_need,
-    memory_growth.end_trial,
-    leak.judge,
-    spare.release,
-    spare.step_back,
-)
+_RULES: Final = (startup.end_if_due, preallocation.mark_raises, giving_up.reconsider, peaks.remember, leak.judge)
 """The rules that update a record for new samples and for the passing of time. They run in this order."""
 
 
 def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan]:
-    """Plan a node, and open the actions for that plan: decreases first, and then raises in the order of priority.
+    """Plan each workload of a node, and open the actions: decreases first, then raises in the order of priority.
 
     `informed` says that all retained messages have arrived since PolicyManager connected.
     """
@@ -76,26 +54,36 @@ def settle(state: State, node: Node, work: Work, *, informed: bool) -> list[Plan
     shared = (state.pauses, node.policy_at_risk)
     kept = standing.unchanged(node, kept, shared) if informed else {}
     involved = _update_involved(state, [one for one in node.workloads.values() if one not in kept], work)
-    if (involved or kept) and informed:
-        node.calibrate(work.at)
-    node.use_of_others = background.use_of_others(node, involved, work.at)
-    plans = reconcile(node, involved, work.at, informed=informed) if involved else []
-    if kept and not standing.has_room(node, plans, work.at):
-        involved |= _update_involved(state, kept, work)
-        in_order = {one: involved[one] for one in node.workloads.values() if one in involved}
-        plans, kept = reconcile(node, in_order, work.at), {}
-    node.contended_at |= {name: work.at for name in ROOMS if is_contended(node, name, plans, work.at)}
-    awaits_agent = _ask_lenders(node, plans, work)
+    plans = [plan_for(node, one, facts) for one, facts in involved.items()]
     for plan in sorted(plans, key=lambda plan: (_has_raise(plan), -plan.facts.policy.priority)):
-        waits = awaits_agent and plan.lacks if plan.facts.record.pending_event_id else _weight_waits(node, plan)
+        _note_answers(plan, work)
+        waits = plan.awaits_node if plan.facts.record.pending_event_id else _weight_waits(node, plan)
         if not (plan.workload.actions or waits):
             _open_next_action(state, plan, work)
     all_plans = [*plans, *kept.values()]
     _record_reasons(node, all_plans, work)
-    found = standing.settled(node, plans, shared) if informed else {}
-    if kept or (found and standing.has_room(node, plans, work.at)):
-        state.standing[node.name] = kept | found
+    if informed and (found := kept | standing.settled(node, plans, shared)):
+        state.standing[node.name] = found
     return all_plans
+
+
+def _note_answers(plan: Plan, work: Work) -> None:
+    """Follow what the node is asked. Its answer ends an event's need, and the next event asks again."""
+    workload, facts, record = plan.workload, plan.facts, plan.facts.record
+    workload.asked_at = (workload.asked_at or work.at) if plan.awaits_node or (plan.asks and plan.moves) else None
+    if plan.awaits_node and record.pending_event_id:
+        return
+    for name in plan.denied:
+        if refusal := facts.refusal(name):
+            workload.obstacles[name] = refusal
+        if facts.need(name):
+            part = plan.moves[name].limit if name in plan.moves and not plan.dry_run else 0
+            record = record.with_marks(**{name: replace(facts.mark(name), need=part)})
+    denied = (facts.episode.denied - {name for name in plan.moves if facts.need(name)}) | plan.denied
+    record = record.with_episode(denied=denied) if denied != facts.episode.denied else record
+    if record != facts.record:
+        work.edit(workload, record)
+        plan.facts = replace(facts, record=record)
 
 
 def _update_involved(state: State, workloads: Collection[Workload], work: Work) -> dict[Workload, Facts]:
@@ -114,7 +102,7 @@ def _update_involved(state: State, workloads: Collection[Workload], work: Work) 
 
 def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
     """Whether only a new input can change a node's plan. Unused preallocation then costs no work each second."""
-    waits = bool(plans) and not all(node.is_calm(name, now) for name in ROOMS)
+    waits = any(plan.asks for plan in plans)
     busy = (
         one.refusals or ((one.involved or one.outgrown_mib) and not one.awaits_run(now))
         for one in (plan.workload for plan in plans)
@@ -123,20 +111,15 @@ def is_at_rest(node: Node, plans: Sequence[Plan], now: float) -> bool:
 
 
 def _current_facts(state: State, workload: Workload, work: Work) -> Facts:
-    """A workload's facts with its updated accounts and its starvation. Both are stored even during a pause."""
-    facts, report, node = state.facts(workload, work.at), workload.report, state.nodes[workload.node]
+    """A workload's facts with its updated marks and its starvation. Both are stored even during a pause."""
+    facts = state.facts(workload, work.at)
     record = facts.record
-    unmanaged = workload.reported is not None and not workload.reported.desired
-    if workload.reported and not record.generation and (unmanaged or work.now.monotonic < state.adopts_until):
-        plan = node.demands.get(workload.name) if not unmanaged else None
-        if own := plan.baseline if plan else report and report.created_with:
-            record = guessing.with_leftovers(facts, workload.reported, own, workload.record)
     if facts.policy.background or record.starvation:
         lasts = record.starvation is not None and record.starvation.lasts
         if workload.crowded_at is None or (lasts and starvation.is_crowded(facts)):
             workload.crowded_at = work.at
         record = starvation.update(replace(facts, record=record), workload.lost_s, workload.crowded_at)
-    if record is facts.record and not must_store(workload, record):
+    if record is facts.record and record.marks == workload.record.marks:
         return facts
     work.edit(workload, record)
     return state.facts(workload, work.at)
@@ -172,18 +155,9 @@ def _longest_silence_s(facts: Facts, monitoring: MonitoringSettings) -> float:
 
 def _record_reasons(node: Node, plans: Sequence[Plan], work: Work) -> None:
     """Diagnose each workload's bottlenecks, and add the diagnoses to the outcomes of this commit."""
-    with_extra = {
-        (name, plan.facts.name)
-        for plan in plans
-        for name, account in plan.facts.record.accounts.items()
-        if account.given > account.baseline
-    }
     found, survey = {}, Survey(node)
     for plan in plans:
         plan.workload.diagnoses = found[plan.facts.name] = diagnose(survey, plan)
-        plan.workload.waits_for_extra = bool(plan.lacks) and any(
-            name in plan.lacks and holder != plan.facts.name for name, holder in with_extra
-        )
     work.change.outcomes = [
         outcome.model_copy(update={"diagnoses": found.get(outcome.workload_id)})
         for outcome in work.change.outcomes
@@ -203,34 +177,18 @@ def _has_raise(plan: Plan) -> bool:
     return any(move.limit > plan.facts.limits[name] for name, move in next_moves(plan).items())
 
 
-def _ask_lenders(node: Node, plans: Sequence[Plan], work: Work) -> bool:
-    """If capacity is short, ask the agent for the peak needs of lenders.
-
-    Returns whether to wait for its answer.
-    """
-    lenders = [plan for plan in plans if is_idle_lender(plan.facts)]
-    short = [plan for plan in plans if plan.lacks and plan not in lenders]
-    waits = any(action.waits_for for workload in node.workloads.values() for action in workload.foreign.values())
-    if not (short or waits) or all(work.at - plan.workload.peak_at < PEAK_FRESH_S for plan in lenders):
-        return False
-    if work.at - node.asked_at >= (
-        PEAK_FRESH_S if any(plan.facts.record.pending_event_id for plan in short) else ASK_AGAIN_S
-    ):
-        node.asked_at = work.at
-        work.out.append(StatusRequest(id=request_id("lend", work.now.epoch_ms), node=node.name))
-    return work.at - node.asked_at < ANSWER_S
-
-
 def _open_next_action(state: State, plan: Plan, work: Work) -> None:
     """Open a workload's next action. A pending event gets a raise, or an outcome that says why there is none."""
     facts, record, moves = plan.facts, plan.facts.record, next_moves(plan)
     answered_event_id, observes = record.pending_event_id if _has_raise(plan) else None, plan.dry_run
-    action = action_of(plan, moves, answered_event_id, work.stamp()) if moves else None
+    action = (
+        action_of(state.nodes[plan.workload.node], plan, moves, answered_event_id, work.stamp()) if moves else None
+    )
     if observes:
         proposed = action.target.numbers if action else record.proposed if record.episode else {}
         action, record = action if proposed != record.proposed else None, replace(record, proposed=proposed)
     if action is not None:
-        record = record.with_accounts(**{name: facts.account(name) for name in moves})
+        record = record.with_marks(**{name: facts.mark(name) for name in moves})
         work.begin(plan.workload, action)
         work.decisions.append(_decision(plan, action, answered_event_id))
     if record.pending_event_id is not None and (answered_event_id or action is None):
@@ -245,23 +203,20 @@ def _decision(plan: Plan, action: ScalingAction, answered_event_id: str | None) 
     """The label under which Prometheus counts an action.
 
     SCALE answers an event in full, and PART answers it with less than was needed. REST is a raise that answers no
-    event, such as a later step of a search.
+    event, such as one that the node has proposed.
     """
     episode = plan.facts.record.episode
     if action.cause.preallocation:
         return "PREALLOCATE"
     if action.cause.type is CauseType.PERF:
-        return ("PART" if plan.lacks else "SCALE") if answered_event_id else "REST"
+        return ("PART" if plan.denied else "SCALE") if answered_event_id else "REST"
     undoes = action.cause.type is CauseType.RESTORE and episode is not None and episode.given_up
     return "UNDO" if undoes and action.cause.for_workload is None else action.cause.type
 
 
 def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work) -> None:
-    """Answer an event that gets no raise now.
-
-    The workload's need stays, and is met as soon as that is possible.
-    """
-    workload, why = plan.workload, _why_no_raise(plan, dry_run)
+    """Answer an event that gets no raise now."""
+    workload, why = plan.workload, _why_no_raise(state.nodes[plan.workload.node], plan, dry_run)
     codes = {"observed": plan.facts.policy.observe or None, "shortage": why.shortage}
     event_id = plan.facts.record.pending_event_id or ""
     decided = state.decided(event_id)
@@ -272,14 +227,17 @@ def _refuse(state: State, plan: Plan, dry_run: ScalingAction | None, work: Work)
     work.answer(identity | codes, why.outcome, why.reason, why.text)
 
 
-def _why_no_raise(plan: Plan, dry_run: ScalingAction | None) -> Declined:
+def _why_no_raise(node: Node, plan: Plan, dry_run: ScalingAction | None) -> Declined:
+    lacks = {name: why_no_room(node, plan.facts, name, plan.asks[name].limit) for name in sorted(plan.denied)}
     if plan.facts.policy.observe:
-        why_not = "; ".join([f"{plan.facts.name} is only observed", *plan.lacks.values()])
+        why_not = "; ".join([f"{plan.facts.name} is only observed", *lacks.values()])
         return Declined(describe_dry_run(dry_run) if dry_run else why_not, Reason.PAUSED)
-    if shortage := next((kind.shortage for name, kind in ROOMS.items() if name in plan.lacks), None):
-        reason = Reason.PARENT_LIMIT if plan.pod_is_full else shortage
-        return Declined("; ".join(plan.lacks.values()), reason, EventOutcome.REJECTED)
-    asked = (why for name, why in plan.declined.items() if plan.demands[name].limit > plan.facts.limits[name])
+    for name in lacks:
+        refusal = plan.facts.refusal(name)
+        in_pod = refusal and refusal.parent and kind_of_parent(refusal.parent) != "cpuset"
+        reason = Reason.PARENT_LIMIT if in_pod else ROOMS[name].shortage
+        return Declined("; ".join(lacks.values()), reason or Reason.OVERLOADED, EventOutcome.REJECTED)
+    asked = (why for name, why in plan.declined.items() if plan.facts.need(name) or plan.facts.mark(name).lent_to)
     return next(asked, Declined("it has what it asks for by now"))
 
 
@@ -291,7 +249,7 @@ def retained(node: Node, plans: Sequence[Plan], now_ms: int) -> Iterator[Output]
     demands, new_plans = {}, [plan for plan in plans if not plan.is_published]
     for plan in plans:
         before = node.demands.get(plan.facts.name)
-        found = before if plan.is_published else demand_of(plan, before)
+        found = before if plan.is_published else demand_of(node, plan, before)
         plan.is_published = True
         if found:
             demands[plan.facts.name] = found

@@ -1,16 +1,15 @@
 """Asks ResourceManager for each node's permit, and learns from the agent what that permit covers."""
 
 from collections.abc import Iterator, Sequence
+from functools import reduce
 from typing import Final
 
-from components.policy_manager.allocation import displacement
-from components.policy_manager.allocation.claims import comes_second
-from components.policy_manager.allocation.plan import Plan
 from components.policy_manager.inputs.node import Node, runs_on
 from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT
 from components.policy_manager.inputs.workload import Permitted, Workload
-from components.policy_manager.rules import instant, refusals
-from components.policy_manager.rules.demand import baseline_in_mode
+from components.policy_manager.rules import permit
+from components.policy_manager.rules.permit import comes_second
+from components.policy_manager.rules.plan import Plan
 from components.policy_manager.state import State, Work
 from schemas.capacity import usable
 from schemas.enums import CauseType
@@ -24,6 +23,7 @@ from schemas.instant import (
     StartTerms,
 )
 from schemas.limits import ROOMS, Amount, Limits
+from schemas.scaling import ScalingAction
 
 REPEAT_S: Final = (1.0, 15.0)
 """The first and the longest time until a request is repeated. It doubles, because a new request may get lost."""
@@ -33,40 +33,22 @@ WAITING_PERCENT: Final = 25.0
 """Lower priorities give when a service waits for this much of the time. A calm one can wait a little."""
 
 
-def on_status(state: State, status: PermitStatus, work: Work) -> None:
-    """Record which limits the agent raises by itself.
-
-    Each workload that was just refused memory asks the chain for it: a peak cannot wait for the next event.
-    """
-    node = state.node(status.node)
-    known = (node and node.permit and node.permit.refusals) or ()
-    if node:
+def on_status(state: State, status: PermitStatus, _work: Work) -> None:
+    """Record which limits the agent raises by itself, and what it proposes and refuses."""
+    if node := state.node(status.node):
         node.permit = status
         node.follow_permit()
         state.changed.add(node.name)
-    for refusal in status.refusals or ():
-        workload = state.known(status.node, refusal.workload_id)
-        if workload and refusal.limit == MEMORY_LIMIT and refusal not in known:
-            facts = state.facts(workload, work.at)
-            if (record := refusals.answer(facts)) is not facts.record:
-                work.edit(workload, record)
 
 
 def update(state: State, node: Node, plans: Sequence[Plan], at: float, now: float) -> Iterator[PermitRequest]:
     """The node's request if it has changed. `at` is on the journal's clock, and `now` is monotonic."""
-    watched = (one for one in node.workloads.values() if one.watched or one.serves)
-    early = displacement.return_times(node.workloads.values(), plans, at)
-    planned, room = {plan.workload for plan in plans}, usable(node.capacity) if node.capacity else None
-    causes = (action.cause for one in node.workloads.values() for action in one.actions.values())
-    gainers = {cause.for_workload for cause in causes if cause.type is not CauseType.PERF}
-    found = (
-        (one, displacement.returning_after(bounds, early.get(one)))
-        for one in watched
-        if (bounds := _bounds(state, one, room, at, is_planned=one in planned, awaits_room=one.name in gainers))
-    )
+    planned, room = {plan.workload: plan for plan in plans}, usable(node.capacity) if node.capacity else None
+    known = (one for one in node.workloads.values() if one.watched or one.serves or one in planned)
+    found = ((one, bounds) for one in known if (bounds := _bounds(state, one, room, at, planned.get(one))))
     ranked = sorted(((-one.priority, one.name, bounds) for one, bounds in found), key=lambda row: row[:2])
     workloads = tuple(bounds for _, _, bounds in ranked[:PERMITTED_MAX])
-    owed = (_owed(node, plans, at) if workloads else None) or None
+    owed = (_owed(node, plans) if workloads else None) or None
     starts = _start_terms(state, node, workloads)
     protection = _protection(node, [one for one in workloads if one.least_cpu])
     pinned = node.passes() or None
@@ -85,7 +67,7 @@ def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | Non
     services = (one for one in node.workloads.values() if one.is_service and one.runs)
     ranked = sorted((-one.priority, one.name) for one in services)
     priorities = {name: -priority for priority, name in ranked[:PERMITTED_MAX]}
-    if not (donors and priorities):
+    if not ((donors and priorities) or any(one.cpu and one.cpu.most_borrowed for one in donors)):
         return None
     return Protection(
         priorities=priorities, usable_cpu=usable(node.capacity).cpu, pressure_percent=WAITING_PERCENT
@@ -94,7 +76,7 @@ def _protection(node: Node, donors: Sequence[InstantBounds]) -> Protection | Non
 
 def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> StartTerms | None:
     """What the agent may do for a run that is not known here yet; None: nothing."""
-    with_memory = {one.workload_id for one in granted if one.memory}
+    with_memory = {one.workload_id for one in granted if one.most.memory_limit}
     pauses = [
         NodePause(paused=one.paused, workload=one.workload)
         for one in state.pauses
@@ -116,34 +98,29 @@ def _start_terms(state: State, node: Node, granted: Sequence[InstantBounds]) -> 
     )
 
 
-def _coming_floor(plan: Plan, name: str) -> int:
-    """The part of a planned limit that is the workload's baseline, or the minimum of a mode."""
-    move = None if plan.dry_run else plan.moves.get(name)
-    return min(move.limit, baseline_in_mode(plan.facts, name)) if move else 0
+def _owed(node: Node, plans: Sequence[Plan]) -> dict[str, Limits]:
+    """The targets of the actions that wait for capacity, and the desired limits that do not fit yet.
 
-
-def _owed(node: Node, plans: Sequence[Plan], at: float) -> dict[str, Limits]:
-    """The floors that are on their way, and the targets of the actions that wait for capacity.
-
-    An action that cannot get it must not stop instant raises.
+    While the node is asked for room, it must also know of the raises that are on their way.
     """
-    owed: dict[str, dict[str, int]] = {}
-    for name in ROOMS:
-        for plan in plans:
-            target = max(plan.workload.waits_for(name), _coming_floor(plan, name))
-            if target > plan.facts.limits.get(name, target):
-                owed.setdefault(plan.facts.name, {})[name] = target
-        if not (waiting := sorted(node.waiting(name, at))):
-            continue
-        claims = ((plan.facts.limits[name], plan.claims[name]) for plan in plans if name in plan.claims)
-        room = node.unallocated(name, at) + sum(
-            limit - max(one.floor, one.baseline, one.kept) for limit, one in claims
-        )
-        for workload, lacks in waiting:
-            if lacks <= room:
-                owed.setdefault(workload, {})[name] = node.workloads[workload].allocated(name, at) + lacks
-                room -= lacks
-    return {name: Limits.model_validate(owed[name]) for name in sorted(owed)[:PERMITTED_MAX]}
+    owed, is_asked = dict[str, Limits](), any(plan.asks for plan in plans)
+    for one in (one for one in node.workloads.values() if one.reported):
+        targets = [it.waits_for for it in one.foreign.values() if it.waits_for]
+        if one.reported and one.reported.withheld:
+            marks = one.record.marks
+            lasting = [
+                name for name in ROOMS if not (name in marks and (marks[name].is_loan or marks[name].preallocated))
+            ]
+            targets.append(Limits.model_validate(one.reported.desired).only(lasting))
+        if one.actions and (is_asked or not one.runs or any(_is_for_floor(it) for it in one.actions.values())):
+            targets.append(Limits.model_validate({name: it for name in ROOMS if (it := one.raises(name))}))
+        if not (target := reduce(Limits.merged, targets, Limits()).only(ROOMS)).empty:
+            owed[one.name] = target
+    return {name: owed[name] for name in sorted(owed)[:PERMITTED_MAX]}
+
+
+def _is_for_floor(action: ScalingAction) -> bool:
+    return action.cause.type in (CauseType.MODE, CauseType.RETURN, CauseType.STARTUP_BOOST)
 
 
 def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
@@ -165,7 +142,7 @@ def repeat(state: State, node: Node, now: float) -> Iterator[PermitRequest]:
 
 
 def _bounds(
-    state: State, workload: Workload, room: Amount | None, at: float, *, is_planned: bool, awaits_room: bool
+    state: State, workload: Workload, room: Amount | None, at: float, plan: Plan | None
 ) -> InstantBounds | None:
     """A workload's bounds. Most workloads are at rest, so they are computed again only for a new input.
 
@@ -174,9 +151,11 @@ def _bounds(
     reported, report, labels = workload.reported, workload.report, workload.labels
     if reported is None or report is None or not report.running or (labels is not None and labels.untouchable):
         return None
-    node, second, known = state.nodes[workload.node], comes_second(workload), workload.permitted
-    rereads = workload.usage.cache_need if workload.usage and MEMORY_LIMIT in workload.record.accounts else 0
-    renewal = (report, at // RENEW_S) if is_planned else None
+    node, known, asks = state.nodes[workload.node], workload.permitted, plan.asks if plan else {}
+    status = node.answer
+    may_write = node.moves_memory(workload) or status is None or workload.name not in status.unwatched
+    rereads = workload.usage.cache_need if workload.usage and MEMORY_LIMIT in workload.record.marks else 0
+    renewal = (report, at // RENEW_S, bool(workload.refusals)) if plan else None
     present = (reported, report.runtime_id, workload.record, rereads, renewal, room, runs_on(workload))
     terms = (
         workload.policy,
@@ -186,21 +165,12 @@ def _bounds(
         workload.watches_memory,
         node.policy_at_risk,
         state.pauses,
-        second,
-        awaits_room,
+        comes_second(workload),
+        may_write,
+        asks,
     )
-    if known is not None and (present, terms) == (known.state, known.terms):
-        return known.bounds
-    facts = state.facts(workload, at)
-    if known is not None and reported.off_baseline - facts.record.accounts.keys() and known.terms == terms:
-        return known.bounds  # a change is under way, so its new limit would be taken for the baseline
-    bounds = instant.bounds(
-        facts,
-        report.runtime_id,
-        by_throttling=workload.raised_on_throttling,
-        by_growth=workload.watches_memory,
-        second=second,
-        awaits_room=awaits_room,
-    )
+    if known is not None and known.terms == terms and (present == known.state or workload.foreign):
+        return known.bounds  # the target of a manual action is no raise, although it is not the baseline yet
+    bounds = permit.bounds(workload, state.facts(workload, at), asks, may_write=may_write)
     workload.permitted = Permitted(present, terms, bounds)
     return bounds

@@ -2,32 +2,37 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from typing import Final
 
 from components.common.clock_steps import age_ms
-from components.common.measurement.memory_forecast import reaches_limit_soon
 from components.common.measurement.memory_peaks import STEADY_S
 from components.common.measurement.signs import Signs, unseen_in
 from components.common.pullpiri.cpu_thresholds import policy_at_risk
 from components.common.pullpiri.labels import labels_of
-from components.policy_manager.allocation.pinning import takes_all
-from components.policy_manager.inputs.record import CPU_LIMIT, LONG_AGO, MEMORY_LIMIT, Record
+from components.policy_manager.inputs.headroom import Headroom, Peak
+from components.policy_manager.inputs.marks import valid_record
+from components.policy_manager.inputs.node import runs_on
+from components.policy_manager.inputs.record import LONG_AGO, MEMORY_LIMIT, Record
 from components.policy_manager.inputs.reported import Reported
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.measurement.tuning import CFS_PERIOD_S
 from components.policy_manager.measurement.usage import Usage
-from components.policy_manager.ownership import guessing
-from components.policy_manager.ownership.accounts import valid_record
-from components.policy_manager.rules import refusals, starvation
+from components.policy_manager.rules import starvation
 from components.policy_manager.state import State, Work
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
+from schemas.contention import needed_cpu
 from schemas.instant import PermitStatus
 from schemas.limits import Limits, is_lowest_weight
 from schemas.metrics import ContainerMetrics, ContainerUse
-from schemas.node import ContainerReport, NodeSnapshot, StatusReply
+from schemas.node import ContainerReport, NodeSnapshot
 from schemas.resources import NodeCapacity, ResourceState
 from schemas.scaling import NodeLoans
 from schemas.sizing import Recommendation
+from schemas.units import MILLICORES_PER_CPU
+
+WANTS_ALL_SHARE: Final = 0.9
+TAKES_ALL_SHARE: Final = 0.75
+"""It must really have used this share of its processors. Any container that is starved seems to want them all."""
 
 
 def on_state(state: State, reported: ResourceState, work: Work) -> None:
@@ -35,27 +40,28 @@ def on_state(state: State, reported: ResourceState, work: Work) -> None:
     key = (reported.node, reported.workload_id)
     if (workload := state.workload(*key)) is None:
         return
-    node, before = state.mark_changed(workload), workload.reported
-    if reported.instant and before:
-        # An account that has ended must not come back, or this raise could look like a decrease from its value.
-        moved = (reported.instant.by_name.keys() - before.instant.keys()) & workload.record.accounts.keys()
-        if moved and (ended := moved - valid_record(workload, work.at).accounts.keys()):
-            work.edit(workload, workload.record.without(ended))
+    state.mark_changed(workload)
+    before = workload.reported
     last_seen = before.state.actual or before.last_seen if before else Limits()
-    workload.reported, node.state_at = Reported(reported, work.at, last_seen), work.at
+    workload.reported = Reported(reported, work.at, last_seen)
     known = workload.report and workload.labels and workload.labels == reported.policy
     if not known and (before is None or before.state.policy != reported.policy):
         state.resolve_policy(workload, reported.policy)
     if reported.actual is not None and (before is None or before.state.actual is None):
-        node.newest, workload.refusals, workload.started_at = workload.name, {}, work.at
+        workload.refusals, workload.started_at = {}, work.at
     if limits := workload.limits(work.at):
         if key in state.earlier:
             earlier = state.earlier[key].record(limits, work.now, work.at)
-            work.edit(workload, replace(earlier, accounts={**workload.record.accounts, **earlier.accounts}))
+            work.edit(workload, replace(earlier, marks={**workload.record.marks, **earlier.marks}))
             work.change.converted.append(key)
-        accounts = valid_record(workload, work.at).accounts
-        baseline = {name: accounts[name].baseline if name in accounts else limit for name, limit in limits.items()}
-        state.sizing.baseline(*key, Limits.model_validate(baseline))
+        state.sizing.baseline(*key, Limits.model_validate(_baselines(state, workload, limits, work.at)))
+
+
+def _baselines(state: State, workload: Workload, limits: dict[str, int], now: float) -> dict[str, int]:
+    if not (workload.record.marks or (workload.reported and workload.reported.off_baseline)):
+        return limits
+    facts = state.facts(workload, now)
+    return {name: facts.baseline(name) for name in limits}
 
 
 def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
@@ -63,15 +69,12 @@ def on_capacity(state: State, capacity: NodeCapacity, _work: Work) -> None:
     if node := state.node(capacity.node):
         if node.capacity is None or node.capacity.term != capacity.term:  # a new ResourceManager knows no request
             node.repeat_permit_at = LONG_AGO
-        node.capacity, node.state_at = capacity, LONG_AGO
+        node.capacity = capacity
         state.changed.add(node.name)
 
 
 def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
-    """Record the usage of containers.
-
-    A saturation or a new estimate makes the node due for reconciling at once.
-    """
+    """Record the usage of containers."""
     workloads = state.nodes[metrics.node].workloads if metrics.node in state.nodes else {}
     known = [workloads.get(sample.workload_id) for sample in metrics.containers]
     state.sizing.sample(
@@ -88,45 +91,25 @@ def on_samples(state: State, metrics: ContainerMetrics, work: Work) -> None:
             )
             _note_memory_usage(state, workload, sample, work.at)
             _note_starvation(state, workload, sample, work.at)
-            _note_fast_growth(state, workload, sample, work.at)
             workload.sample, workload.sampled_at = sample, work.at
-            workload.takes_all = takes_all(workload)
+            workload.takes_all = _takes_all(workload, sample)
             if (unseen := unseen_in(sample)) is not None:
                 workload.unseen = unseen
             # A throttled service is measured even before its first event, because its queue is already growing.
             may_queue = sample.cpu_throttled_percent and workload.is_service
             if workload.usage or may_queue or workload.involved:
-                workload.usage = usage = workload.usage or Usage()
-                late = workload.record.episode is not None
-                usage.add(sample, work.at, Signs.of(workload.policy), workload.latency_ms, late=late)
-                news = usage.cpu.measured or workload.uses_preallocation
-                if (
-                    news or (usage.cpu.saturated and _chain_raises(state, workload, work.at))
-                ) and workload.involved:
-                    state.mark_changed(workload)
+                workload.usage = workload.usage or Usage()
+                workload.usage.add(sample, work.at, Signs.of(workload.policy))
+                if workload.record.marks and workload.involved:
+                    state.active.add(workload.node)
 
 
-def _chain_raises(state: State, workload: Workload, now: float) -> bool:
-    """Whether a saturation can lead to an action now. Otherwise a pass would only take CPU that is short.
-
-    A borrowing job follows the idle CPU, and a watched service is left to the watcher until that refuses a raise.
-    """
-    node = state.nodes[workload.node]
-    if node.moves_cpu(workload):
-        return refusals.in_force(node, workload, now, CPU_LIMIT) is not None
-    return not (CPU_LIMIT in workload.record.accounts and workload.record.accounts[CPU_LIMIT].borrowing)
-
-
-def _note_fast_growth(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
-    """Note memory that will soon need a raise, so that preallocation is taken back before that raise is due."""
-    before, limit = workload.sample, sample.limits.memory_limit
-    if before is None or limit is None or not workload.watched:
-        return
-    grown, span_s = sample.usage.memory - before.usage.memory, max(now - workload.sampled_at, CFS_PERIOD_S)
-    if reaches_limit_soon(sample.usage.memory, grown, span_s, limit):
-        workload.fills_memory_at = now
-        if any(plan.preallocated for plan in state.nodes[workload.node].demands.values()):
-            state.mark_changed(workload)
+def _takes_all(workload: Workload, sample: ContainerUse) -> bool:
+    """Whether a workload has filled its processors, and would still do so if it did not have to wait."""
+    size, used = len(runs_on(workload)) * MILLICORES_PER_CPU, sample.usage.cpu
+    has_filled = workload.takes_all or used >= TAKES_ALL_SHARE * size > 0
+    needed = needed_cpu(used, (sample.cpu_pressure_percent or 0) / 100, len(sample.runs_on))
+    return has_filled and needed >= WANTS_ALL_SHARE * size
 
 
 def _note_memory_usage(state: State, workload: Workload, sample: ContainerUse, now: float) -> None:
@@ -182,8 +165,7 @@ def _note_starvation(state: State, job: Workload, sample: ContainerUse, now: flo
     if not (job.policy.background and is_lowest_weight(sample.limits.cpu_shares)):
         job.lost_s = 0.0
         return
-    account = job.record.accounts.get(CPU_LIMIT)
-    baseline = account.baseline if account else sample.limits.cpu_limit
+    baseline = job.baseline_cpu or sample.limits.cpu_limit
     job.lost_s = starvation.lost_time(job.lost_s, sample, now - job.sampled_at if job.sample else 0, baseline)
     if job.lost_s >= starvation.STARVED_S:
         state.mark_changed(job)
@@ -236,13 +218,7 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
         previous_owner, record = by_container.get(report.runtime_id, (workload, workload.record))
         if previous_owner is not workload:
             # The container was renamed. ResourceManager moves its limits to the new name, so the record follows.
-            work.edit(
-                workload,
-                replace(
-                    guessing.with_open_actions(record, previous_owner, report),
-                    pending_event_id=workload.record.pending_event_id,
-                ),
-            )
+            work.edit(workload, replace(record, pending_event_id=workload.record.pending_event_id))
             work.edit(
                 previous_owner,
                 Record(pending_event_id=record.pending_event_id)
@@ -263,21 +239,15 @@ def on_snapshot(state: State, snapshot: NodeSnapshot, work: Work) -> None:
 def _owners(
     known: Iterable[Workload], found: list[tuple[Workload, ContainerReport]]
 ) -> dict[str, tuple[Workload, Record]]:
-    """By container id, the workload whose record has the container's baselines, and that record.
+    """By container id, the workload whose record belongs to that container, and that record.
 
     After a rename that could not be stored at once, both names may have a record of the same container. The former
-    name counts then, because the newer record has taken the raised limits for baselines.
+    name counts then, because the newer record knows nothing of its past.
     """
     named = {(workload, report.runtime_id) for workload, report in found}
     present_first = sorted(known, key=lambda workload: (workload, workload.record.container) not in named)
     # Former names come last, so their entries overwrite those of the present names.
     return {one.record.container: (one, one.record) for one in present_first if one.record.container}
-
-
-def on_agent_reply(state: State, reply: StatusReply, work: Work) -> None:
-    """Record the agent's answer to a status request, which has the peak needs of lenders."""
-    for workload, _ in _store_reports(state, reply.node, reply.containers if reply.success else ()):
-        workload.peak_at = work.at
 
 
 def _store_reports(
@@ -306,15 +276,15 @@ def _forget_container(workload: Workload) -> None:
 
 
 def on_demand(state: State, retained: WorkloadDemand, work: Work) -> None:
-    """Record a retained plan, so that it can be deleted if it is outdated. A new journal takes its baselines."""
+    """Record a retained plan, so that it can be deleted if it is outdated. A new journal takes its peak need."""
     workload = state.workload(retained.node, retained.workload_id)
     if workload is not None and workload.name not in state.nodes[workload.node].demands:
         state.mark_changed(workload).demands[workload.name] = retained
         workload.has_missed |= bool(retained.missed)
-        record = workload.record  # the plan also replaces the accounts that no action has made
-        is_blank = all(account.cause and not record.generation for account in record.accounts.values())
-        if work.now.monotonic < state.adopts_until and is_blank:
-            work.edit(workload, guessing.from_plan(retained, work.at))
+        if work.now.monotonic < state.adopts_until and retained.peak_need and not workload.record.headroom:
+            peaks = (Peak(work.at, retained.peak_need),)
+            headroom = Headroom(program="", baseline=retained.baseline.cpu_limit or 0, peaks=peaks)
+            work.edit(workload, replace(workload.record, headroom=headroom))
 
 
 def on_loans(state: State, retained: NodeLoans, _work: Work) -> None:

@@ -47,6 +47,11 @@ class Reading:
         return measured_by_app(self.metric, from_kernel=self.from_kernel)
 
     @property
+    def is_usage(self) -> bool:
+        """Whether it is only a usage, so that nobody was late."""
+        return not (self.is_app_metric or self.from_kernel)
+
+    @property
     def in_time(self) -> bool:
         """Whether it is an application's metric, and within its threshold."""
         if self.threshold is None or not self.is_app_metric:

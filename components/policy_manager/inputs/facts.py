@@ -9,16 +9,15 @@ from components.common.measurement.signs import Signs
 from components.common.ranking import is_service
 from components.common.settings import PolicySettings
 from components.policy_manager.inputs.headroom import Headroom
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Account, Episode, Record
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, Episode, Mark, Record
 from components.policy_manager.measurement import tuning
-from components.policy_manager.measurement.cpu_estimate import Interval
+from components.policy_manager.measurement.cpu_usage import Interval
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
 from schemas.allocation import PullpiriPolicy
 from schemas.floors import Floor
 from schemas.instant import InstantRefusal
-from schemas.limits import CPU, KERNEL_CPU_SHARES
-from schemas.units import LARGEST_QUANTITY
+from schemas.limits import CPU, KERNEL_CPU_SHARES, KINDS
 
 
 class Neighbourhood(NamedTuple):
@@ -62,8 +61,11 @@ class Facts:
     record: Record = field(default_factory=Record)
     limits: Mapping[str, int]
     """The present limits. A limit that an open action is changing has its value from before that action."""
-    unchanged: Mapping[str, Account] = field(default_factory=dict)
-    """The accounts of the limits that piriscale has not changed. The record stores one only when that happens."""
+    own: Mapping[str, int] = field(default_factory=dict)
+    """The limits that the owner gave it. One that is absent here is the present limit."""
+    by_hand: frozenset[str] = frozenset()
+    """Those that a manual action has set. Otherwise a policy's `baseline` can replace them."""
+    new_mark: Callable[[str, int], Mark] = lambda _name, limit: Mark(limit=limit, stand_in=limit)
     floors: Mapping[str, Floor] = field(default_factory=dict)
     """The requests with a duration, by limit. Some may have ended."""
     requested: frozenset[str] = frozenset()
@@ -85,13 +87,6 @@ class Facts:
     high_memory_is_short: bool = False
     """Whether `memory_percent` is set explicitly. High usage then counts as a shortage even if it is steady."""
     neighbourhood: Callable[[], Neighbourhood] = lambda: Neighbourhood({}, None)
-    fair_share: Callable[[], int] = lambda: LARGEST_QUANTITY
-    """The workload's equal part of the node's CPU among the services that are short of CPU now.
-
-    A search does not jump beyond this, because the other services would have to take the excess back.
-    """
-    waits_for_extra: bool = False
-    """Whether the workload lacks capacity while other workloads hold extra, which they may give back."""
     yields: bool = False
     """Whether the workload is a background job that should have the lowest CPU weight now."""
     may_borrow: bool = False
@@ -100,19 +95,17 @@ class Facts:
     """The Pullpiri Policy for whose sake this background job stays at its CPU baseline."""
     preallocates: frozenset[str] = frozenset()
     """The limits for which preallocation is switched on."""
-    instant: frozenset[str] = frozenset()
-    """The limits that the agent raises by itself at the moment of need."""
     node_moves_cpu: bool = False
-    """Whether the agent raises the CPU limit, and takes what that needs from the neighbours."""
+    """Whether the agent raises the CPU limit at the moment of need, or proposes that."""
     node_moves_memory: bool = False
     """Whether the agent alone moves the memory limit, between the floor and the maximum that it is given."""
     refusal: Callable[[str], InstantRefusal | None] = lambda _name: None
     """Why the agent cannot raise a limit as far as the workload wants."""
-    can_free_memory: Callable[[], bool] = lambda: False
+    stopped: bool = False
+    makes_way: bool = False
+    """Whether its container does not run, and a manual action on its node waits for capacity."""
     running_since: float = -math.inf
     """When the container's present run began, or `now` if it does not run."""
-    fills_memory: bool = False
-    """Whether a recent sample showed its memory growing fast enough to reach the limit within a second."""
     default_weight: int = KERNEL_CPU_SHARES
     """The CPU shares of a container on this node whose weight nobody has set."""
     rival: str | None = None
@@ -130,19 +123,19 @@ class Facts:
         """The policy's thresholds for the signs of a shortage."""
         return Signs.of(self.policy)
 
-    @property
-    def patience(self) -> int | None:
-        """The policy's `patience`, if it is set. Each step of a search then waits for the application's metric."""
-        return self.policy.patience if "patience" in self.policy.model_fields_set else None
+    def mark(self, name: str) -> Mark:
+        """The mark of a limit. If piriscale has not changed that limit, the mark is blank."""
+        return self.record.marks.get(name) or self.new_mark(name, self.limits[name])
 
-    def account(self, name: str) -> Account:
-        """The account of a limit. If piriscale has not changed the limit, its present value is the baseline."""
-        if name in self.record.accounts:
-            return self.record.accounts[name]
-        limit, account = self.limits[name], self.unchanged.get(name)
-        if account is not None and account.given == limit:
-            return account
-        return Account(baseline=limit, given=limit, need=limit, by_hand=account is not None and account.by_hand)
+    def need(self, name: str) -> int:
+        """The higher limit that an event has asked for; 0: there is none."""
+        need = self.record.marks[name].need if name in self.record.marks else 0
+        return need if name in self.limits and KINDS[name].exceeds(need, self.limits[name]) else 0
+
+    def is_raised(self, name: str) -> bool:
+        """Whether it keeps a raise that it got for its own need."""
+        earned = self.record.marks[name].earned if name in self.record.marks else 0
+        return name in self.limits and KINDS[name].exceeds(min(earned, self.limits[name]), self.baseline(name))
 
     @property
     def starved(self) -> bool:
@@ -151,20 +144,24 @@ class Facts:
 
     def is_preallocated(self, name: str) -> bool:
         """Whether a part of the present limit may be preallocated."""
-        return name in self.limits and name in self.record.accounts and self.record.accounts[name].preallocated
-
-    def is_left_to_node(self, name: str) -> bool:
-        """Whether this is a memory limit that the agent has set, and takes back by itself."""
-        is_instant = name in self.record.accounts and self.record.accounts[name].instant_at is not None
-        return name == MEMORY_LIMIT and self.node_moves_memory and is_instant and self.policy.reclaim
+        return name in self.limits and name in self.record.marks and self.record.marks[name].preallocated
 
     def has_preallocation(self, name: str) -> bool:
         """Whether a limit is preallocated, or should be. A container without that limit never gets one."""
         return self.is_preallocated(name) or (name in self.preallocates and name in self.limits)
 
     def baseline(self, name: str) -> int:
-        """The baseline that a limit has from its first raise on."""
-        return self.account(name).baseline_under(self.policy.baseline.number(name))
+        """The limit to return to. A policy's `baseline` counts from the first raise on."""
+        mark = self.record.marks.get(name)
+        was_raised = (mark and (mark.earned or mark.need)) or (
+            name in self.preallocates and not self.policy.observe
+        )
+        return self.baseline_once_raised(name) if was_raised else self.own.get(name, self.limits[name])
+
+    def baseline_once_raised(self, name: str) -> int:
+        """The baseline that a limit has from its first raise on. Only a manual action counts before the policy."""
+        own = self.own.get(name, self.limits[name])
+        return own if name in self.by_hand else self.policy.baseline.number(name) or own
 
     @property
     def headroom_s(self) -> float:
@@ -178,8 +175,8 @@ class Facts:
 
         That includes a workload which an event reported as late by a threshold that only the event's sender knows.
         """
-        account = self.record.accounts.get(CPU_LIMIT)
-        reported_late = account is not None and account.urgent and account.caller is None
+        mark = self.record.marks.get(CPU_LIMIT)
+        reported_late = mark is not None and mark.urgent and mark.caller is None
         return self.serves or (reported_late and is_service(self.policy.workload_class, has_metric=True))
 
     @property
@@ -189,15 +186,15 @@ class Facts:
 
     @property
     def waits_for_metric(self) -> bool:
-        """Whether the next step of a search needs a new event, instead of following from a saturation alone.
+        """Whether the next raise needs a new event, instead of following from a saturation alone.
 
-        That is so with `patience`. A workload that was saturated and yet in time may poll, and would then take any
-        CPU from its neighbours. That guess ends as soon as it is late after its first raise.
+        A workload that was saturated and yet in time may poll, and would then take any CPU from its neighbours.
+        That guess ends as soon as it is late after its first raise.
         """
         episode = self.episode
         trend = episode.reading.trend if episode.reading else None
         is_late_again = episode.judged or any(step.at < episode.last_event_at for step in episode.steps)
-        return self.patience is not None or bool(trend and trend.before_at_limit is not None and not is_late_again)
+        return bool(trend and trend.before_at_limit is not None and not is_late_again)
 
     @property
     def headroom(self) -> Headroom | None:
@@ -212,7 +209,7 @@ class Facts:
         # the states of the services that depend on it may not have arrived yet.
         if not (self.service or stored):
             return None
-        baseline, by_hand = self.baseline(CPU_LIMIT), self.account(CPU_LIMIT).by_hand
+        baseline, by_hand = self.baseline_once_raised(CPU_LIMIT), CPU_LIMIT in self.by_hand
         program = self.program or (stored.program if stored else "")
         peaks = stored.peaks if stored and stored.belongs_to(program, baseline, by_hand=by_hand) else ()
         return Headroom(program=program, baseline=baseline, by_hand=by_hand, peaks=peaks)
@@ -225,33 +222,33 @@ class Facts:
     @property
     def was_raised(self) -> bool:
         """Whether the workload's CPU limit was raised, and it has not yet returned to its baseline for good."""
-        return CPU_LIMIT in self.limits and (self.peak_need > 0 or self.account(CPU_LIMIT).raised)
+        return CPU_LIMIT in self.limits and (self.peak_need > 0 or self.is_raised(CPU_LIMIT))
 
     @property
     def borrows(self) -> bool:
-        """Whether the workload is a background job whose CPU limit `allocation/background.py` sets.
+        """Whether the workload is a background job whose CPU limit follows the idle CPU.
 
         A job below its baseline does not borrow yet, because the rest of its baseline must be allocated first.
         """
         agreed = self.yields and self.may_borrow and CPU_LIMIT in self.limits
-        return agreed and not CPU.exceeds(self.account(CPU_LIMIT).baseline, self.limits[CPU_LIMIT])
+        return agreed and not CPU.exceeds(self.baseline(CPU_LIMIT), self.limits[CPU_LIMIT])
 
     @property
     def has_loan(self) -> bool:
-        """Whether the workload borrows idle CPU, or has yet to give it back. The control law waits meanwhile."""
-        account = self.record.accounts.get(CPU_LIMIT)
-        return self.borrows or bool(account and account.borrowing and CPU.exceeds(account.given, account.baseline))
+        """Whether the workload borrows idle CPU, or has yet to give it back."""
+        is_loan = CPU_LIMIT in self.limits and self.mark(CPU_LIMIT).is_loan
+        return self.borrows or (is_loan and CPU.exceeds(self.limits[CPU_LIMIT], self.baseline(CPU_LIMIT)))
 
     @property
     def starting(self) -> bool:
-        """Whether the container is starting, and gets its configured boost or automatic help by a search."""
+        """Whether the container is starting, and gets its configured boost or automatic help."""
         return self.now < self.record.boost_until
 
     @property
     def boosted(self) -> bool:
         """Whether the workload's configured start-up boost is in force."""
         startup, lasts = self.policy.startup, self.starting and CPU_LIMIT in self.limits
-        return lasts and startup is not None and startup.cpu > self.account(CPU_LIMIT).baseline
+        return lasts and startup is not None and startup.cpu > self.baseline(CPU_LIMIT)
 
     @property
     def sampled(self) -> bool:
@@ -271,7 +268,7 @@ class Facts:
 
     @property
     def watcher_follows(self) -> bool:
-        """Whether the next step of a CPU search is left to the watcher.
+        """Whether the next CPU raise is left to the watcher.
 
         It is not if the watcher has refused it. A late application also does not wait for a watcher that ignores
         its start, or that has left it saturated at one limit for a second.
@@ -279,18 +276,6 @@ class Facts:
         is_young = self.now - self.running_since < tuning.STARTUP_WORK_S
         is_stuck = is_young or (self.saturated and self.cpu_use(tuning.MEAN_S) is not None)
         return self.node_moves_cpu and not (self.refusal(CPU_LIMIT) or (self.episode.symptom and is_stuck))
-
-    @property
-    def relieved(self) -> bool:
-        """Whether samples have shown that the present CPU limit is enough."""
-        calm = self.usage.cpu.saturated_since == math.inf and self.cpu_use(tuning.RELIEVED_S) is not None
-        return calm and not (self.late and self.cpu_short)
-
-    @property
-    def throttling(self) -> str:
-        """The evidence for a saturation, in words."""
-        percent = newest.throttled_percent if (newest := self.usage.cpu.newest) else 0
-        return f"it is throttled at {CPU.show(self.limits[CPU_LIMIT])} CPU in {percent:.0f} % of its periods"
 
     @property
     def cpu_short(self) -> bool:
@@ -302,9 +287,15 @@ class Facts:
         return any(any(interval.shows(self.signs, self.usage.cpu.limit)) for interval in intervals)
 
     @property
-    def cpu_need(self) -> int | None:
-        """The CPU limit that the workload needs now, as its estimator measured it; None: not known."""
-        return self.usage.cpu.need if self.sampled else None
+    def present_cpu(self) -> int:
+        """The CPU usage. A mean would lag behind the beginning of a peak, so the newest samples count too."""
+        newest = self.cpu_use(tuning.SATURATED_S)
+        return round(max(self.usage.cpu.use, newest.used if newest else 0)) if self.sampled else 0
+
+    @property
+    def cpu_limit_for_usage(self) -> int:
+        """The CPU limit under which the present usage shows no shortage."""
+        return round(self.present_cpu * tuning.MARGIN * 100 / self.policy.cpu_percent)
 
     def memory_need(self, over_s: float) -> int | None:
         """The memory limit in MiB that would have been enough in the last `over_s` seconds; None: not known."""
@@ -344,9 +335,8 @@ class Facts:
         While that does not fit the baseline, the limit is only halved, because the usage may still be growing.
         """
         if (peak := self.usage.memory.since(self.now - tuning.STALE_S)) is None:
-            is_stopped = self.running_since == self.now
-            return baseline if is_stopped else None
-        margin = self.margin_mib if self.account(MEMORY_LIMIT).by_hand else 0  # a created limit needs none
+            return baseline if self.stopped else None
+        margin = self.margin_mib if MEMORY_LIMIT in self.by_hand else 0  # a created limit needs none
         if peak + margin < baseline:
             return self._with_margin(peak, baseline)
         limit, need = self.limits[MEMORY_LIMIT], max(peak + self.margin_mib, self.memory_limit_for(peak))

@@ -24,80 +24,36 @@ UNTIL_NEXT_RAISE: Final = -LONG_AGO
 
 
 @dataclass(frozen=True, kw_only=True)
-class Account:
-    """The bookkeeping for one limit of one workload, such as its CPU limit.
+class Mark:
+    """Why one limit of one workload is not at its baseline. It ends when the owner sets that limit again."""
 
-    An account is valid until the container's owner sets the limit again; see `ownership/accounts.py`.
-    """
-
-    baseline: Annotated[int, Field(alias="own")]
-    """The limit that the workload's owner gave it."""
+    limit: int
+    """The limit that was last seen, or set by an action."""
     revision: int = 0
-    """The revision of ResourceManager's baseline that this account follows; 0: the baseline is a guess."""
-    given: int
-    """The limit that PolicyManager last set, or found."""
-    by_hand: bool = False
-    """Whether a manual action set the baseline. Otherwise a policy's `baseline` can replace it."""
-    need: int
-    """The limit that the control law asks for."""
-    with_spare: Annotated[int, Field(alias="keeps")] = 0
-    """The limit including spare. The workload keeps this much while no other workload needs the capacity."""
+    """The revision of ResourceManager's baseline; 0: ResourceManager does not know that baseline."""
+    stand_in: int | None = None
+    """The limit before the first change. It counts only while ResourceManager does not know the baseline."""
+    cause: CauseType | None = None
+    """The cause of the last change; None: there was none yet."""
     why: str = ""
-    """The reason for `need`, as actions and plans publish it."""
+    need: int = 0
+    """The limit that an event has asked for; 0: that is answered."""
+    earned: int = 0
+    """The part of the limit that it got for its own need, and not from a mode, a request or the like."""
     urgent: bool = False
     """Whether the need arose because a service was late, and not merely from high usage."""
     caller: str | None = None
     """The late service for which this workload was raised as a dependency; None: it was late itself."""
-    on_trial_from: int | None = None
-    """The memory limit before a raise that no OOM kill or memory pressure has proved necessary; None: no trial."""
-    steady_usage_mib: Annotated[int | None, Field(alias="seemed_steady_at")] = None
-    """The memory usage when a raise on trial was first taken back.
-
-    If the usage grows beyond this value, it was not steady after all, and later raises are not put on trial.
-    """
-    cause: CauseType | None = None
-    """The cause of the action that set `given`; None: no action has changed the limit yet."""
     lent_to: str | None = None
     """The borrower for which this limit was lowered below its baseline; the lender itself if none is known."""
     preallocated: bool = False
-    """Whether the part of `given` above the workload's demand is preallocated."""
     instant_at: float | None = None
-    """When the agent set `given` within its permit; None: an action has set it."""
+    """When the agent last raised it by itself; None: the last raise was an action."""
 
     @property
-    def temporary(self) -> bool:
-        """Whether the limit is a background job's or is preallocated. Such a limit never becomes a baseline."""
-        return self.borrowing or self.preallocated
-
-    @property
-    def at_rest(self) -> bool:
-        """Whether the workload needs only its baseline, and holds nothing above it except preallocation."""
-        return (
-            not self.raised and self.need == self.baseline and (self.given == self.baseline or self.preallocated)
-        )
-
-    @property
-    def raised(self) -> bool:
-        """Whether piriscale has raised the limit, and the workload still needs the raise or keeps it as spare."""
-        return self.cause is not None and max(self.need, self.with_spare) > self.baseline
-
-    @property
-    def borrowing(self) -> bool:
+    def is_loan(self) -> bool:
         """Whether this is the CPU limit with which a background job borrows idle CPU, or its lowered weight."""
-        return self.cause is CauseType.LEND and self.lent_to is None and self.given != self.baseline
-
-    def baseline_under(self, of_policy: int | None) -> int:
-        """The baseline that applies with a policy's `baseline`. Only a manual action counts before that."""
-        return self.baseline if self.by_hand else of_policy or self.baseline
-
-    def with_need(self, need: int, why: str, *, has: int) -> Self:
-        """A copy with another need. `has` is the present limit.
-
-        The part of the previous need that the workload really got becomes spare. If the need drops from 800m to
-        500m under a limit of 600m, the workload keeps 600m for the time being.
-        """
-        with_spare = max(self.with_spare, min(self.need, has))
-        return self if need == self.need else replace(self, need=need, with_spare=with_spare, why=why)
+        return self.cause is CauseType.LEND and self.lent_to is None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -109,6 +65,8 @@ class GaveUp:
     reading: Reading | None = None
     cpu: int = 0
     """The lowest CPU usage since then in millicores, counting only times without a CPU shortage."""
+    back_to: Mapping[str, int] = field(default_factory=dict)
+    """The limits from before the raises, if those are taken back."""
     spins: bool = False
     """Whether the workload used all the CPU that it got, as a hung program in a busy loop does."""
 
@@ -133,6 +91,8 @@ class Episode:
 
     Otherwise the workload is only busy.
     """
+    is_saturated: bool = False
+    """Whether the newest event shows that its CPU limit holds it back all the time."""
     about_cpu: bool = False
     """Whether more CPU could help. That is false if the newest event is only about memory."""
     peak_need: int = 0
@@ -151,6 +111,8 @@ class Episode:
     given_up: frozenset[str] = frozenset()
     """The names of the limits that are no longer raised, because raising them did not help."""
     gave_up: GaveUp = GaveUp()
+    denied: frozenset[str] = frozenset()
+    """The names of the limits for whose last raise the node had too little room."""
     second_trial: Annotated[bool, Field(alias="needs_raises")] = False
     """Whether the raises came back because the metric got worse without them. That happens once in an episode."""
 
@@ -190,33 +152,21 @@ class Starvation:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Search:
-    """An open search for the CPU limit, with the limit and the peak need at which the search began."""
-
-    from_limit: int
-    peak_need: int = 0
-
-
-@dataclass(frozen=True, kw_only=True)
 class Record:
     """The stored inputs of one workload."""
 
-    accounts: Mapping[str, Account] = field(default_factory=dict)
+    marks: Mapping[str, Mark] = field(default_factory=dict)
     container: str = ""
     """The id of the container that the episode and the cooldown belong to."""
     episode: Episode | None = None
     pending_event_id: Annotated[str | None, Field(alias="asks")] = None
-    """The event that the reconciler has yet to answer, with an action or with an outcome."""
+    """The event that has yet to be answered, with an action or with an outcome."""
     recovered_at: Annotated[float, Field(alias="calm_at")] = LONG_AGO
     """When the workload's last episode ended."""
-    stepped_at: Annotated[float, Field(alias="held_since")] = LONG_AGO
-    """When a search last ended, spare was last reduced, or a limit was last raised outside an episode.
-
-    The wait for the next step back to the baseline starts here or at `recovered_at`, whichever is later.
-    """
+    raised_at: Annotated[float, Field(alias="held_since")] = LONG_AGO
+    """When any limit was last raised."""
     searched_at: float = LONG_AGO
-    """When a search last raised the CPU need."""
-    search: Search | None = None
+    """When the workload last got or asked for more CPU."""
     headroom: Headroom | None = None
     useless_until: float = LONG_AGO
     """Usage before this time is not remembered as a peak.
@@ -232,14 +182,14 @@ class Record:
     growth: Growth | None = None
     needed_baseline_at: Annotated[float, Field(alias="needed_own_at")] = LONG_AGO
     """When the workload last showed that it needs its baseline. A lender lends nothing for a while after that."""
-    borrowed_at: float = LONG_AGO
-    """When the CPU limit of this background job last changed."""
     starvation: Starvation | None = None
     """The present or the last starvation of a background job."""
     boosted_run: str = ""
     """Identifies the container start that was last boosted, so that each start is boosted only once."""
     boost_until: float = LONG_AGO
     """When the configured start-up boost, or the automatic help for a start, expires."""
+    start_ended_at: float = LONG_AGO
+    """When the automatic help for its last start ended."""
     ended_at: float = LONG_AGO
     """When the workload's last action came into force."""
     generation: int = 0
@@ -250,22 +200,18 @@ class Record:
     The same target is not proposed twice.
     """
 
-    def with_accounts(self, **accounts: Account) -> Self:
-        """A copy with these accounts."""
-        return replace(self, accounts={**self.accounts, **accounts})
+    def with_marks(self, **marks: Mark) -> Self:
+        """A copy with these marks."""
+        return replace(self, marks={**self.marks, **marks})
+
+    def without_needs(self, names: Collection[str]) -> Self:
+        """A copy that asks for no more of these limits."""
+        asking = {name: replace(one, need=0) for name, one in self.marks.items() if one.need and name in names}
+        return self.with_marks(**asking) if asking else self
 
     def with_episode(self, **changes: Any) -> Self:
         """A copy with these fields of its open episode changed."""
         return replace(self, episode=self.episode and replace(self.episode, **changes))
-
-    def with_needs_capped(self, limits: Mapping[str, int]) -> Self:
-        """A copy in which no need exceeds these limits. A need is never capped below its baseline."""
-        capped = {
-            name: replace(account, need=min(account.need, max(limits[name], account.baseline)))
-            for name, account in self.accounts.items()
-            if name in limits
-        }
-        return self.with_accounts(**capped)
 
     def without_peaks_above(self, limit: int, now: float) -> Self:
         """A copy whose remembered peaks are capped at `limit`, because the CPU above that did not help."""
@@ -274,12 +220,11 @@ class Record:
     def for_new_container(self, container: str, now: float) -> "Record":
         """The record after the workload's container was re-created.
 
-        The accounts and the headroom stay, because ResourceManager applies the same limits to the new container.
+        The marks and the headroom stay, because ResourceManager applies the same limits to the new container.
         An unmet need is dropped, except for memory: a job that was OOM-killed gets its raise in its next run.
         """
-        given = {name: account.given for name, account in self.accounts.items() if name != MEMORY_LIMIT}
         return Record(
-            accounts=self.with_needs_capped(given).accounts,
+            marks=self.without_needs((CPU_LIMIT, WEIGHT)).marks,
             container=container,
             headroom=self.headroom,
             starvation=self.starvation,
@@ -296,9 +241,8 @@ class Record:
             return self
         return replace(
             self,
-            accounts={name: account for name, account in self.accounts.items() if name not in names},
+            marks={name: mark for name, mark in self.marks.items() if name not in names},
             episode=None,
-            search=None if CPU_LIMIT in names else self.search,
             growth=None if MEMORY_LIMIT in names else self.growth,
             boost_until=LONG_AGO if CPU_LIMIT in names else self.boost_until,
         )

@@ -4,8 +4,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, NamedTuple
 
-from schemas.capacity import allocation, holds_capacity
-from schemas.enums import Reason
+from schemas.enums import Reason, SyncState
 from schemas.floors import Floor
 from schemas.limits import KINDS, ROOMS, SCALED, SHORTAGES, Limits
 from schemas.resources import Baseline, ResourceState
@@ -95,16 +94,10 @@ class Reported:
         """The limits that the agent has set within its permit. They are in force, and are never rolled back."""
         return (self.state.instant or _NO_LIMITS).only(ROOMS.keys() & self.limits.keys()).numbers
 
-    @cached_property
-    def allocated(self) -> dict[str, int]:
-        """The capacity that the workload takes. A stopped workload still takes its limits during its hold."""
-        kept = self.limits if holds_capacity(self.state.desired) else {}
-        actual = self.state.actual.numbers if self.state.actual is not None else kept
-        desired = {} if self.withheld else self.desired
-        return {
-            name: allocation(kind, (actual.get(name, 0), desired.get(name, 0)), self.state.cpu_baseline)
-            for name, kind in ROOMS.items()
-        }
+    @property
+    def is_changing(self) -> bool:
+        """Whether an action is open. Its target is desired already, but a manual one is not the baseline yet."""
+        return self.state.sync_state in (SyncState.PENDING, SyncState.APPLYING)
 
     @cached_property
     def withheld(self) -> bool:

@@ -13,13 +13,11 @@ from components.policy_manager.inputs.reported import Foreign, Refused, Reported
 from components.policy_manager.measurement import tuning
 from components.policy_manager.measurement.memory_floor import MemoryFloor
 from components.policy_manager.measurement.usage import Usage
-from schemas.capacity import allocation
-from schemas.contention import needed_cpu
 from schemas.diagnosis import Diagnosis
-from schemas.enums import CauseType, Reason, SyncState
-from schemas.instant import InstantBounds
+from schemas.enums import CauseType, Reason
+from schemas.instant import InstantBounds, InstantRefusal
 from schemas.labels import OwnPolicy
-from schemas.limits import ROOMS, Amount
+from schemas.limits import KINDS, Amount
 from schemas.metrics import ContainerUse
 from schemas.node import ContainerReport, Parent
 from schemas.performance import PerfEvent
@@ -42,17 +40,6 @@ class Permitted(NamedTuple):
     bounds: InstantBounds | None
 
 
-class Displacement(NamedTuple):
-    """When a workload's memory raise last held what a preallocation lacked."""
-
-    at: float
-    limit: int
-    """Its memory limit at the last look; 0: it has given the memory back since."""
-    has_returned: bool = False
-    relapses: int = 0
-    """How often it has needed that memory again after returning it."""
-
-
 @dataclass(eq=False)
 class Workload:
     """One workload: its stored record and open actions, and what other components report about it."""
@@ -67,7 +54,6 @@ class Workload:
     watches_memory: bool = False
     """Whether memory that grows towards the limit causes an event."""
     permitted: Permitted | None = None
-    displacement: Displacement | None = None
     raised_on_throttling: bool = False
     """Whether it is a service that has no threshold on a metric of its own, or has `raise_on = "throttling"`."""
     has_metric: bool = False
@@ -83,8 +69,6 @@ class Workload:
     """ResourceManager's newest state of the workload."""
     report: ContainerReport | None = None
     """The agent's newest description of the container."""
-    peak_at: float = LONG_AGO
-    """When the agent last answered a status request. Only then does `report` have an up-to-date peak need."""
     started_at: float = LONG_AGO
     """When the container was first seen running."""
     running_since: float = LONG_AGO
@@ -93,8 +77,6 @@ class Workload:
     sampled_at: float = LONG_AGO
     takes_all: bool = False
     """Whether it takes all that is left of the processors to which it is pinned."""
-    fills_memory_at: float = LONG_AGO
-    """When its memory last grew so fast that it would have reached its limit within a second."""
     lost_s: float = 0.0
     """The time that a background job has recently lost by waiting for a CPU; see `rules/starvation.py`."""
     crowded_at: float | None = None
@@ -128,8 +110,10 @@ class Workload:
     """The entries of `depends_on` that name no workload of the node."""
     diagnoses: tuple[Diagnosis, ...] | None = None
     """The bottlenecks that the last plan found."""
-    waits_for_extra: bool = False
-    """Whether the last plan left the workload short of capacity while other workloads held extra."""
+    asked_at: float | None = None
+    """Since when the node has been asked for room; None: it is not."""
+    obstacles: dict[str, InstantRefusal] = field(default_factory=dict)
+    """For each limit, why the node last had too little room for what was asked."""
 
     @property
     def used(self) -> Amount | None:
@@ -137,17 +121,19 @@ class Workload:
         return self.sample.usage if self.sample else None
 
     @property
-    def needed_cpu(self) -> int:
-        """The millicores that it needed in the newest sample, in which it may have waited for a processor."""
-        use = self.sample
-        return needed_cpu(use.usage.cpu, (use.cpu_pressure_percent or 0) / 100, len(use.runs_on)) if use else 0
-
-    @property
     def baseline_cpu(self) -> int:
         """The CPU limit that its owner gave it; 0: none."""
-        if account := self.record.accounts.get(CPU_LIMIT):
-            return account.baseline
-        return self.reported.limits.get(CPU_LIMIT, 0) if self.reported else 0
+        return self.baseline(CPU_LIMIT)
+
+    def baseline(self, name: str) -> int:
+        """A limit's baseline as ResourceManager reports it; 0: the container lacks that limit."""
+        known, mark = self.reported and self.reported.baselines.get(name), self.record.marks.get(name)
+        limit = self.reported.limits.get(name, 0) if self.reported else 0
+        return known.value if known else (mark and mark.stand_in) or limit
+
+    def is_raised(self, name: str) -> bool:
+        """Whether it keeps a raise that it got for its own need."""
+        return name in self.record.marks and self.record.marks[name].earned > self.baseline(name)
 
     @property
     def borrows_above(self) -> int | None:
@@ -162,8 +148,8 @@ class Workload:
     @property
     def rank(self) -> Rank:
         """What decides whose CPU usage blocks whose raise in its set of processors."""
-        account, is_protected = self.record.accounts.get(CPU_LIMIT), bool(self.labels and self.labels.untouchable)
-        is_late = self.has_metric and self.has_missed and (self.late or bool(account and account.raised))
+        is_protected = bool(self.labels and self.labels.untouchable)
+        is_late = self.has_metric and self.has_missed and (self.late or self.is_raised(CPU_LIMIT))
         return Rank(
             self.priority,
             self.is_service,
@@ -190,18 +176,17 @@ class Workload:
     @property
     def has_preallocation(self) -> bool:
         """Whether the workload holds preallocated capacity, or should get some."""
-        marked = any(account.preallocated for account in self.record.accounts.values())
+        marked = any(mark.preallocated for mark in self.record.marks.values())
         return self.reported is not None and bool(marked or self.preallocates)
 
     @property
     def uses_preallocation(self) -> bool:
         """Whether the workload uses more than its baseline would allow. That is assumed until its first sample."""
         if (sample := self.sample) is None:
-            return not self.stopped and any(account.preallocated for account in self.record.accounts.values())
+            return not self.stopped and any(mark.preallocated for mark in self.record.marks.values())
         used = {CPU_LIMIT: sample.usage.cpu, MEMORY_LIMIT: sample.memory_working_set or sample.usage.memory}
         return any(
-            account.preallocated and used[name] > account.baseline
-            for name, account in self.record.accounts.items()
+            one.preallocated and used[name] > self.baseline(name) for name, one in self.record.marks.items()
         )
 
     @property
@@ -227,18 +212,23 @@ class Workload:
 
         Other workloads only hold capacity or unused preallocation, so they need not be planned each second.
         """
-        accounts, reported = self.record.accounts, self.reported
-        changed = accounts and self._has_changed_limit
-        unaccounted = reported and (reported.floors or not reported.off_baseline <= accounts.keys())
-        return bool(changed or unaccounted or self.memory_floor.rises_for_long or self._has_open_work)
+        marks, reported = self.record.marks, self.reported
+        changed = marks and self._has_changed_limit
+        unmarked = reported and (reported.floors or not reported.off_baseline <= marks.keys())
+        return bool(changed or unmarked or self.memory_floor.rises_for_long or self._has_open_work)
 
     @property
     def _has_changed_limit(self) -> bool:
         """The weight of its rank does not count, because time does not change it."""
-        instant = self.reported.instant if self.reported else {}
+        limits = self.reported.limits if self.reported else {}
         at_rest = (
-            (one.at_rest and instant.get(name, one.given) == one.given) or (name == WEIGHT and self.rival)
-            for name, one in self.record.accounts.items()
+            (name == WEIGHT and self.rival)
+            or (
+                not (one.need or self.is_raised(name))
+                and KINDS[name].same(one.limit, limits.get(name, one.limit))
+                and (one.preallocated or KINDS[name].same(one.limit, self.baseline(name)))
+            )
+            for name, one in self.record.marks.items()
         )
         return not all(at_rest) or self.uses_preallocation
 
@@ -247,7 +237,7 @@ class Workload:
         if self.runs:
             return False
         record = self.record
-        last_at = max(self.sampled_at, record.ended_at, record.recovered_at, record.stepped_at)
+        last_at = max(self.sampled_at, record.ended_at, record.recovered_at, record.raised_at)
         return now - last_at > RESTS_AFTER_S and not (self._has_open_work or self.foreign)
 
     @property
@@ -285,7 +275,7 @@ class Workload:
         """Whether its container is known to run. When a hold ends, the state goes, but the record stays."""
         return self.reported is not None and not self.stopped
 
-    def _awaits_state(self, now: float) -> bool:
+    def awaits_state(self, now: float) -> bool:
         """Whether the workload's last action has ended, but ResourceManager's state does not show that yet."""
         reported, record = self.reported, self.record
         lags = (
@@ -295,69 +285,25 @@ class Workload:
         )
         return lags and now - record.ended_at < BEHIND_S
 
-    def record_prevails(self, now: float) -> bool:
-        """Whether the record is more reliable than the reported state.
-
-        That is so while the state lags behind the last action, or shows a change that may still be rolled back.
-        """
-        reported, record = self.reported, self.record
-        return self._awaits_state(now) or (
-            reported is not None
-            and reported.state.sync_state in (SyncState.PENDING, SyncState.APPLYING)
-            and reported.state.generation > record.generation
-            and any(
-                account.cause and name not in reported.instant and account.given != reported.limits.get(name)
-                for name, account in record.accounts.items()
-            )
-        )
+    def raises(self, name: str) -> int:
+        """The target of an open action that raises this limit; 0: there is none."""
+        real = (one for one in self.actions.values() if not one.dry_run and one.cause.type is not CauseType.LEND)
+        targets = ((one.target.number(name) or 0, one.replaced.number(name) or 0) for one in real)
+        return max((target for target, before in targets if target > before), default=0)
 
     def generation(self, now: float) -> int:
         """The generation on which a new action is based. ResourceManager refuses the action if it is outdated."""
         return (
             self.reported.state.generation
-            if self.reported and not self.record_prevails(now)
+            if self.reported and not self.awaits_state(now)
             else self.record.generation
         )
 
     def limits(self, now: float) -> dict[str, int]:
         """The scaled limits. A limit that an open action is changing has its value from before that action."""
         limits = dict(self.reported.limits) if self.reported else {}
-        if self.record_prevails(now):
-            limits |= {
-                name: account.given
-                for name, account in self.record.accounts.items()
-                if name in limits and account.cause
-            }
+        if self.awaits_state(now):
+            limits |= {name: one.limit for name, one in self.record.marks.items() if name in limits and one.cause}
         for action in self.actions.values():
             limits |= {name: value for name, value in action.replaced.numbers.items() if name in limits}
         return limits
-
-    def fills_memory(self, now: float) -> bool:
-        """Whether its memory has just grown so fast that it will soon need a raise."""
-        return now - self.fills_memory_at < tuning.SETTLED_S
-
-    def waits_for(self, name: str) -> int:
-        """The target of an open raise that waits for other workloads' limits to be lowered; 0: there is none.
-
-        Those decreases must be made even if the plan has changed since, or the raise would wait in vain. But
-        ResourceManager refuses a raise that an instant change has overtaken, so nobody is lowered for that.
-        """
-        instant = self.reported.instant.get(name) if self.reported else None
-        waiting = (action for action in self.actions.values() if action.keeps_room and not action.dry_run)
-        valid = (action for action in waiting if instant in (None, action.replaced.number(name)))
-        return max((action.target.number(name) or 0 for action in valid), default=0)
-
-    def allocated(self, name: str, now: float) -> int:
-        """The capacity that the workload takes, or may take through an open action."""
-        reported = self.reported.allocated[name] if self.reported else 0
-        if not self.actions and not self.record.accounts:
-            return reported
-        asked = [
-            (action.target.number(name) or 0, action.cause.type)
-            for action in self.actions.values()
-            if not action.dry_run
-        ]
-        limit = self.limits(now).get(name, 0) if self.actions or self._awaits_state(now) else reported
-        limits = (limit, *(target for target, _ in asked))
-        granted = (target for target, cause in asked if cause is not CauseType.LEND)
-        return allocation(ROOMS[name], limits, self.borrows_above, granted)

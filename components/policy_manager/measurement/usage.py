@@ -1,11 +1,11 @@
 """The recent CPU and memory usage of a container, from its agent's samples."""
 
 import math
-from typing import Final, NamedTuple, Self
+from typing import Final
 
 from components.common.measurement.peaks import Peaks
 from components.common.measurement.signs import Signs
-from components.policy_manager.measurement.cpu_estimate import CpuEstimator
+from components.policy_manager.measurement.cpu_usage import CpuUsage
 from schemas.metrics import ContainerUse
 
 GROWS_BY: Final = 1.02
@@ -14,27 +14,11 @@ CACHE_HEADROOM: Final = 1.2
 """A memory limit of this multiple of the working set leaves enough room that it does not count as full."""
 
 
-class MovingMean(NamedTuple):
-    """An exponential moving average, with the times of its first and its newest value."""
-
-    since: float
-    at: float
-    value: float
-
-    def with_value(self, value: float, now: float, over_s: float) -> Self:
-        """The mean after `value` has held from the last update until now.
-
-        During its first `over_s` seconds it is a plain mean. After that, old values fade with this time constant.
-        """
-        weight = min(1.0, (now - self.at) / min(over_s, now - self.since)) if now > self.at else 0.0
-        return self._replace(at=max(now, self.at), value=self.value + weight * (value - self.value))
-
-
 class Usage:
-    """The CPU estimate and the memory peaks of one container."""
+    """The CPU usage and the memory peaks of one container."""
 
     def __init__(self) -> None:
-        self.cpu, self.memory = CpuEstimator(), Peaks()
+        self.cpu, self.memory = CpuUsage(), Peaks()
         self.grew_at = -math.inf
         """When the container's memory usage last grew."""
         self._level_mib = self._highest_cache_mib = 0
@@ -50,18 +34,10 @@ class Usage:
         """The memory limit that holds the container's working set; 0: the container rereads no files."""
         return math.ceil(self.working_set * CACHE_HEADROOM)
 
-    def add(
-        self,
-        sample: ContainerUse,
-        now: float,
-        signs: Signs,
-        latency_ms: float | None = None,
-        *,
-        late: bool = False,
-    ) -> None:
+    def add(self, sample: ContainerUse, now: float, signs: Signs) -> None:
         """Add what the container used since the last sample."""
         if not sample.oom_kills:  # the sample that reports an OOM kill only repeats the previous usage
-            self.cpu.add(sample, now, signs, latency_ms, late=late)
+            self.cpu.add(sample, now, signs)
             self._add_cache(sample, now)
         else:
             self.killed_at, self.killed_at_mib = now, sample.limits.memory_limit or 0

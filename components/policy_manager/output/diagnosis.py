@@ -7,16 +7,15 @@ from functools import cached_property
 from components.common.measurement.signs import DEFAULT_SIGNS
 from components.common.measurement.threads import all_threads_run
 from components.common.refusal_wording import describe, diagnosis_of, kind_of_parent
-from components.policy_manager.allocation.claims import comes_second
-from components.policy_manager.allocation.plan import Plan
-from components.policy_manager.allocation.pods import parents_of
 from components.policy_manager.inputs.node import Node
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from components.policy_manager.inputs.record import CPU_LIMIT, WEIGHT
 from components.policy_manager.inputs.workload import Workload
 from components.policy_manager.measurement.memory_floor import REPORTED_S
 from components.policy_manager.measurement.tuning import DRAIN_S
 from components.policy_manager.rules.bottlenecks import BUSY_MILLICORES, new_diagnosis
-from components.policy_manager.rules.demand import Ceiling, ceiling
+from components.policy_manager.rules.permit import comes_second
+from components.policy_manager.rules.plan import Plan
+from components.policy_manager.rules.ranges import Ceiling, ceiling
 from schemas.codec import TEXT_LENGTH_MAX
 from schemas.diagnosis import DIAGNOSES_MAX, NAMED_MAX, Bottleneck, Detail, Diagnosis
 from schemas.enums import Reason
@@ -75,9 +74,9 @@ def diagnose(survey: Survey, plan: Plan) -> tuple[Diagnosis, ...] | None:
     short = episode.diagnoses
     if (
         plan.facts.record.searched_at > episode.last_event_at
-        and CPU_LIMIT not in episode.short & plan.facts.limits.keys()
+        and CPU_LIMIT in plan.facts.limits.keys() - episode.short
     ):
-        short += (new_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.account(CPU_LIMIT).why, CPU_LIMIT),)
+        short += (new_diagnosis(Bottleneck.CPU_LIMIT, plan.facts.mark(CPU_LIMIT).why, CPU_LIMIT),)
     if parent := _exhausted_parent(survey, plan):
         # Under a throttled parent, processes show CPU pressure even if a processor is idle. Weight cannot help.
         short = tuple(diagnosis for diagnosis in short if diagnosis.limit != WEIGHT)
@@ -120,30 +119,21 @@ def _obstacle(plan: Plan, name: str, *, is_pinned: bool = False) -> Diagnosis | 
     facts = plan.facts
     if name not in facts.limits:
         return None
-    most, refused = ceiling(facts, name), plan.workload.refusals.get(name)
+    most, refused = ceiling(facts, name, by_threads=True), plan.workload.refusals.get(name)
     if refused is not None and refused.reason is Reason.PARENT_LIMIT:
         evidence = refused.text.removeprefix(f"{refused.reason}: ")
         return new_diagnosis(Bottleneck.PARENT_LIMIT, evidence, name, detail=_lowest_parent(plan.workload, name))
-    if name == MEMORY_LIMIT and plan.pod_is_full:
-        parent = _lowest_parent(plan.workload, name)
-        return new_diagnosis(Bottleneck.PARENT_LIMIT, plan.lacks[name], name, *plan.holders[name], detail=parent)
     if refused is not None and refused.reason is Reason.UNSUPPORTED and name == WEIGHT:
         return new_diagnosis(Bottleneck.MAXIMUM, refused.text.removeprefix(f"{refused.reason}: "), name)
     if name == CPU_LIMIT and facts.starved and not facts.service and (starvation := facts.record.starvation):
         load = Bottleneck.NEIGHBOURS if starvation.by else Bottleneck.OUTSIDE_LOAD
         return new_diagnosis(load, str(starvation), name, *starvation.by, detail=Detail.BORROWING_STOPPED)
-    search = facts.record.search
-    if name == CPU_LIMIT and plan.overbooked and search and search.from_limit < search.peak_need:
-        evidence = "; ".join(filter(None, (plan.lacks.get(name), plan.overbooked)))
-        holders = plan.holders.get(name, ())
-        found = new_diagnosis(Bottleneck.NODE_FULL, evidence, name, *holders, detail=Detail.PEAKS_DO_NOT_FIT)
-        return found.model_copy(update={"overcommit": plan.overcommit})
-    if name in plan.lacks and (name in plan.unmet or not (is_pinned and plan.pinned_with)):
-        detail = Detail.IN_HEADROOM if name == CPU_LIMIT and plan.fits_in_headroom else None
-        return new_diagnosis(Bottleneck.NODE_FULL, plan.lacks[name], name, *plan.holders[name], detail=detail)
     refusal = facts.refusal(name) if facts.limits[name] < most.limit else None
-    if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]):
+    is_in_set = refusal is not None and refusal.parent and kind_of_parent(refusal.parent) == "cpuset"
+    if refusal and (refusal.needed or refusal.attainable <= facts.limits[name]) and not (is_pinned and is_in_set):
         return diagnosis_of(name, describe(refusal), tuple(refusal.holders), refusal.parent)
+    if refused is not None and refused.shortage and facts.limits[name] < most.limit:
+        return new_diagnosis(Bottleneck.NODE_FULL, refused.text.removeprefix(f"{refused.reason}: "), name)
     return new_diagnosis(most.bottleneck, most.why, name) if _has_reached(plan, name, most) else None
 
 
@@ -163,7 +153,7 @@ def _has_reached(plan: Plan, name: str, most: Ceiling) -> bool:
 
 def _lowest_parent(workload: Workload, name: str) -> Detail:
     """The kind of parent that bounds a limit. A unit's `MemoryHigh=` does so without being listed as a parent."""
-    parents, report = parents_of(workload, name), workload.report
+    parents, report = [one for one in workload.parents if one.limits.number(name)], workload.report
     if parents:
         return _kind_of(min(reversed(parents), key=lambda parent: parent.limits.number(name) or 0))
     return Detail.UNIT if report and report.unit and not report.unit.scaled else Detail.POD_OR_SLICE
@@ -193,8 +183,9 @@ def _shared_cpus(survey: Survey, plan: Plan) -> Diagnosis | None:
         return None
     used = {one.name: one.used.cpu for one, its in survey.pinned.items() if its <= cpus and one.used}
     others = [name for name in used if name != plan.facts.name and used[name] >= BUSY_MILLICORES]
-    if plan.pinned_with and CPU_LIMIT in plan.lacks and CPU_LIMIT not in plan.unmet:
-        others = list(plan.pinned_with)
+    refusal = plan.facts.refusal(CPU_LIMIT)
+    if refusal and refusal.holders and refusal.parent and kind_of_parent(refusal.parent) == "cpuset":
+        others = list(refusal.holders)
     elif not (others and plan.facts.signs.near_limit(sum(used.values()), len(cpus) * MILLICORES_PER_CPU)):
         return None
     others.sort(key=lambda name: -used.get(name, 0))

@@ -10,7 +10,7 @@ from components.common.messaging.pauses import Pause
 from components.common.metrics import counter, durations, from_zero, gauges, totals
 from components.policy_manager.inputs.node import Node
 from components.policy_manager.inputs.workload import Workload
-from components.policy_manager.rules.demand import Bound
+from components.policy_manager.rules.ranges import Bound
 from schemas.enums import Reason
 from schemas.limits import ROOMS
 from schemas.performance import PerfEffect

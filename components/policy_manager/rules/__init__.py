@@ -1,10 +1,8 @@
-"""Step 3: the limits that one workload should have if it were alone on its node. All rules are pure.
+"""Step 3: what one workload may have. All rules are pure, and none adds up a node.
 
-`degradation` decides on a performance event, with the findings of `bottlenecks`, and `episodes` keeps the record.
-`control_law` finds the CPU need, and `memory_growth`, `startup`, `spare` and `verdict` correct a need over time.
-`giving_up` takes useless raises back. `demand` turns the need into a limit within its bounds.
-
-`instant` bounds and follows the agent's own raises, `preallocation` sets the target of preallocated limits, and
-`starvation` protects background jobs. `refusals` steps in when the agent cannot raise a memory limit, and
-`next_raise` keeps memory free where the agent does not move it. `leak` only reports, and changes no limit.
+`ranges` has the floor and the maximum of each limit, `lending` and `preallocation` move them, and `permit` passes
+them to the node. `moves` finds the actions: for a limit outside its range, for an event, or for a proposal of the
+node. `degradation` decides on a performance event, with the findings of `bottlenecks`, and `episodes` keeps the
+record. `verdict` judges the raises, and `giving_up` takes useless ones back. `weights` has the CPU weights, and
+`background` and `starvation` say whether a job may borrow. `leak` only reports, and changes no limit.
 """

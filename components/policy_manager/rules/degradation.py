@@ -1,32 +1,32 @@
 """The way from a `perf/degraded` event to a decision. Pure.
 
-An application's metric is a gate. It decides whether to raise. How to raise is the same for every service.
+An application's metric decides whether the CPU maximum is open. Within an open maximum, the node raises the limit
+whenever that holds its container back.
 
 1. A service with a threshold is left alone while it meets it. MonitoringServer says when it is late.
-2. While it is late and short of CPU, the watcher raises it as it raises a service without a metric. The gate opens
-   with the event that asks for more CPU. If an action lowers a neighbour for it, the gate opens after that.
-3. The gate stays open while the service keeps a raise, so that it is late once and not twice. It closes if the
+2. An event that finds a limit too low asks for that limit times `factor`, and gets an action. That action is the
+   record which the verdict judges. Once it is sent, or has found no room, the maximum is open.
+3. The maximum stays open while the service keeps a raise, so that it is late once and not twice. It closes if the
    service is in time while it is still saturated. With `raise_on = "throttling"` or with preallocation, it is
-   always open.
-4. The event still gets an action. That is the record which the verdict judges, and the fallback if no watcher
-   follows. While the watcher does follow, an episode needs one action for the limit and one for the weight.
-5. Raises that have clearly not helped are taken back, and the gate closes. `verdict.py` has that rule.
-
-With `patience`, each step waits for another event. For a service that was in time while it was saturated, only the
-second step does.
+   always open. That of a job is open only during its episode.
+4. While the node follows, an episode needs one action for the limit and one for the weight.
+5. Raises that have clearly not helped are taken back, and the maximum closes. `verdict.py` has that rule.
 """
 
+import math
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
 from components.common.measurement.signs import exhausts_limit
+from components.common.refusal_wording import describe
 from components.policy_manager.inputs.effect import limit_at_kill
 from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
-from components.policy_manager.rules import control_law, episodes, memory_growth, refusals, verdict
+from components.policy_manager.rules import episodes, preallocation, verdict
 from components.policy_manager.rules.bottlenecks import Finding, findings, memory_ran_out
-from components.policy_manager.rules.demand import BORROWS, Bound, baseline_in_mode, ceiling
+from components.policy_manager.rules.ranges import BORROWS, Bound, Ceiling, baseline_in_mode, ceiling
+from schemas.diagnosis import Bottleneck
 from schemas.enums import Reason
 from schemas.limits import KINDS
 from schemas.performance import PerfEvent
@@ -35,7 +35,7 @@ from schemas.performance import PerfEvent
 class Decision(NamedTuple):
     """What an event leads to.
 
-    If `record.pending_event_id` names the event, the reconciler answers it. Otherwise no action is needed, and
+    If `record.pending_event_id` names the event, an action or the node's answer follows. Otherwise no action is needed, and
     `reason` and `message` are the event's outcome.
     """
 
@@ -46,19 +46,20 @@ class Decision(NamedTuple):
     """With AT_MAXIMUM: what keeps the limits that are short from rising."""
 
 
-def gate_is_open(facts: Facts, *, by_throttling: bool, awaits_room: bool = False) -> bool:
-    """Whether the watcher may raise a service's CPU limit (rules 1 to 3).
-
-    `by_throttling`: it needs no event. `awaits_room`: an action is lowering a neighbour for it.
-    """
-    if by_throttling or CPU_LIMIT in facts.preallocates or facts.peak_need:
+def maximum_is_open(facts: Facts, *, by_throttling: bool) -> bool:
+    """Whether the node may raise a CPU limit without an event (rules 1 to 3). `by_throttling`: it needs none."""
+    record, episode = facts.record, facts.episode
+    if CPU_LIMIT not in facts.limits or facts.boosted or facts.has_loan or CPU_LIMIT in episode.given_up:
+        return False
+    if facts.service and (by_throttling or CPU_LIMIT in facts.preallocates or facts.peak_need):
         return True
-    # A service that polls is saturated at any limit, so its first search never ends, although it is in time.
-    polls = facts.record.search is not None and facts.usage.cpu.relieved_at < facts.record.recovered_at
-    keeps_raise = facts.was_raised and facts.record.useless_until != UNTIL_NEXT_RAISE and not polls
-    # An event asks for no more than one CPU for each thread that was busy. The watcher tries whether more start.
-    asks_for_more = facts.late and (facts.record.search is not None or CPU_LIMIT in facts.episode.short)
-    return ((asks_for_more and not awaits_room) or keeps_raise) and not facts.waits_for_metric
+    has_asked = facts.late and (CPU_LIMIT in episode.short or record.searched_at > record.recovered_at)
+    # A service that polls is saturated at any limit, although it is in time.
+    polls = facts.usage.cpu.relieved_at < min(record.recovered_at, facts.usage.cpu.saturated_at)
+    keeps_raise = facts.service and facts.was_raised and record.useless_until != UNTIL_NEXT_RAISE and not polls
+    return (
+        (has_asked and record.pending_event_id is None) or keeps_raise or (has_asked and facts.was_raised)
+    ) and not facts.waits_for_metric
 
 
 def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:  # noqa: C901
@@ -108,15 +109,15 @@ def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Dec
 
     # A limit gets no action if the watcher, a boost or a loan sets it, or if it is at its maximum.
     left = _left_to_others(facts, event, {name: found[name] for name in short})
-    raisable = [name for name in short if name not in left and facts.limits[name] < ceiling(facts, name).limit]
+    raisable = [name for name in short if name not in left and facts.limits[name] < _most(facts, name).limit]
     if not raisable and (MEMORY_LIMIT in left or len(left) == len(short)):
         return left.get(MEMORY_LIMIT) or left.get(CPU_LIMIT) or left[WEIGHT]
     if not raisable:
-        reached = {name: ceiling(facts, name) for name in short if name not in left}
+        reached = {name: _most(facts, name) for name in short if name not in left}
         text = "; ".join(f"{found[name].text}; {most.why}" for name, most in reached.items())
         return Decision(record, Reason.AT_MAXIMUM, text, frozenset(most.bound for most in reached.values()))
 
-    # The workload asks for more of the others, which opens the gate. The reconciler makes the action.
+    # The workload asks for more of the others. `moves.py` makes the action.
     for name in raisable:
         record = _with_raise(replace(facts, record=record), event, name, found[name].text)
     return Decision(replace(record, pending_event_id=event.event_id))
@@ -127,15 +128,18 @@ def _killed_at_requested_limit(facts: Facts, event: PerfEvent) -> bool:
 
     Such an event must be acted on even while that raise is still open, because no later event would come in time.
     """
-    account, limit = facts.record.accounts.get(MEMORY_LIMIT), limit_at_kill(event)
-    return bool(account and limit and limit >= account.need)
+    mark, limit = facts.record.marks.get(MEMORY_LIMIT), limit_at_kill(event)
+    return bool(mark and limit and limit >= (mark.need or mark.limit))
+
+
+def _most(facts: Facts, name: str) -> Ceiling:
+    return ceiling(facts, name, by_threads=True)
 
 
 def _is_lending(facts: Facts) -> bool:
     """Whether one of the workload's limits is below its baseline because it lends to another workload."""
     return any(
-        facts.account(name).lent_to and limit < baseline_in_mode(facts, name)
-        for name, limit in facts.limits.items()
+        facts.mark(name).lent_to and limit < baseline_in_mode(facts, name) for name, limit in facts.limits.items()
     )
 
 
@@ -156,7 +160,7 @@ def _left_to_others(facts: Facts, event: PerfEvent, short: Mapping[str, Finding]
     if WEIGHT in short and short[WEIGHT].is_futile and facts.node_moves_cpu and _is_by_kernel(event):
         left[WEIGHT] = Decision(record, None, f"{short[WEIGHT].text}; the jobs have the lowest weight already")
     can_grow = MEMORY_LIMIT in short and facts.limits[MEMORY_LIMIT] < ceiling(facts, MEMORY_LIMIT).limit
-    if can_grow and (why := refusals.why_no_action(facts, event, short[MEMORY_LIMIT])):
+    if can_grow and (why := _why_left_to_node(facts, event, short[MEMORY_LIMIT])):
         left[MEMORY_LIMIT] = Decision(record, None, why)
     return left
 
@@ -172,7 +176,7 @@ def _is_left_to_watcher(facts: Facts, event: PerfEvent) -> bool:
     has_action = any(CPU_LIMIT in step.target for step in facts.episode.steps)
     throttled = bool(event.strain and event.strain.cpu_throttled_percent)
     saturated = exhausts_limit(event.usage.cpu if event.usage else 0, limit, throttled=throttled)
-    can_rise = facts.watcher_follows and limit < ceiling(facts, CPU_LIMIT).limit
+    can_rise = facts.watcher_follows and limit < _most(facts, CPU_LIMIT).limit
     return (_is_by_kernel(event) or has_action) and saturated and can_rise and not facts.starting
 
 
@@ -180,11 +184,51 @@ def _is_by_kernel(event: PerfEvent) -> bool:
     return bool(event.indicators) and not any(one.is_app_metric and one.over for one in event.indicators)
 
 
-def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
-    """The record that asks for more of one limit. A weight follows from the priority, so it needs no search."""
+def _why_left_to_node(facts: Facts, event: PerfEvent, finding: Finding) -> str | None:
+    """Why a shortage of memory needs no action; None: it does. The node follows only the growth of the usage."""
+    is_growth = (
+        event.indicators and not facts.high_memory_is_short and finding.bottleneck is not Bottleneck.PAGE_CACHE
+    )
+    if not (facts.node_moves_memory and is_growth):
+        return None
+    was_raised, refusal = (
+        facts.mark(MEMORY_LIMIT).instant_at is not None and facts.policy.reclaim,
+        facts.refusal(MEMORY_LIMIT),
+    )
+    # On a full node, a raise after a kill would only take what the neighbours' next peaks need.
+    was_killed = limit_at_kill(event) and not (refusal and not refusal.parent)
+    if was_killed if was_raised else memory_ran_out(facts, event):
+        return None
+    if refusal and refusal.attainable <= facts.limits[MEMORY_LIMIT]:
+        return f"{finding.text}; its agent cannot raise that limit, because {describe(refusal)}"
+    return f"{finding.text}; its agent raises that limit at the moment of need"
+
+
+def next_limit(facts: Facts, name: str, too_low: int = 0) -> int:
+    """The limit that an event asks for. `too_low` is a higher one than the present that has proved too low."""
+    limit = facts.limits[name]
     if name == WEIGHT:
-        return control_law.require(facts, name, ceiling(facts, name).limit, evidence)
-    if name == CPU_LIMIT:
-        return control_law.step(facts, name, evidence)
+        return ceiling(facts, name).limit
+    need = math.ceil(round(max(limit, too_low) * facts.policy.factor, 6))  # 1000 × 1.1 must not be 1101
+    while KINDS[name].same(need, limit):  # the kernel's rounding would swallow the step of a small factor
+        need += 1
+    if name == CPU_LIMIT and facts.service and "factor" not in facts.policy.model_fields_set:
+        need = max(need, facts.peak_need, preallocation.target(facts, name) * (name in facts.preallocates))
+    return min(max(need, facts.policy.min.number(name) or 0), _most(facts, name).limit)
+
+
+def _with_raise(facts: Facts, event: PerfEvent, name: str, evidence: str) -> Record:
+    """The record that asks for more of one limit."""
+    episode, mark = facts.episode, facts.mark(name)
     rolled_back_from = (event.limits and event.limits.memory_limit) or 0
-    return memory_growth.on_trial(facts, control_law.step(facts, name, evidence, rolled_back_from), event)
+    # The policy's baseline counts from here on, and may move the maximum.
+    asking = replace(facts, record=facts.record.with_marks(**{name: replace(mark, need=1)}))
+    mark = replace(
+        mark,
+        need=max(mark.need, next_limit(asking, name, rolled_back_from * (name == MEMORY_LIMIT))),
+        why="; ".join(filter(None, (episode.symptom, evidence))),
+        urgent=episode.urgent,
+        caller=episode.caller,
+    )
+    searched_at = facts.now if name == CPU_LIMIT else facts.record.searched_at
+    return replace(facts.record.with_marks(**{name: mark}), searched_at=searched_at)

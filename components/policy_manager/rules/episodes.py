@@ -13,8 +13,8 @@ from components.policy_manager.inputs.record import (
     CPU_LIMIT,
     UNTIL_NEXT_RAISE,
     WEIGHT,
-    Account,
     Episode,
+    Mark,
     Record,
 )
 from components.policy_manager.rules import startup, verdict
@@ -23,7 +23,7 @@ from components.policy_manager.rules.bottlenecks import (
     is_about_cpu,
     somebody_waits,
 )
-from components.policy_manager.rules.demand import baseline_in_mode, demand
+from components.policy_manager.rules.ranges import baseline_in_mode
 from schemas.enums import CauseType
 from schemas.limits import KINDS, ROOMS
 from schemas.performance import PerfEvent
@@ -40,7 +40,7 @@ def with_findings(facts: Facts, found: Mapping[str, Finding]) -> Record:
     record = facts.record.with_episode(short=short, diagnoses=diagnoses)
     # An event may be based on a single sample. So the CPU need also stays if the recent samples show a shortage.
     still_needed = short | {CPU_LIMIT} if facts.cpu_short else short
-    return record.with_needs_capped({name: facts.limits[name] for name in facts.limits.keys() - still_needed})
+    return record.without_needs(facts.limits.keys() - still_needed)
 
 
 def with_event(facts: Facts, event: PerfEvent) -> Record:
@@ -51,7 +51,7 @@ def with_event(facts: Facts, event: PerfEvent) -> Record:
             episode_id=event.episode_id,
             last_event_at=facts.now,
             steps=episode.steps if episode else (),
-            peak_need=record.search.peak_need if record.search else facts.peak_need,
+            peak_need=facts.peak_need,
         )
     episode = replace(
         episode,
@@ -61,10 +61,16 @@ def with_event(facts: Facts, event: PerfEvent) -> Record:
         symptom=symptom_of(event, facts.name),
         urgent=somebody_waits(event),
         about_cpu=is_about_cpu(event),
+        is_saturated=_is_saturated(facts, event),
         caller=None if event.workload_id == facts.name else event.workload_id,
     )
     record = replace(record, killed_at_mib=max(record.killed_at_mib, limit_at_kill(event)))
     return startup.after_event(facts, replace(record, episode=episode, needed_baseline_at=facts.now), event)
+
+
+def _is_saturated(facts: Facts, event: PerfEvent) -> bool:
+    used, throttled = event.usage.cpu if event.usage else 0, event.strain and event.strain.cpu_throttled_percent
+    return facts.signs.saturated(used, facts.limits.get(CPU_LIMIT), throttled or 0)
 
 
 def measured_under(limits: Mapping[str, int], event: PerfEvent) -> bool:
@@ -94,41 +100,27 @@ def end_episode(facts: Facts, recovery: PerfEvent | None = None) -> Record:
     """
     record = verdict.at_recovery(facts, recovery) if recovery else facts.record
     return replace(
-        record.with_needs_capped(facts.limits), episode=None, recovered_at=facts.now, proposed={}, killed_at_mib=0
+        record.without_needs(facts.limits), episode=None, recovered_at=facts.now, proposed={}, killed_at_mib=0
     )
 
 
 def applied(facts: Facts, action: ScalingAction, generation: int) -> Record:
     """The record after an action came into force."""
     record, cause, before, target = facts.record, action.cause, action.replaced.numbers, action.target.numbers
-    earlier = replace(facts, limits=before)
-    for name in before:
-        account = earlier.account(name)
-        unnamed = facts.name if name in ROOMS and target[name] < baseline_in_mode(earlier, name) else None
-        lent_to = (cause.for_workload or unnamed) if cause.type is CauseType.LEND else account.lent_to
-        lends = cause.type in (CauseType.LEND, CauseType.RETURN) and target[name] < account.baseline
-        with_spare = max(account.with_spare, target[name] if cause.type is CauseType.PERF else 0)
-        account = replace(
-            account,
-            given=target[name],
-            with_spare=with_spare,
-            cause=cause.type,
-            instant_at=None,
-            lent_to=lent_to if lends else None,
-        )
-        account = _with_preallocation(facts, name, account, cause)
-        record = record.with_accounts(**{name: account})
+    earlier = replace(facts, limits={**facts.limits, **before})
+    record = record.with_marks(**{name: _mark_after(earlier, name, target[name], cause) for name in before})
     record = replace(record, ended_at=facts.now, generation=generation)
-    if cause.type is CauseType.LEND and CPU_LIMIT in target and facts.borrows:
-        return replace(record, borrowed_at=facts.now)
+    if cause.type is CauseType.PERF:
+        searched_at = facts.now if CPU_LIMIT in target else record.searched_at
+        record = replace(record, raised_at=facts.now, searched_at=searched_at)
     is_for_rank = facts.rival and target.keys() == {WEIGHT} and WEIGHT not in facts.episode.short
     if cause.type is not CauseType.PERF or is_for_rank:  # no event has asked for it, so there is nothing to judge
         return record
     if CPU_LIMIT in target and record.useless_until == UNTIL_NEXT_RAISE:
         record = replace(record, useless_until=record.recovered_at)
     if (episode := record.episode) is None or episode.reading is None:
-        return replace(record, stepped_at=facts.now)
-    if not episode.urgent and all(target[name] <= earlier.account(name).with_spare for name in before):
+        return record
+    if not (episode.urgent or action.action_id.startswith(f"act-{episode.event_id}") or episode.steps):
         return record  # the job only got back a limit that it had before, so there is nothing to judge
     return _with_step(record, action, facts.now)
 
@@ -140,20 +132,29 @@ def overtaken(facts: Facts, action: ScalingAction, instant_cpu: int) -> Record |
     """
     is_raise = action.cause.type is CauseType.PERF and action.target.numbers.keys() - {WEIGHT} == {CPU_LIMIT}
     was_made = is_raise and min(instant_cpu, action.target.cpu_limit or 0) > (action.replaced.cpu_limit or 0)
-    return _with_step(facts.record, action, facts.now) if was_made else None
+    return _with_step(facts.record.without_needs([CPU_LIMIT]), action, facts.now) if was_made else None
 
 
-def _with_preallocation(facts: Facts, name: str, account: Account, cause: Cause) -> Account:
-    """The account after an action.
-
-    When preallocation has been switched off and the limit is back at the demand, the rest is ordinary spare. An
-    action that began before the switch may end after it, and leaves the limit preallocated.
-    """
-    preallocated = account.given > account.baseline and bool(account.preallocated or cause.preallocation)
-    switched_off = preallocated and name in facts.limits and name not in facts.preallocates
-    if switched_off and account.given <= demand(facts, name).limit:
-        return replace(account, preallocated=False, with_spare=account.given)
-    return replace(account, preallocated=preallocated)
+def _mark_after(facts: Facts, name: str, limit: int, cause: Cause) -> Mark:
+    """The mark of a limit after an action has set it. `facts` has the limits from before."""
+    mark, baseline, is_need = facts.mark(name), facts.baseline(name), cause.type is CauseType.PERF
+    lent_to = mark.lent_to
+    if cause.type is CauseType.LEND and name in ROOMS and limit < baseline_in_mode(facts, name):
+        lent_to = cause.for_workload or facts.name
+    # When preallocation has been switched off, what is left of it is an ordinary raise.
+    is_left = bool(cause.preallocation) and limit < facts.limits[name] and name not in facts.preallocates
+    earned = limit if is_need or is_left else 0 if cause.type is CauseType.LEND else min(mark.earned, limit)
+    return replace(
+        mark,
+        limit=limit,
+        cause=cause.type,
+        why=cause.message or "" if is_need or limit < facts.limits[name] else mark.why,
+        need=0 if limit >= mark.need else mark.need,
+        earned=earned,
+        lent_to=lent_to if cause.type in (CauseType.LEND, CauseType.RETURN) and limit < baseline else None,
+        preallocated=limit > baseline and bool(mark.preallocated or cause.preallocation) and not is_left,
+        instant_at=mark.instant_at if limit < facts.limits[name] and name == CPU_LIMIT else None,
+    )
 
 
 def _with_step(record: Record, action: ScalingAction, now: float) -> Record:

@@ -36,17 +36,15 @@ def give_up(facts: Facts, result: Result, *, undo: bool) -> Record:
     names = came_from.keys() & facts.limits.keys()
     if result.killed_at_mib and not (names := names - {MEMORY_LIMIT}):
         return record
-    for name in names:
-        need = facts.limits[name]
-        if undo:
-            need = min(need, max(came_from[name], facts.policy.min.number(name) or 0))
-        if undo and name == CPU_LIMIT:
-            record = record.without_peaks_above(facts.episode.peak_need, facts.now)
-        account = replace(facts.account(name), need=need, with_spare=need, why=why, urgent=False)
-        record = record.with_accounts(**{name: account})
+    back_to = {name: max(came_from[name], facts.policy.min.number(name) or 0) for name in names if undo}
+    record = record.with_marks(
+        **{name: replace(facts.mark(name), need=0, why=why, urgent=False) for name in names}
+    )
+    if CPU_LIMIT in back_to:
+        record = record.without_peaks_above(facts.episode.peak_need, facts.now)
     used = result.after.used.cpu
     spins = (CPU_LIMIT in facts.episode.short or on_trial is not None) and takes_all(facts, result.after)
-    gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, spins=spins)
+    gave_up = GaveUp(at=facts.now, why=why, reading=result.after, cpu=used, back_to=back_to, spins=spins)
     return record.with_episode(given_up=facts.episode.given_up | names, gave_up=gave_up, preallocation=None)
 
 

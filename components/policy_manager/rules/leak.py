@@ -12,7 +12,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import MEMORY_LIMIT, Growth, Record
 from components.policy_manager.measurement.memory_floor import FREED_SHARE, LEVEL_SHARE, LONG_S, REPORTED_S, Rise
 from components.policy_manager.measurement.tuning import STALE_S
-from components.policy_manager.rules.demand import ceiling
+from components.policy_manager.rules.ranges import ceiling
 from schemas.allocation import Leak, Rising
 from schemas.units import LARGEST_QUANTITY
 
@@ -58,7 +58,7 @@ def course_of(facts: Facts, stays_above: int | None = None) -> Course:
             paused=not (growth.goes_on or growth.killed or floor.rising) or None,
         )
         return Course(leak=leak)
-    baseline, is_running = facts.account(MEMORY_LIMIT).baseline, facts.running_since < facts.now
+    baseline, is_running = facts.baseline(MEMORY_LIMIT), facts.running_since < facts.now
     if is_running and (rise := floor.rising) and (stays_above or rise.end.mib > baseline):
         return Course(rising=_rising(facts, rise, killed=False))
     if (rise := floor.fatal) and not stays_above and facts.now - rise.end.at <= KEPT_S:
@@ -89,7 +89,7 @@ def _growth(facts: Facts, known: Growth | None) -> Growth | None:
     floor, now = facts.memory_floor, facts.now
     if (kill := floor.kill) and now - kill.at <= REPORTED_S and not (known and known.last_at >= kill.at):
         recent = (one for one in floor.last_rises if kill.at - one.end.at <= REPORTED_S)
-        lacked_a_raise = kill.mib <= facts.account(MEMORY_LIMIT).baseline < ceiling(facts, MEMORY_LIMIT).limit
+        lacked_a_raise = kill.mib <= facts.baseline(MEMORY_LIMIT) < ceiling(facts, MEMORY_LIMIT).limit
         long_s = LONG_S if lacked_a_raise else UNTIL_KILL_S
         leaks = (one for one in recent if one.seconds >= long_s or _is_leak(facts, one, kill.mib))
         if ended := known if known and not known.killed else _of(next(leaks, None)):
@@ -104,7 +104,7 @@ def _growth(facts: Facts, known: Growth | None) -> Growth | None:
 
 
 def _is_leak(facts: Facts, rise: Rise, used: int) -> bool:
-    policy, baseline, most = facts.policy, facts.account(MEMORY_LIMIT).baseline, ceiling(facts, MEMORY_LIMIT).limit
+    policy, baseline, most = facts.policy, facts.baseline(MEMORY_LIMIT), ceiling(facts, MEMORY_LIMIT).limit
     if facts.memory_floor.repeats_peak(rise, used):
         return False
     if rise.seconds >= LONG_S:

@@ -1,7 +1,7 @@
 """Helps a service that is saturated while it starts, before it has answered its first request. Pure.
 
-Such a service searches for its CPU limit like any late service. But the CPU that its start takes is not remembered
-as a peak. This automatic help and the configured boost both expire at `Record.boost_until`.
+Such a service is raised like any late service. But the CPU that its start takes is not remembered as a peak.
+This automatic help and the configured boost both expire at `Record.boost_until`.
 """
 
 from dataclasses import replace
@@ -25,20 +25,15 @@ def after_event(facts: Facts, record: Record, event: PerfEvent) -> Record:
         return replace(record, boost_until=LONG_AGO) if answered and isinstance(event, PerfRecovered) else record
     if isinstance(event, PerfDegraded) and event.starting:
         return record if facts.starting else replace(record, boost_until=facts.now + START_MAX_S)
-    # The need is the higher of the last two measurements, so the start's usage takes this long to leave it.
-    forgotten_at = facts.now + 2 * tuning.SETTLED_S
+    forgotten_at = facts.now + tuning.SETTLED_S  # by then, the start's usage has left the mean
     return replace(record, boost_until=min(record.boost_until, forgotten_at)) if answered else record
 
 
 def end_if_due(facts: Facts) -> Record:
-    """The record after the start has ended.
-
-    After automatic help, the workload keeps its present need but no spare.
-    """
+    """The record after the start has ended. The CPU that automatic help has given then returns quickly."""
     if facts.starting or facts.record.boost_until == LONG_AGO:
         return facts.record
     record = replace(facts.record, boost_until=LONG_AGO)
-    if facts.policy.startup is not None or CPU_LIMIT not in record.accounts:
+    if facts.policy.startup is not None or CPU_LIMIT not in record.marks:
         return record
-    account = replace(facts.account(CPU_LIMIT), with_spare=0, why="its start is over")
-    return replace(record.with_accounts(cpu_limit=account), useless_until=facts.now)
+    return replace(record, start_ended_at=facts.now, useless_until=facts.now)

@@ -44,7 +44,7 @@ def lost_time(lost_s: float, sample: ContainerUse, span_s: float, baseline: int 
 
 def is_crowded(facts: Facts) -> bool:
     """Whether the node still lacks room for a starved job. Load on the host shows only in the job's waiting."""
-    baseline = facts.account(CPU_LIMIT).baseline if CPU_LIMIT in facts.limits else UNLIMITED_BASELINE
+    baseline = facts.baseline(CPU_LIMIT) if CPU_LIMIT in facts.limits else UNLIMITED_BASELINE
     use = facts.usage.cpu.last(tuning.MEAN_S)
     signs = use and use.shows(facts.signs, facts.limits.get(CPU_LIMIT))
     return baseline > facts.neighbourhood().room or bool(signs and signs.waits and not signs.throttled)

@@ -31,7 +31,7 @@ from components.policy_manager.inputs.facts import Facts
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Record
 from components.policy_manager.measurement import tuning
 from components.policy_manager.rules import giving_up
-from components.policy_manager.rules.demand import ceiling
+from components.policy_manager.rules.ranges import ceiling
 from schemas.diagnosis import Bottleneck, Detail
 from schemas.enums import RaiseOn
 from schemas.performance import Ending, PerfEvent, PerfRecovered, RaiseVerdict, Trend
@@ -52,6 +52,8 @@ That verdict may have rested on too few samples to show how noisy the metric is.
 """
 START_KNOWN_S: Final = 1.0
 """The start of a run is known this exactly."""
+STEADY_S: Final = 5.0
+"""A memory raise was needless if the usage stays steady and below the earlier limit for this long."""
 RESTARTED: Final = "it was restarted in between"
 _IF_IT_POLLS: Final = " (if it polls, it takes all that it gets: give it a cpu-max)"
 
@@ -94,7 +96,7 @@ def while_late(facts: Facts, previous: Reading | None) -> Record:
     before = worst_before(steps)
     if reading.in_time or reading.metric != before.metric:  # the verdict waits for a metric that is not reported
         return record
-    if not _out_of_patience(facts, reading) and _may_still_help(facts, steps, reading, previous):
+    if _may_still_help(facts, steps, reading, previous):
         return record
     return _judge(facts, steps, before, reading) if _are_in_force(facts, steps) else record
 
@@ -120,9 +122,9 @@ def _judge(facts: Facts, steps: tuple[Step, ...], before: Reading, reading: Read
         return facts.record
     result = _result(facts, steps, reading, better=better, doubt=open_doubt if better else "")
     record = _with_result(facts, result)
-    if better and not _out_of_patience(facts, reading):
+    if better:
         return record.with_episode(judged=result if reading.is_app_metric else None)
-    return giving_up.give_up(replace(facts, record=record), result, undo=facts.policy.undo and not better)
+    return giving_up.give_up(replace(facts, record=record), result, undo=facts.policy.undo)
 
 
 def _changed_course(steps: Sequence[Step], after: Reading) -> bool:
@@ -174,7 +176,7 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
     # The spinning itself may have been recorded as a peak, during the episode or just before it began.
     peaks = facts.headroom.at_most(episode.peak_need).peaks if facts.headroom else ()
     peak_need = next((peak.millicores for peak in peaks if facts.running_s - peak.running_s > tuning.DRAIN_S), 0)
-    needed = max(facts.account(CPU_LIMIT).baseline, peak_need)
+    needed = max(facts.baseline(CPU_LIMIT), peak_need)
     if episode.preallocation is not None or reading.used.cpu <= needed:
         return record
     step = Step(
@@ -190,8 +192,14 @@ def _with_preallocation_on_trial(facts: Facts) -> Record:
 
 def _is_raised_ahead(facts: Facts) -> bool:
     """Whether the CPU limit was raised before any event could show a need: by preallocation, or instantly."""
-    cpu = facts.record.accounts.get(CPU_LIMIT) if CPU_LIMIT in facts.limits else None
-    return cpu is not None and (cpu.preallocated or (cpu.instant_at is not None and cpu.given > cpu.baseline))
+    return facts.is_preallocated(CPU_LIMIT) or (
+        facts.is_raised(CPU_LIMIT) and _raised_by_node_at(facts) is not None
+    )
+
+
+def _raised_by_node_at(facts: Facts) -> float | None:
+    """When the node last raised the CPU limit by itself."""
+    return facts.record.marks[CPU_LIMIT].instant_at if CPU_LIMIT in facts.record.marks else None
 
 
 def _with_early_raises_on_trial(facts: Facts) -> Record:
@@ -260,8 +268,7 @@ def _is_of_earlier_run(facts: Facts, reading: Reading) -> bool:
 
 def _with_instant_raises(facts: Facts, steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """The steps with the CPU limit to which the watcher has continued them, because the verdict is about that."""
-    account = facts.record.accounts.get(CPU_LIMIT)
-    reached = account.given if account and account.instant_at is not None else 0
+    reached = 0 if _raised_by_node_at(facts) is None else facts.record.marks[CPU_LIMIT].limit
     return tuple(
         replace(step, target={**step.target, CPU_LIMIT: reached})
         if step.target.get(CPU_LIMIT, reached) < reached
@@ -328,8 +335,8 @@ def _may_still_help(facts: Facts, steps: Sequence[Step], reading: Reading, previ
     """Whether it is too early for a verdict: another raise is possible, a queue drains, or a cache still fills."""
     episode = facts.episode
     for name in episode.short - episode.given_up:
-        can_have = facts.account(name).need <= facts.limits[name] or facts.waits_for_extra
-        if can_have and facts.limits[name] < ceiling(facts, name).limit:
+        can_have = name not in episode.denied and not facts.need(name) and facts.refusal(name) is None
+        if can_have and facts.limits[name] < ceiling(facts, name, by_threads=True).limit:
             return True
     only_waits = facts.node_moves_cpu and episode.short == {WEIGHT} and reading.is_app_metric
     is_untried = only_waits and any(CPU_LIMIT in step.target for step in steps)
@@ -346,18 +353,10 @@ def _last_new_high_at(facts: Facts, steps: Sequence[Step]) -> float:
     """When a limit last reached a new maximum within the episode. Regaining an earlier value does not count."""
     names = {name for step in steps for name in step.target}
     highs = [max(steps, key=lambda step: step.target.get(name, 0)).at for name in names]
-    cpu = facts.record.accounts.get(CPU_LIMIT)
-    if cpu and cpu.instant_at and all(cpu.given > step.target.get(CPU_LIMIT, 0) for step in steps):
+    cpu = facts.record.marks.get(CPU_LIMIT)
+    if cpu and cpu.instant_at and all(cpu.limit > step.target.get(CPU_LIMIT, 0) for step in steps):
         highs.append(cpu.instant_at)
     return max(highs)
-
-
-def _out_of_patience(facts: Facts, reading: Reading) -> bool:
-    """Whether `patience` is set, and that many raises in a row have left the application's metric unchanged."""
-    if facts.patience is None or not reading.is_app_metric:
-        return False
-    last = facts.episode.steps[-facts.patience :]
-    return len(last) == facts.patience and all(reading.same(step.before) for step in last)
 
 
 def _with_result(facts: Facts, result: Result) -> Record:
@@ -405,12 +404,12 @@ def _peak_returned(facts: Facts, result: Result) -> bool | None:
         return False
     if (facts.usage.memory.since(result.steps[0].at) or 0) > result.killed_at_mib:
         return True
-    memory = facts.record.accounts.get(MEMORY_LIMIT)
-    return None if memory is not None and memory.given >= raised_to else False
+    memory = facts.record.marks.get(MEMORY_LIMIT)
+    return None if memory is not None and memory.limit >= raised_to else False
 
 
 def _was_needed(facts: Facts, result: Result) -> bool | None:
-    """Whether the limits before the raises were really too low; None: a memory raise is still on trial.
+    """Whether the limits before the raises were really too low; None: the memory usage may still grow.
 
     A metric can recover by itself, for example when old samples leave its window. The raise was needless then.
     """
@@ -418,12 +417,14 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
     used = _peak_cpu(facts, first, result.after)
     if CPU_LIMIT in names and (first.before.throttled or used > result.came_from[CPU_LIMIT]):
         return True
-    memory = facts.record.accounts.get(MEMORY_LIMIT)
-    if MEMORY_LIMIT not in names or memory is None:
+    if MEMORY_LIMIT not in names or MEMORY_LIMIT not in facts.limits:
         return names != {CPU_LIMIT}
-    if (facts.usage.memory.since(first.before.at) or 0) > result.came_from[MEMORY_LIMIT]:
+    earlier = result.came_from[MEMORY_LIMIT]
+    peak = max(facts.usage.memory.since(first.before.at) or 0, facts.usage.cache_need)
+    if not first.before.is_usage or facts.high_memory_is_short or max(peak, _safe_memory(facts)) > earlier:
         return True
-    if max(memory.need, memory.with_spare) <= result.came_from[MEMORY_LIMIT]:
-        return False
-    exceeds_earlier_limit = (facts.memory_for_peak(memory.baseline) or 0) > result.came_from[MEMORY_LIMIT]
-    return True if memory.on_trial_from is None or exceeds_earlier_limit else None
+    return False if facts.now - max(facts.usage.grew_at, first.at) >= STEADY_S else None
+
+
+def _safe_memory(facts: Facts) -> int:
+    return facts.memory_for_peak(facts.baseline(MEMORY_LIMIT)) or 0

@@ -10,7 +10,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from components.policy_manager.measurement.cpu_need import Span
+from components.policy_manager.sizing.cpu_need import Span
 from schemas.limits import Limits
 from schemas.node import Deployment, Heap
 from schemas.units import CPU_LIMIT_MIN

@@ -12,8 +12,8 @@ from components.common.measurement.signs import (
     unseen_in,
 )
 from components.policy_manager.measurement import threads
-from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.measurement.memory_floor import MemoryFloor
+from components.policy_manager.sizing.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.profile import STARTS_MAX, WINDOW_S, Profile
 from components.policy_manager.sizing.start import START_PHASE_S, Start
 from schemas.limits import parse_cpuset

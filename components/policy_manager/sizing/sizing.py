@@ -16,8 +16,8 @@ from components.common.component import Instant, Output
 from components.common.database.storage import Database, DiskRefusedError, StorageError
 from components.common.metrics import gauges, totals
 from components.common.set_aside import set_aside_part
-from components.policy_manager.measurement.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.advice import advise
+from components.policy_manager.sizing.cpu_need import SPAN_S, Span
 from components.policy_manager.sizing.profile import Profile
 from components.policy_manager.sizing.run import GAP_S, Run
 from components.policy_manager.sizing.store import ALL_ROWS, MIGRATIONS, PROFILE, Key, parse_rows

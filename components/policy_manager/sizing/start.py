@@ -12,7 +12,7 @@ gives 1000 ms / (2.5 × 1.2 s) = 333 millicores. A steady load gives less than i
 from dataclasses import dataclass
 from typing import Final
 
-from components.policy_manager.measurement.cpu_need import SPAN_S
+from components.policy_manager.sizing.cpu_need import SPAN_S
 from schemas.metrics import ContainerUse
 
 START_PHASE_S: Final = 30.0

@@ -18,7 +18,7 @@ from components.common.database.storage import Database, Migration
 from components.common.messaging.pauses import Pause
 from components.policy_manager.inputs.record import Record
 from components.policy_manager.storage.control import Control, Receipt
-from components.policy_manager.storage.migrations import LegacyRecord
+from components.policy_manager.storage.migrations import LegacyRecord, accounts_to_marks
 from schemas.message import Wire
 from schemas.performance import PerfEffect, PerfEvent, PerfOutcome
 from schemas.scaling import ScalingAction
@@ -120,6 +120,7 @@ _MIGRATIONS: Final[tuple[Migration, ...]] = (
     partial(add_codes, table="event", column="effect"),
     # Diagnoses can name the disk. An earlier release could not read those.
     "",
+    accounts_to_marks,
 )
 _RECORD: Final = TypeAdapter(Record)
 

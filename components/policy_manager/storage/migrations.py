@@ -1,13 +1,15 @@
-"""Builds records from a journal up to version 7. Pure."""
+"""Builds today's records from those of earlier journals."""
 
 import json
+import sqlite3
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
 from components.common.component import Instant
 from components.policy_manager.inputs.effect import Reading, Step
-from components.policy_manager.inputs.record import LONG_AGO, Account, Episode, Record
+from components.policy_manager.inputs.record import LONG_AGO, Episode, Mark, Record
 from schemas.enums import CauseType
 from schemas.limits import ROOMS, SCALED, Amount
 from schemas.performance import LOWER_IS_WORSE
@@ -34,7 +36,7 @@ class LegacyRecord:
             return LONG_AGO if epoch_ms is None else at - max(0, now.epoch_ms - epoch_ms) / 1000
 
         return Record(
-            accounts={name: account for name in limits if (account := self._account(history, name, limits[name]))},
+            marks={name: mark for name in limits if (mark := self._mark(history, name, limits[name]))},
             episode=_episode(history["episode"], at) if "episode" in history else None,
             recovered_at=moment(history.get("recovered", (0, now.epoch_ms))[1]),
             ended_at=moment(history.get("ended", (0, None))[1]),
@@ -42,7 +44,7 @@ class LegacyRecord:
             boost_until=moment(boost["since"]) + boost["for_ms"] / 1000 if boost else LONG_AGO,
         )
 
-    def _account(self, history: Mapping[str, Any], name: str, limit: int) -> Account | None:
+    def _mark(self, history: Mapping[str, Any], name: str, limit: int) -> Mark | None:
         loans = [
             loan
             for loan in map(Loan.model_validate_json, self.loans)
@@ -58,9 +60,34 @@ class LegacyRecord:
         if baseline == need == limit:
             return None
         lent_to = loans[-1].borrower if loans and limit < baseline else None
-        return Account(
-            baseline=baseline, given=limit, need=need, why="it was raised earlier", cause=cause, lent_to=lent_to
-        )
+        earned, why = min(need, limit) * (need > baseline), "it was raised earlier"
+        return Mark(limit=limit, stand_in=baseline, earned=earned, why=why, cause=cause, lent_to=lent_to)
+
+
+def accounts_to_marks(connection: sqlite3.Connection) -> None:
+    """Up to version 19, a record had an account for each limit, with a copy of its baseline.
+
+    A row that cannot be read stays as it is, and is set aside when the journal is loaded.
+    """
+    for rowid, body in connection.execute("SELECT rowid, body FROM record").fetchall():
+        with suppress(ValueError, KeyError, TypeError, AttributeError):
+            record = json.loads(body)
+            record["marks"] = {name: _as_mark(one) for name, one in record.pop("accounts", {}).items()}
+            for key in ("search", "borrowed_at"):
+                record.pop(key, None)
+            connection.execute("UPDATE record SET body = ? WHERE rowid = ?", (json.dumps(record), rowid))
+
+
+def _as_mark(account: Mapping[str, Any]) -> dict[str, object]:
+    baseline, given, needed = account["own"], account["given"], max(account["need"], account.get("keeps", 0))
+    same = ("revision", "cause", "why", "urgent", "caller", "lent_to", "preallocated", "instant_at")
+    was_raised = needed > baseline or (account.get("cause") == "RESTORE" and given == baseline)
+    return {key: account[key] for key in same if key in account} | {
+        "limit": given,
+        "stand_in": baseline,
+        "need": account["need"] if account["need"] > max(given, baseline) else 0,
+        "earned": min(given, needed) if was_raised else 0,
+    }
 
 
 def _episode(stored: Mapping[str, Any], at: float) -> Episode:

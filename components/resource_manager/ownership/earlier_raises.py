@@ -15,7 +15,7 @@ from components.common.settings.lookup import names_workload
 from components.resource_manager import baselines
 from components.resource_manager.records import WorkloadRecord, replace
 from components.resource_manager.store.unit_of_work import UnitOfWork
-from schemas.limits import KERNEL_CPU_SHARES, KINDS, ROOMS, SCALED, Limits
+from schemas.limits import KERNEL_CPU_SHARES, KINDS, ROOMS, SCALED, Limits, is_lowest_weight
 from schemas.node import ContainerReport
 
 
@@ -74,7 +74,7 @@ def _is_scaled(
 def _with_created_baselines(
     work: UnitOfWork, record: WorkloadRecord, container: ContainerReport
 ) -> WorkloadRecord:
-    """The baselines stay `assumed`, so that PolicyManager's journal counts first if it has survived."""
+    """The baselines stay `assumed`, because they are a guess."""
     set_by_us = record.desired_limits.by_name.keys() | (container.instant or Limits()).by_name.keys()
     found = {name: one for name, one in record.in_force.only(SCALED).numbers.items() if name not in set_by_us}
     created, policy = _created(container), work.policy(record)
@@ -106,6 +106,8 @@ def _created(container: ContainerReport) -> Limits:
 def _could_be_ours(
     policy: PolicySettings, container: ContainerReport, name: str, created: int, limit: int
 ) -> bool:
+    if name == "cpu_shares" and limit < created:
+        return policy.background and is_lowest_weight(limit)
     if limit < created:
         is_ceiling = any(parent.limits.number(name) == limit for parent in container.parents or ())
         return policy.lend and name in ROOMS and not is_ceiling

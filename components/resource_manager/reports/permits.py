@@ -12,11 +12,12 @@ from components.resource_manager.holding import largest
 from components.resource_manager.records import WorkloadRecord
 from components.resource_manager.store.unit_of_work import UnitOfWork
 from components.resource_manager.store.volatile import IssuedPermit, RequestedPermit
-from schemas.capacity import kept_for_host, margin, usable
+from schemas.capacity import kept_for_host, margin, reclaimable, usable
 from schemas.enums import Reason
-from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest, StartTerms
+from schemas.instant import PERMITTED_MAX, InstantBounds, Permit, PermitRequest, Range, StartTerms
 from schemas.limits import ROOMS, Amount, Limits, amount_of, rooms
 from schemas.processor_sets import is_bound
+from schemas.proposals import BASELINE_RANK
 from schemas.resources import NodeCapacity
 
 VALID_S: Final = 60.0
@@ -49,7 +50,9 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     # The agent counts the containers that run. What is held for the others is left out of the ceiling.
     running = {one.name: one for one in records if one.running and one.key not in work.live.missing}
     owed = _owed(work, requested.request, capacity)
-    held = {one.name: _held_for(work, one, owed) for one in records if not (one.name in running or one.dormant)}
+    is_awaited = bool(owed.keys() & (requested.request.owed or {}).keys())
+    stopped = (one for one in records if not (one.name in running or one.dormant))
+    held = {one.name: _held_for(work, one, owed, is_awaited=is_awaited) for one in stopped}
     ceiling = _ceiling(capacity)
     for_unlimited = capacity.grantable.less(kept_for_host(capacity)).less(ceiling)
     # A ledger that replaces a lost one may not know every reservation yet.
@@ -60,7 +63,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
     refused = {
         one.workload_id
         for one, granted in zip(asked, allowed, strict=True)
-        if one.memory and not (granted and granted.most.memory_limit)
+        if one.most.memory_limit and not (granted and granted.most.memory_limit)
         if one.workload_id in running and running[one.workload_id].runtime_id == one.runtime_id
     }
     terms = Permit(
@@ -78,6 +81,7 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
         protection=requested.request.protection,
         pinned=requested.request.pinned,
         kept_for_host=kept_for_host(capacity).memory or None,
+        for_peaks=_for_peaks(capacity) or None,
         host_margin=capacity.host_margin,
         held=largest(held),
         for_unlimited=None if for_unlimited == Amount() else for_unlimited,
@@ -102,9 +106,13 @@ def _grant(work: UnitOfWork, requested: RequestedPermit, capacity: NodeCapacity)
 
 
 def _ceiling(capacity: NodeCapacity) -> Amount:
+    return (capacity.ceiling or capacity.grantable) + Amount(memory=_for_peaks(capacity))
+
+
+def _for_peaks(capacity: NodeCapacity) -> int:
     """A memory peak cannot wait, so it may also take the margin of the containers without a limit."""
     unused = margin(capacity).less(kept_for_host(capacity)).memory
-    return (capacity.ceiling or capacity.grantable) + Amount(memory=unused - unused % MARGIN_STEP_MIB)
+    return unused - unused % MARGIN_STEP_MIB
 
 
 def _start_terms(work: UnitOfWork, request: PermitRequest, refused: set[str]) -> StartTerms | None:
@@ -120,18 +128,40 @@ def _start_terms(work: UnitOfWork, request: PermitRequest, refused: set[str]) ->
 
 
 def _owed(work: UnitOfWork, request: PermitRequest, capacity: NodeCapacity) -> dict[str, Limits]:
-    """The limits that PolicyManager waits for, as far as they fit together, and those that are granted already."""
-    owed, left = {}, capacity.grantable
-    for record in work.ledger.workloads_of(request.node):
-        asked = (request.owed or {}).get(record.name)
-        if asked is not None and (amount := amount_of(asked.only(ROOMS).numbers)).less(left) == Amount():
-            owed[record.name], left = asked.only(ROOMS), left.less(amount)
+    """The limits that actions wait for, as far as room can be made, and those that are granted already."""
+    owed, records = {}, work.ledger.workloads_of(request.node)
+    spare = _spare(work, request) if request.owed else {}
+    left = capacity.grantable + sum(spare.values(), Amount())
+    for record in records:
+        if (asked := (request.owed or {}).get(record.name)) is not None:
+            more = amount_of(asked.only(ROOMS).numbers).less(work.allocated(record))
+            room = left.less(capacity.allocated + spare.get(record.name, Amount()))
+            if more.less(room) == Amount():
+                owed[record.name], left = asked.only(ROOMS), left.less(more)
         row, limit = work.ledger.open_row(record.key), record.in_force.memory_limit
         if row and limit and (row.target.memory_limit or 0) > limit:
             owed[record.name] = owed.get(record.name, Limits()).merged(row.target.only(["memory_limit"]))
         if record.reconcile is not None and not (regained := _regained(work, record)).empty:
             owed[record.name] = regained.merged(owed.get(record.name, Limits()))
     return owed
+
+
+def _spare(work: UnitOfWork, request: PermitRequest) -> dict[str, Amount]:
+    """What each workload would give to a manual action: its CPU raise, its unused memory, and what it lends."""
+    ranges, found = {one.workload_id: one for one in request.workloads}, {}
+    for record in work.ledger.workloads_of(request.node):
+        has, bounds, plan = work.allocated(record), ranges.get(record.name), work.live.plans.get(record.key)
+        if not record.running and work.policy(record).reclaim:
+            found[record.name] = has.less(amount_of({name: record.baseline(name) for name in ROOMS}))
+        elif bounds is not None:
+            unused = reclaimable(plan.preallocated, None, plan.reclaimable_memory).memory if plan else 0
+            cpu, memory = _lent(bounds.cpu) or bounds.least_cpu or has.cpu, _lent(bounds.memory) or has.memory
+            found[record.name] = has.less(Amount(cpu=cpu, memory=max(0, min(memory, has.memory - unused))))
+    return found
+
+
+def _lent(own: Range | None) -> int | None:
+    return own.lowest if own and (own.lowest_for or 0) <= BASELINE_RANK else None
 
 
 def _regained(work: UnitOfWork, record: WorkloadRecord) -> Limits:
@@ -147,9 +177,12 @@ def _regained(work: UnitOfWork, record: WorkloadRecord) -> Limits:
     return desired.only(rises - record.unlimited - ({"cpu_limit"} if record.borrows_above is not None else set()))
 
 
-def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits]) -> Amount:
-    """What the watcher must leave to a container that does not run."""
-    return work.hold(stopped).keeps.larger(amount_of(owed.get(stopped.name, Limits()).numbers))
+def _held_for(work: UnitOfWork, stopped: WorkloadRecord, owed: dict[str, Limits], *, is_awaited: bool) -> Amount:
+    """What the watcher must leave to a container that does not run. Its baselines yield to no waiting action."""
+    hold = work.hold(stopped)
+    baselines = amount_of({name: stopped.baseline(name) for name in ROOMS}) if is_awaited else Amount()
+    kept = hold.keeps.larger(baselines.less(baselines.less(hold.keeps + hold.yields)))
+    return kept.larger(amount_of(owed.get(stopped.name, Limits()).numbers))
 
 
 def _allowed(
@@ -176,7 +209,9 @@ def _allowed(
         if name in wanted and name not in barred
     }
     changes: dict[str, object] = {} if most == asked.most.by_name else {"most": Limits.model_validate(most)}
-    if (memory := asked.memory) and memory.floor:
+    if "memory_limit" in barred or "memory_limit" not in of_node:
+        changes["memory"] = None
+    elif (memory := asked.memory) and memory.floor:
         # PolicyManager may not know of a new baseline or floor yet, or of an action that is about to set one.
         row = work.ledger.open_row(record.key)
         coming = (row and row.target.memory_limit) or 0
@@ -190,4 +225,4 @@ def _allowed(
     if asked.cpu and not (may_move_cpu and (asked.cpu.most_borrowed is None) == (record.borrows_above is None)):
         changes |= {"cpu": None, "least_cpu": None}
     granted = asked.model_copy(update=changes) if changes else asked
-    return granted if most or granted.cpu else None
+    return granted if most or granted.cpu or granted.memory else None

@@ -46,11 +46,11 @@ RESERVATIONS_LISTED: Final = 32
 
 
 def _wants_cpu(plan: WorkloadDemand | None) -> tuple[bool, int]:
-    """Whether a plan asks for more CPU after a miss, and how much more it needs without its headroom."""
+    """Whether a plan asks for more CPU after a miss, and how much more it needs at present."""
     if plan is None or plan.observe:
         return False, 0
     own, need = plan.baseline.cpu_limit or 0, (plan.need and plan.need.cpu_limit) or 0
-    return bool(plan.missed) and (plan.demand.cpu_limit or 0) > own, max(0, need - (plan.headroom or 0) - own)
+    return bool(plan.missed) and (plan.demand.cpu_limit or 0) > own, max(0, need - own)
 
 
 class UnitOfWork:

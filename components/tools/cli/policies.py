@@ -22,8 +22,6 @@ from schemas.labels import OwnPolicy
 from schemas.limits import KINDS
 
 _BY_OPTION: Final = {kind.option: kind for kind in KINDS.values()}
-_UNSET: Final = {"patience": "unset"}
-"""Its default value has no effect."""
 _EXCEPT: Final = {"restore_after_s": f" ({HEADROOM_S:g} for the CPU of a service)"}
 
 
@@ -58,7 +56,7 @@ def show_policies(overview: Overview, screen: Console, keys: Iterable[Key], sett
     if rows:
         default = ", ".join(
             f"{key} {value}{_EXCEPT.get(key, '')}"
-            for key, value in (_values(PolicySettings()) | _UNSET).items()
+            for key, value in _values(PolicySettings()).items()
             if key != "observe"
         )
         heads = ("NODE", "WORKLOAD", "DEGRADED BEYOND", "SCALED BY")

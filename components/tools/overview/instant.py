@@ -26,6 +26,8 @@ def reason_of(change: InstantChange) -> str:
     if change.used_memory is not None:
         growth = f" and grew by {change.growth_mib_s} MiB/s" if change.growth_mib_s else ""
         return f"it used {MEMORY.words(change.used_memory)}{growth}"
+    if change.makes_room:
+        return "the limits would not have fitted otherwise"
     if change.in_use:
         return "a service that was held back comes first"
     if change.used_cpu is not None:

@@ -3,7 +3,7 @@
 import pytest
 
 from components.common.measurement.signs import DEFAULT_SIGNS
-from components.policy_manager.measurement.cpu_estimate import CpuEstimator
+from components.policy_manager.measurement.cpu_usage import CpuEstimator
 from schemas.limits import Amount, Limits
 from schemas.metrics import ContainerUse
 

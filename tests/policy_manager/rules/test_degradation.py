@@ -2,7 +2,7 @@
 
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, UNTIL_NEXT_RAISE, WEIGHT, Search
 from components.policy_manager.rules.degradation import decide, gate_is_open
-from components.policy_manager.rules.demand import Bound
+from components.policy_manager.rules.ranges import Bound
 from schemas.enums import CauseType, Reason
 from schemas.limits import Limits
 from schemas.metrics import Strain

@@ -1,7 +1,7 @@
 """The limit that a workload should have if it were alone, and the most that it may get."""
 
 from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Search, Starvation
-from components.policy_manager.rules.demand import Bound, baseline_in_mode, ceiling, demand
+from components.policy_manager.rules.ranges import Bound, baseline_in_mode, ceiling, demand
 from schemas.allocation import PullpiriPolicy
 from schemas.enums import CauseType
 from schemas.units import LARGEST_QUANTITY

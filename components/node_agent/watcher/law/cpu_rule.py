@@ -7,7 +7,7 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
 2. Then its neighbours give what they do not use, until all have the same slack. With 1600m for usages of 700m and
    500m, the limits become 900m and 700m. A neighbour always keeps a tenth more than it uses, and its busiest
    recent period. If it never gets to sleep, the time that it waits for a processor counts as usage. Against a
-   burst, it keeps the room for its own bursts, up to an even share.
+   burst, it keeps the room for its own bursts, up to an even share. Lenders follow, with their unused baselines.
 3. CPU that is in use moves only for a service that is throttled, and no further than its threads can use. Jobs
    give at once, down to their baselines. Services of a lower priority give only as much as its queue has shown
    that it needs. If its recent queues were mere bursts, this one must first last for half a second. The winner
@@ -16,7 +16,9 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
    processors is idle. The other lower ranks follow if it never gets to sleep. The background jobs also give for a
    raise, since they have borrowed the CPU that counts as free. What they gave comes back gradually.
-6. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
+6. A job is raised in the same way, at a rank below the services of its priority. It gets nothing from or beside a
+   higher rank that was short within the last seconds.
+7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.
 """
@@ -53,10 +55,12 @@ class Party(NamedTuple):
     floor: int
     priority: int
     role: CpuRole | None
-    """None: the permit gives it no rank, so PolicyManager carries out rules 3 and 4."""
+    """None: the permit gives it no rank."""
     usage: Usage | None = None
     """None: it has nothing unused, or that is not known."""
     borrows: bool = False
+    lowest: int | None = None
+    """Set if it lends to the container that asks, down to this limit."""
 
     @property
     def rank(self) -> "Rank":
@@ -88,7 +92,12 @@ def transfer(
         slack = max(WORTH * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
         has_won = other.usage.was_throttled and other.priority > taker.priority
-        return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else keeps
+        return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else max(other.floor, keeps)
+
+    def of_lenders(other: Party, _target: int) -> int:
+        if other.lowest is None or other.usage is None:
+            return other.limit
+        return max(other.lowest, math.ceil(other.usage.mean * DRAIN_FACTOR))
 
     def of_jobs(other: Party, _target: int) -> int:  # rule 3
         return other.floor if other.role == "job" and _gives(other, taker) else other.limit
@@ -97,13 +106,14 @@ def transfer(
         return other.floor if _gives(other, taker) else other.limit
 
     def of_equals(other: Party, target: int) -> int:  # rule 4
-        is_equal = taker.role == other.role == "service" and other.rank == taker.rank
+        is_equal = other.role is not None and other.rank == taker.rank
         return _even(other, taker, target) if is_equal else other.limit
 
     rules: tuple[_Keeps, ...] = (unused,)
     limit, lowered = _highest(smallest, offered, rules, neighbours, attainable)
     needed = max(step, rounded_up(CPU, math.ceil(DRAIN_FACTOR * short.demand)))
     for applies, rule, enough, most in (
+        (not short.is_guess and any(one.lowest for one in neighbours.values()), of_lenders, usable, usable),
         (not short.is_guess, of_jobs, usable, usable),
         (short.lasts, of_lower_ranks, step, needed),
         (is_long, of_equals, step, step),
@@ -127,6 +137,12 @@ def next_limit(short: Shortage, factor: float) -> int:
     wanted = rounded_up(CPU, math.ceil(short.limit * factor))
     reaches = short.limit + SMALLEST_CHANGE <= short.reach < wanted * (factor if short.has_queue else 1)
     return max(short.reach, wanted if short.reach > THREAD else 0) if reaches else wanted
+
+
+def shortage_of_need(limit: int, need: int, *, has_queue: bool) -> Shortage:
+    """An event's need as a shortage. The event has the evidence, because its service may not have been watched."""
+    lasted_s = LASTS_S * has_queue
+    return Shortage(limit, limit, 0, has_queue, need, limit, has_queue, lasted_s, lasts=has_queue)
 
 
 def claimant(service: Party, *, waits_long: bool) -> Party:
@@ -158,12 +174,12 @@ def relief(waiting: Party, excess: float, neighbours: Mapping[str, Party], used:
 
 
 def _gives(other: Party, taker: Party) -> bool:
-    return taker.role == "service" and other.role is not None and other.rank < taker.rank
+    return taker.role is not None and other.role is not None and other.rank < taker.rank
 
 
 def _even(other: Party, taker: Party, target: int) -> int:
     """The neighbour's limit at which both have the same amount above their floors."""
-    return other.floor + target - taker.floor
+    return other.floor + max(0, target - taker.floor)
 
 
 _Keeps = Callable[[Party, int], int]
@@ -176,7 +192,7 @@ def _highest(
     """The highest limit that the rules pay for, with the new limits of those who give; 0: there is none."""
 
     def kept(other: Party, target: int, among: tuple[_Keeps, ...]) -> int:
-        lowest = rounded_up(CPU, max(other.floor, min(keeps(other, target) for keeps in among)))
+        lowest = rounded_up(CPU, min(keeps(other, target) for keeps in among))
         return lowest if lowest + min(SMALLEST_CHANGE, WORTH * lowest) <= other.limit else other.limit
 
     def is_too_high(target: int) -> bool:

@@ -11,7 +11,7 @@
 4. Needs that arise at the same moment are served by priority.
 5. Nothing else returns early. A limit is divided by `factor` when the result has sufficed for `restore_after_s`.
 
-The permit has each container's floor and maximum. `Pool` carries out rule 3, and `Watcher` rule 4.
+The permit has each container's floor and maximum. `room.py` has the order of rule 3, and `Watcher` that of rule 4.
 """
 
 import math

@@ -115,6 +115,7 @@ class CpuMeter:
         self._window_start = (-math.inf, 0)
         """When the present window began, and the CPU time by then."""
         self._was_throttled = False
+        self._busiest = 0.0
         self.pressure = Pressure()
 
     @property
@@ -249,6 +250,11 @@ class CpuMeter:
             self._guessed_from = 0
         return True
 
+    def take_busiest(self) -> float:
+        """The usage in its busiest period since the last call."""
+        busiest, self._busiest = self._busiest, 0.0
+        return busiest
+
     def recent_usage(self, now: float, seconds: float = WINDOW_S) -> float:
         """The mean CPU usage over the given time, whether or not the container was held back."""
         return self._mean(seconds) if self._readings and now - self._readings[-1].at < WINDOW_S else 0.0
@@ -287,6 +293,7 @@ class CpuMeter:
         if moved:
             readings[-1] = _Reading(now, counters, self._mean(self._period_s))
             self._bursts.add_period(readings[-1].period, now)
+            self._busiest = max(self._busiest, readings[-1].period)
 
     def _mean(self, seconds: float) -> float:
         """The usage in the last `seconds`. Between two readings, it is taken to be even."""

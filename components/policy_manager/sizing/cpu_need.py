@@ -1,7 +1,5 @@
 """The CPU limit that a container's bursts needed in a few seconds of samples. Pure.
 
-The estimator of the control law and `piriscale recommend` both use this calculation.
-
 The kernel enforces a CPU limit in each period of 100 ms, so the mean usage alone says little. A request that takes
 20 ms of CPU once a second uses 20m, but under a limit of 20m it takes the whole second. If a burst was throttled,
 the share of throttled periods shows how large the burst was.
@@ -38,29 +36,6 @@ def burst_need(mean: float, peak: float, periods: float) -> float:
     peak_s = PEAK_PERIODS * CFS_PERIOD_S
     burst_work = (peak - mean) * peak_s / (1 - peak_s)  # the mean already contains one burst a second
     return max(mean, peak, burst_work / (periods * CFS_PERIOD_S))
-
-
-@dataclass(slots=True)
-class Backlog:
-    """Estimates the load of a container since its queue began to grow. Work is in millicore-seconds.
-
-    While the container is throttled, it uses less than its load. While it drains the queue, it uses more. But it
-    cannot have done more work than has arrived. So its mean usage since the queue began is a lower bound of the
-    load, and equals the load when the queue is empty.
-
-    For example, 1 s at a limit of 200m and then 1 s of draining at 800m show a load of 500m.
-    """
-
-    seconds: float = 0.0
-    work: float = 0.0
-    load: float = 0.0
-    """The highest mean usage since the queue began, in millicores."""
-
-    def add(self, millicores: float, seconds: float) -> None:
-        """Add a sample with this usage and this length."""
-        self.seconds += seconds
-        self.work += millicores * seconds
-        self.load = max(self.load, self.work / self.seconds)
 
 
 @dataclass(slots=True)

@@ -1,0 +1,88 @@
+"""Who gives when a limit does not fit, for all but a CPU limit that holds its container back. Pure.
+
+1. Unused raises go first, the largest first. For a baseline or a floor, preallocation goes before those, in the
+   reverse order in which it was handed out.
+2. Then lenders give the unused part of their baselines, to the same or a higher priority.
+3. For a baseline, a floor or a manual action, CPU that is in use follows, from the lowest rank up. Memory that is
+   in use is never taken.
+4. A container that keeps its raise, as in a pause, gives it only to one that is below its floor.
+"""
+
+import math
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from components.node_agent.watcher.law.budget import Budget, rounded_down, rounded_up
+from components.node_agent.watcher.plan import CPU, WORTH, Member, range_of
+from schemas.proposals import BASELINE_RANK, FLOOR_RANK, NeedKind
+
+
+class Holder(NamedTuple):
+    """A container that may have something to give."""
+
+    member: Member
+    limit: int
+    floor: int
+    keeps: int
+    """What it would not give up now: its usage and a margin."""
+    lowest: int
+    """Its floor, or less if it lends to the container that asks."""
+
+    @property
+    def unused_above(self) -> int:
+        """The limit that it has without its unused raise."""
+        return max(self.floor, self.keeps)
+
+
+Offer = tuple[str, int]
+"""A container's id, and the limit down to which it gives."""
+
+
+def lowest_for(member: Member, name: str, rank: int, budget: Budget) -> int | None:
+    """How far a container goes below its floor for this rank; None: not at all.
+
+    Nobody lends while the floors exceed the node, because nothing could be given back.
+    """
+    own = range_of(member, name)
+    if "lowest" not in own or rank < own["lowest_for"]:
+        return None
+    floors = {key: one["least"][name] for key, one in budget.members.items() if name in one["least"]}
+    return own["lowest"] if rank == FLOOR_RANK or budget.having(floors).free(None) >= 0 else None
+
+
+def is_below_floor(member: Member, name: str) -> bool:
+    """Whether the permit says so. A limit that only looks lower may be its owner's new baseline."""
+    return range_of(member, name).get("need_kind") == NeedKind.FLOOR
+
+
+def turn(member: Member) -> tuple[int, str]:
+    """The order in which free capacity is handed out."""
+    return -member["priority"], member["name"]
+
+
+def offers(name: str, holders: Mapping[str, Holder], rank: int) -> Iterator[Offer]:
+    """Who gives to a container of this rank, in order."""
+    by_rank = sorted(holders.items(), key=lambda one: (one[1].member["priority"], _is_service(one[1].member)))
+    if rank >= BASELINE_RANK:
+        resting = (one for one in holders.items() if range_of(one[1].member, name).get("rest", 0) > one[1].floor)
+        for key, one in sorted(resting, key=lambda one: turn(one[1].member), reverse=True):
+            yield key, one.unused_above
+    for key, one in sorted(holders.items(), key=lambda one: one[1].unused_above - one[1].limit):
+        yield key, one.unused_above
+    yield from ((key, max(one.lowest, one.keeps)) for key, one in by_rank if name in one.member["least"])
+    if name == CPU and rank >= BASELINE_RANK:
+        yield from ((key, one.floor) for key, one in by_rank)
+    yield from ((key, one.lowest) for key, one in by_rank if name not in one.member["least"])
+
+
+def given(budget: Budget, taker: str | None, more: int, offer: Offer) -> int | None:
+    """The limit to which a container goes, so that `more` is free for `taker`; None: it keeps its limit."""
+    key, has, free = offer[0], budget.allocated[offer[0]], budget.free(taker)
+    lowest = rounded_up(budget.name, offer[1])
+    if free >= more or lowest >= has or budget.having({key: lowest}).free(taker) <= free:
+        return None
+    return max(lowest, rounded_down(budget.name, has - max(more - free, math.ceil(WORTH * has))))
+
+
+def _is_service(member: Member) -> bool:
+    return member.get("cpu_role") == "service"

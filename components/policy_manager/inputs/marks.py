@@ -1,0 +1,109 @@
+"""Keeps a workload's marks in step with the limits and the baselines that ResourceManager publishes. Pure."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Mark, Record
+from components.policy_manager.inputs.reported import Reported
+from components.policy_manager.inputs.workload import Workload
+from schemas.enums import CauseType
+from schemas.limits import KINDS, ROOMS, is_lowest_weight
+
+_RAISED: Final = {
+    CPU_LIMIT: "it was throttled, and was raised instantly",
+    MEMORY_LIMIT: "its memory grew, and was raised instantly",
+}
+_LOWERED: Final = {
+    CPU_LIMIT: "a service that was held back took some of its CPU",
+    MEMORY_LIMIT: "it gave back memory that it did not use",
+}
+
+
+def valid_record(workload: Workload, now: float) -> Record:
+    """The record without the marks that the owner has ended, and with what others have changed since."""
+    record, reported = workload.record, workload.reported
+    if not record.container and workload.report is not None:
+        record = replace(record, container=workload.report.runtime_id)
+    if reported is None or workload.awaits_state(now) or 0 < reported.state.generation < record.generation:
+        return record
+    if not (limits := workload.limits(now)):
+        return record
+    record = record.without([name for name, mark in record.marks.items() if _has_ended(reported, name, mark)])
+    for name in sorted((record.marks.keys() | reported.off_baseline | reported.instant.keys()) & limits.keys()):
+        is_instant = reported.instant.get(name) == limits[name]
+        if is_instant or not (workload.actions or reported.is_changing):
+            record = _following(record, workload, reported, name, limits[name], is_instant=is_instant)
+    return record
+
+
+def new_mark(reported: Reported | None, name: str, limit: int) -> Mark:
+    """The mark of a limit that piriscale has not changed."""
+    if reported is None or (baseline := reported.baselines.get(name)) is None:
+        return Mark(limit=limit, stand_in=limit)
+    return Mark(limit=limit, revision=0 if baseline.assumed else baseline.revision)
+
+
+def baselines(workload: Workload, record: Record, limits: Mapping[str, int]) -> dict[str, int]:
+    """The limits that the workload's owner gave it."""
+    reported, found = workload.reported, dict(limits)
+    for name, limit in limits.items():
+        mark, known = record.marks.get(name), reported.baselines.get(name) if reported else None
+        if mark and mark.stand_in and (known is None or known.assumed):
+            found[name] = mark.stand_in
+        elif reported and known and not KINDS[name].same(known.value, limit):
+            # While an action is open, ResourceManager does not say yet whether a higher limit is an instant raise.
+            is_ours = name in reported.off_baseline or known.value < limit or workload.record.marks.get(name)
+            found[name] = known.value if is_ours else limit
+    return found
+
+
+def _has_ended(reported: Reported, name: str, mark: Mark) -> bool:
+    if (baseline := reported.baselines.get(name)) is None or baseline.assumed:
+        return name not in reported.limits
+    if mark.revision:
+        return mark.revision != baseline.revision
+    return mark.stand_in is not None and not KINDS[name].same(baseline.value, mark.stand_in)
+
+
+def _following(
+    record: Record, workload: Workload, reported: Reported, name: str, limit: int, *, is_instant: bool
+) -> Record:
+    """The record after the agent, a request or an action of which nothing is known has set a limit."""
+    known, mark = reported.baselines.get(name), record.marks.get(name)
+    if mark is None and known is not None:
+        mark = new_mark(reported, name, known.value)
+    if mark is None or (KINDS[name].same(mark.limit, limit) and mark is record.marks.get(name)):
+        return record
+    baseline, at = baselines(workload, record, {name: limit})[name], reported.at
+    if _is_loan(workload, reported, name, limit, baseline):
+        return record.with_marks(
+            **{name: replace(mark, limit=limit, cause=CauseType.LEND, lent_to=None, earned=0)}
+        )
+    changed = replace(mark, limit=limit, cause=CauseType.RESTORE, earned=min(mark.earned, limit))
+    if limit < mark.limit:
+        is_lent = limit < baseline and name in ROOMS and workload.policy.lend
+        changed = replace(changed, lent_to=(mark.lent_to or workload.name) if is_lent else None)
+        changed = replace(changed, why=_LOWERED[name]) if is_instant else changed
+    elif is_instant:
+        changed = replace(changed, cause=CauseType.PERF, earned=limit, why=_RAISED[name], instant_at=at)
+        searched_at = at if name == CPU_LIMIT else record.searched_at
+        record = replace(record, raised_at=at, needed_baseline_at=at, searched_at=searched_at)
+    elif known and known.temporary and name in ROOMS:
+        changed = replace(changed, preallocated=True)
+    elif name not in reported.requested and limit > baseline:
+        changed = replace(changed, cause=CauseType.PERF, earned=limit, why="it was raised earlier")
+        record = replace(record, raised_at=at)
+    is_above = limit > baseline
+    changed = replace(changed, preallocated=changed.preallocated and is_above)
+    return record.with_marks(**{name: replace(changed, lent_to=None) if limit >= baseline else changed})
+
+
+def _is_loan(workload: Workload, reported: Reported, name: str, limit: int, baseline: int) -> bool:
+    """Whether this is what a background job has while it borrows."""
+    if name == WEIGHT:
+        return limit < baseline
+    known, has_lowest = reported.baselines.get(name), is_lowest_weight(reported.limits.get(WEIGHT))
+    is_temporary = known is not None and bool(known.temporary or (known.assumed and workload.policy.background))
+    may_borrow = reported.state.cpu_baseline is not None or (has_lowest and is_temporary)
+    return name == CPU_LIMIT and may_borrow and limit >= baseline and name not in reported.requested

@@ -1,0 +1,321 @@
+"""The retained messages that show each workload's range, and the loans of a node. They steer no limit. Pure."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.node import Node
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from components.policy_manager.measurement import tuning
+from components.policy_manager.output.messages import joined
+from components.policy_manager.output.shortages import why_no_room
+from components.policy_manager.rules import permit, weights
+from components.policy_manager.rules.background import why_not_borrowing
+from components.policy_manager.rules.degradation import next_limit
+from components.policy_manager.rules.leak import course_of
+from components.policy_manager.rules.permit import MEMORY_STEP
+from components.policy_manager.rules.plan import Plan
+from components.policy_manager.rules.preallocation import target
+from components.policy_manager.rules.ranges import (
+    BORROWS,
+    Part,
+    baseline_in_mode,
+    cap,
+    floor,
+    used_preallocation,
+    why_not_preallocated,
+)
+from schemas.allocation import Leak, Rising, WorkloadDemand
+from schemas.codec import TEXT_LENGTH_MAX
+from schemas.enums import CauseType, Reason
+from schemas.limits import KINDS, ROOMS, Limits, amount_of
+from schemas.scaling import LOANS_MAX, Loan
+
+RATE_DEADBAND: Final = 0.2
+"""The rate of rising memory usage is published again when it has changed by this share."""
+ATTENTION_AFTER: Final = 2
+"""A limit needs attention after this many refusals in a row.
+
+A first refusal is usually a race, for example when ResourceManager has not heard of a new mode yet.
+"""
+
+
+def demand(facts: Facts, name: str) -> Part:
+    """The limit that a workload would have if no other needed the capacity, without unused preallocation."""
+    limit, mark, least = facts.limits[name], facts.mark(name), floor(facts, name)
+    if name == WEIGHT:
+        return weights.weight(facts)
+    if name == CPU_LIMIT and facts.borrows:
+        return Part(limit, CauseType.LEND, BORROWS)
+    if _is_held_back(facts, name):
+        return Part(max(least.limit, facts.need(name) or next_limit(facts, name)), CauseType.PERF, mark.why)
+    if most := cap(facts, name):
+        return most
+    kept = Part(min(limit, mark.earned) if mark.preallocated else limit, CauseType.PERF, mark.why)
+    used = Part(used_preallocation(facts, name), CauseType.PERF, "it uses this much of its preallocation")
+    if name in facts.requested and least.limit < limit and not facts.is_raised(name):
+        kept = kept._replace(why=f"{least.why}; its memory returns when it is no longer used")
+    elif name == CPU_LIMIT and facts.peak_need and not facts.late and mark.cause is CauseType.PERF:
+        kept = kept._replace(why=f"its peaks need {KINDS[name].show(facts.peak_need)} CPU")
+    return max(least, kept, used, key=lambda part: part.limit)
+
+
+def _is_held_back(facts: Facts, name: str) -> bool:
+    """Whether a workload asks for more than it has, or would if its node had room."""
+    episode = facts.episode
+    is_short = name in episode.short - episode.given_up and (name in episode.denied or facts.refusal(name))
+    return facts.paused is None and bool(facts.need(name) or is_short)
+
+
+def demand_of(node: Node, plan: Plan, before: WorkloadDemand | None) -> WorkloadDemand | None:
+    """The retained message that shows a workload's plan. `before` is the message that is retained now.
+
+    It is None if there is nothing to show: the workload is in time at its baseline, and has no special role.
+    """
+    facts, baseline = plan.facts, _baselines(plan.facts)
+    demands = {name: demand(facts, name) for name in baseline}
+    wanted = {name: part.limit for name, part in demands.items()}
+    preallocated = {
+        name: max(0, facts.limits[name] - wanted[name]) for name in ROOMS if facts.is_preallocated(name)
+    }
+    limits = {name: limit - preallocated.get(name, 0) for name, limit in facts.limits.items()}
+    changed = [name for name in baseline if not baseline[name] == limits[name] == wanted[name]]
+    course = course_of(facts, plan.workload.outgrown_mib)
+    attention = _attention(plan, course.leak)
+    if not (changed or attention or course.rising or _is_worth_publishing(plan)):
+        return None
+    extra = {name: max(0, limits[name] - baseline[name]) for name in baseline if name in ROOMS}
+    borrowed = extra.pop(CPU_LIMIT) if facts.borrows else 0  # the CPU that a background job borrows is not extra
+    under_law = CPU_LIMIT in limits and not facts.borrows
+    need, headroom, reclaimable = _cpu_figures(plan, wanted[CPU_LIMIT], before) if under_law else (None,) * 3
+    unmet = _unmet(plan, wanted)
+    return WorkloadDemand(
+        node=plan.workload.node,
+        workload_id=facts.name,
+        priority=facts.policy.priority,
+        baseline=Limits.model_validate(baseline),
+        baseline_revisions=_baseline_revisions(plan),
+        demand=Limits.model_validate(wanted),
+        given=Limits.model_validate({name: facts.limits[name] for name in baseline}),
+        extra=amount_of(extra),
+        without_request=_without_request(facts),
+        borrowed=borrowed if facts.yields else None,
+        not_borrowing=why_not_borrowing(plan.workload, facts),
+        held_for=facts.policy_at_risk if CPU_LIMIT in limits else None,
+        observe=facts.policy.observe,
+        message=_explanation(node, plan, {name: demands[name] for name in changed}),
+        attention=attention[:TEXT_LENGTH_MAX] or None,
+        need=Limits(cpu_limit=need) if need and CPU_LIMIT in changed else None,
+        diagnoses=plan.workload.diagnoses,
+        missed=plan.workload.rank.is_late or None,
+        phase=_phase(facts) if under_law else None,
+        peak_need=facts.peak_need or None,
+        headroom=headroom,
+        reclaimable=reclaimable,
+        reclaimable_memory=_reclaimable_memory(plan),
+        preallocated=amount_of(preallocated) if any(preallocated.values()) else None,
+        preallocation_target=Limits.model_validate(_targets(facts)) if facts.preallocates else None,
+        unmet=Limits.model_validate(unmet) if unmet else None,
+        not_preallocated=_why_not_preallocated(plan),
+        outgrown_memory=plan.workload.outgrown_mib,
+        leak=course.leak,
+        rising=_at_known_rate(course.rising, before.rising if before else None),
+    )
+
+
+def _phase(facts: Facts) -> str:
+    if CPU_LIMIT in facts.episode.given_up:
+        return "GAVE_UP"
+    if facts.need(CPU_LIMIT) or (facts.saturated and (facts.late or facts.was_raised)):
+        return "SEARCHING"
+    return "READY" if facts.was_raised else "BASELINE"
+
+
+def _unmet(plan: Plan, wanted: dict[str, int]) -> dict[str, int]:
+    """ResourceManager ends holds for these limits. An action that has yet to ask may get them without that."""
+    facts, workload, found = plan.facts, plan.workload, {}
+    for name in ROOMS.keys() & facts.limits.keys():
+        is_tried = name in plan.asks or name in workload.refusals or workload.raises(name) or not facts.need(name)
+        most = max(wanted[name] if is_tried else 0, permit.rest(workload, facts, name) or 0)
+        if KINDS[name].exceeds(most, facts.limits[name]):
+            found[name] = most
+    return found
+
+
+def _without_request(facts: Facts) -> Limits | None:
+    own = {
+        name: min(facts.limits[name], max(facts.baseline(name), facts.mark(name).earned))
+        for name in facts.requested
+    }
+    return Limits.model_validate(own) if own else None
+
+
+def _at_known_rate(rising: Rising | None, before: Rising | None) -> Rising | None:
+    """Each change costs a message, so small ones are skipped."""
+    if rising and before and abs(rising.mib_per_s - before.mib_per_s) < RATE_DEADBAND * before.mib_per_s:
+        return rising.model_copy(update={"mib_per_s": before.mib_per_s})
+    return rising
+
+
+def _reclaimable_memory(plan: Plan) -> int | None:
+    """The memory that the agent would take for others. It is rounded down, so that jitter publishes nothing."""
+    facts = plan.facts
+    if not (facts.is_raised(MEMORY_LIMIT) and facts.policy.reclaim and facts.paused is None) or facts.stopped:
+        return None
+    least, limit = floor(facts, MEMORY_LIMIT).limit, facts.limits[MEMORY_LIMIT]
+    kept = max(facts.safe_memory(least, this_run=True) or limit, permit.memory_owed(facts))
+    return max(0, limit - (least if kept <= least else -(-kept // MEMORY_STEP) * MEMORY_STEP)) or None
+
+
+def _targets(facts: Facts) -> dict[str, int]:
+    return {name: target(facts, name) for name in ROOMS if name in facts.preallocates and name in facts.limits}
+
+
+def _why_not_preallocated(plan: Plan) -> str | None:
+    """Why a workload has less than its preallocation target; None: it has the target, or is about to get it."""
+    facts, targets = plan.facts, _targets(plan.facts)
+    if facts.preallocates and not targets:
+        return "it has no limit to raise"
+    labels = plan.workload.labels
+    if labels and targets and (labels.untouchable or labels.frozen_limits & targets.keys()):
+        return labels.refusal(facts.name) if labels.untouchable else "the label of one of its bounds is unreadable"
+    coming = {name: move.limit for name, move in plan.moves.items() if not plan.dry_run}
+    for action in (candidate for candidate in plan.workload.actions.values() if not candidate.dry_run):
+        coming |= action.target.numbers
+    short = (
+        name for name, aim in targets.items() if KINDS[name].exceeds(aim, coming.get(name, facts.limits[name]))
+    )
+    return joined(_obstacle_to_preallocation(plan, name) for name in short) or None
+
+
+def _obstacle_to_preallocation(plan: Plan, name: str) -> str:
+    facts, workload, refused = plan.facts, plan.workload, plan.workload.refusals.get(name)
+    if facts.paused is not None and not facts.policy.observe:
+        return f"automatic scaling is paused {facts.paused}"
+    if why := why_not_preallocated(facts, name):
+        return why
+    if workload.reported is None or workload.reported.state.actual is None:
+        return "it does not run"
+    if refused is not None and facts.now < refused.retry_at:
+        return f"its last action was refused: {refused.text}"
+    if any(one.limits.number(name) for one in workload.parents):
+        return "the limit of its pod, unit or slice leaves no room"
+    return f"{workload.node} has no free {KINDS[name].noun} left, or its limits have only just changed"
+
+
+def _baselines(facts: Facts) -> dict[str, int]:
+    """The baselines of the limits that take capacity, and of any other limit that piriscale has changed."""
+    return {name: facts.baseline(name) for name in facts.limits if name in ROOMS or name in facts.record.marks}
+
+
+def _baseline_revisions(plan: Plan) -> dict[str, int] | None:
+    """The revisions of ResourceManager's baselines that the plan's baselines follow. A guess has none."""
+    revisions = {name: plan.facts.mark(name).revision for name in _baselines(plan.facts)}
+    return {name: revision for name, revision in revisions.items() if revision} or None
+
+
+def _is_worth_publishing(plan: Plan) -> bool:
+    """Whether a plan is of interest although it leaves the workload at its baseline."""
+    policy = plan.facts.policy
+    standing = policy.observe or policy.background or plan.workload.has_preallocation
+    return bool(plan.facts.limits and (plan.workload.diagnoses or plan.workload.outgrown_mib or standing))
+
+
+def _attention(plan: Plan, leak: Leak | None) -> str:
+    names = plan.workload.unknown_dependencies
+    unknown = (f"it depends on {name!r}, but its node has no such workload" for name in names)
+    return "; ".join(
+        (*_application_faults(plan, leak), *_limits_not_applied(plan), *_not_borrowing_texts(plan), *unknown)
+    )
+
+
+def _explanation(node: Node, plan: Plan, changed: dict[str, Part]) -> str:
+    """Why the `changed` limits are not at their baseline, and what the workload lacks."""
+    facts = plan.facts
+    reasons = (part.why for name, part in changed.items() if part.limit != facts.baseline(name))
+    borrowers = filter(None, (facts.mark(name).lent_to for name in changed))
+    lent = (f"it lends to {'the node' if one == facts.name else one}" for one in borrowers)
+    short = (name for name, part in changed.items() if part.limit > facts.limits[name] and name in ROOMS)
+    lacks = (why_no_room(node, facts, name, changed[name].limit) for name in short if facts.refusal(name))
+    return joined(filter(None, (*reasons, *lent, *lacks)))
+
+
+def _cpu_figures(plan: Plan, wanted: int, before: WorkloadDemand | None) -> tuple[int | None, ...]:
+    """The need, the headroom and the reclaimable CPU. Each change costs a message, so small ones are skipped."""
+    facts, limit = plan.facts, plan.facts.limits[CPU_LIMIT]
+    least, is_known = floor(facts, CPU_LIMIT).limit, facts.sampled and not facts.stopped
+    is_short = wanted > limit or (is_known and facts.saturated)
+    need = wanted if is_short or not is_known else min(wanted, max(least, facts.cpu_limit_for_usage))
+    headroom = min(facts.peak_need, limit) - round(facts.usage.cpu.use) if facts.peak_need and is_known else 0
+    gives = facts.service and facts.policy.reclaim and facts.paused is None and not facts.policy.observe
+    keeps = limit if is_short or not is_known else max(least, round(facts.present_cpu * tuning.MARGIN))
+    found = (need, headroom, limit - keeps if gives else 0)
+    if before is None or (before.given.cpu_limit, before.demand.cpu_limit) != (limit, wanted):
+        return tuple(max(0, one) or None for one in found)
+    published = (before.need.cpu_limit if before.need else None, before.headroom, before.reclaimable)
+    return tuple(
+        last if last and one > 0 and abs(one - last) < tuning.DEADBAND * limit else max(0, one) or None
+        for one, last in zip(found, published, strict=True)
+    )
+
+
+def _not_borrowing_texts(plan: Plan) -> Iterable[str]:
+    """Why a background job borrows no CPU, if a user has to act on that.
+
+    Nobody has to act while the job's weight is about to change, while the job is paused or only observed, or while
+    it is starved on a busy node.
+    """
+    facts, reported = plan.facts, plan.workload.reported
+    coming = facts.yields and reported and facts.now - reported.at < tuning.SETTLED_S
+    if not (coming or facts.starved or facts.paused or facts.policy.observe) and (
+        why := why_not_borrowing(plan.workload, facts)
+    ):
+        yield f"it is background work, but borrows no CPU: {why}"
+
+
+def _application_faults(plan: Plan, leak: Leak | None) -> Iterable[str]:
+    """The signs that the application itself needs repair: a memory leak, or a hang."""
+    if leak and leak.held_back:
+        yield str(leak)
+    elif leak:
+        more = "If it should level off, or has only loaded data, create it with more memory or a higher maximum"
+        yield f"{leak}. If it leaks, mend the application. {more}"
+    if plan.facts.episode.gave_up.spins:
+        hung = "likely hung: it used all the CPU that it got, and was no better for it. Look at the application"
+        yield f"{hung}. If it is only overloaded, give it less work or a higher cpu-max"
+
+
+def _limits_not_applied(plan: Plan) -> Iterable[str]:
+    """The limits that a workload should have, but that PolicyManager cannot or may not set."""
+    limits = plan.facts.limits
+    lower = {name for name in limits if plan.dry_run and limits[name] < baseline_in_mode(plan.facts, name)}
+    if lower:
+        what = "a lower CPU weight than its baseline" if lower == {WEIGHT} else "less than its baseline"
+        yield f"it has {what}, and is only observed; `piriscale restore {plan.facts.name}` changes that"
+    mode, most, peak = plan.facts.policy.mode, plan.facts.policy.max.memory_limit, plan.facts.memory_peak
+    if mode and most and peak and MEMORY_LIMIT in limits and demand(plan.facts, MEMORY_LIMIT).limit > most:
+        yield f"the maximum of {most}Mi in the mode {mode} is not applied: it has taken up to {peak}Mi"
+    for name, refused in plan.workload.refusals.items():
+        cause = refused.action.cause
+        lasts = refused.times >= ATTENTION_AFTER and refused.reason is not Reason.SUPERSEDED
+        if lasts and cause.type is not CauseType.PERF and not cause.preallocation:
+            wanted = KINDS[name].words(refused.action.target.number(name))
+            yield f"{wanted} ({cause.message}) was refused: {refused.text}"
+
+
+def loans_of(plans: Iterable[Plan], known: Iterable[Loan], now_ms: int) -> tuple[Loan, ...]:
+    """The loans of a node: how far each lender is below its baseline, and for which borrower."""
+    since, loans = {loan.lender: loan.since for loan in known}, []
+    for facts in (plan.facts for plan in plans):
+        baseline = {name: baseline_in_mode(facts, name) for name in ROOMS if name in facts.limits}
+        lent = {name: baseline[name] - facts.limits[name] for name in baseline if facts.mark(name).lent_to}
+        if lent := {name: amount for name, amount in lent.items() if amount > 0}:
+            loan = Loan(
+                lender=facts.name,
+                borrower=facts.mark(next(iter(lent))).lent_to or facts.name,
+                lent=amount_of(lent),
+                had=amount_of(baseline),
+                since=since.get(facts.name, now_ms),
+            )
+            loans.append(loan)
+    return tuple(sorted(loans, key=lambda loan: (loan.since, loan.lender))[:LOANS_MAX])

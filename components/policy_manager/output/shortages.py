@@ -1,0 +1,22 @@
+"""Why a workload gets less than it asks for, in words. The node says who holds the capacity. Pure."""
+
+from components.common.refusal_wording import describe
+from components.policy_manager.inputs.facts import Facts
+from components.policy_manager.inputs.node import Node
+from schemas.limits import ROOMS, Amount
+from schemas.room import Bound
+
+
+def why_no_room(node: Node, facts: Facts, name: str, wanted: int) -> str:
+    """The first words are those of ResourceManager's refusals."""
+    kind, refusal = ROOMS[name], facts.refusal(name)
+    has = max(facts.limits[name], min(wanted - 1, refusal.attainable) if refusal else 0)
+    text = f"needs {kind.show(wanted - has)} {kind.lack}"
+    if refusal is None:
+        return f"{text}, node {node.name} is full"
+    text, capacity = f"{text}, but {describe(refusal)}", node.capacity
+    limited = capacity and kind.room(capacity.allocated) - kind.room(capacity.unlimited_usage or Amount())
+    if refusal.bound == Bound.NODE and capacity and limited and limited > kind.room(capacity.grantable):
+        setting = f"[resource_manager] overcommit = {{ {kind.part} = 2.0 }}"
+        return f"{text}. Their limits exceed the node; allow that with {setting}"
+    return text
