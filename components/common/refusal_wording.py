@@ -31,14 +31,15 @@ def unbound(*, has_real_time: bool | None) -> str:
     return f"{'real-time threads and any ' if has_real_time else ''}containers without a limit"
 
 
-def describe(refusal: InstantRefusal, *, past: bool = False) -> str:
+def describe(refusal: InstantRefusal, *, past: bool = False, node: str | None = None) -> str:
     """Such as "its pod of 128 MiB is full: map holds 64 MiB"."""
     words, (is_, holds) = ROOMS[refusal.limit].words, ("was", "held") if past else ("is", "holds")
     if refusal.bound == Bound.MAXIMUM:
         return f"instant raises end at its maximum of {words(refusal.size)}"
     if refusal.bound == Bound.PROCESSORS:
         return f"{', '.join(refusal.holders)}, which has a higher priority, {is_} short of processors"
-    what = f"its {kind_of_parent(refusal.parent)} of {words(refusal.size)}" if refusal.parent else "the node"
+    what = f"its {kind_of_parent(refusal.parent)} of {words(refusal.size)}" if refusal.parent else None
+    what = what or (f"node {node}" if node else "the node")
     stopped = dict.fromkeys(refusal.stopped or (), " (not running)")
     holders = [
         f"{name}{stopped.get(name, '')} {holds} {words(allocated)}" for name, allocated in refusal.holders.items()

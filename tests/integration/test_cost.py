@@ -9,9 +9,8 @@ import pytest
 from broker.bus import Delivery
 from components.node_agent.observing import reporter
 from components.node_agent.permit import planning, standing
-from components.policy_manager.allocation import claims
-from components.policy_manager.output import messages
-from components.policy_manager.rules import instant
+from components.policy_manager.output import demands
+from components.policy_manager.rules import moves, permit
 from components.policy_manager.state import State
 from components.resource_manager import capacity
 from components.resource_manager.records import WorkloadRecord
@@ -37,9 +36,9 @@ COUNTED = {
     WorkloadRecord.published_fields.fget.__code__: "states compared or published",
     ledger.body_of.__code__: "records stored",
     State.facts.__code__: "facts collected",
-    claims.claim.__code__: "claims on capacity",
-    messages.demand_of.__code__: "plans put into messages",
-    instant.bounds.__code__: "bounds requested",
+    moves.plan_for.__code__: "plans made",
+    demands.demand_of.__code__: "plans put into messages",
+    permit.bounds.__code__: "bounds requested",
     rendering._first.__code__: "values cut one by one",
 }
 BY_THE_CLOCK = (Recommendation, WorkloadHealth)
@@ -108,5 +107,5 @@ def test_one_peak_causes_the_same_work_among_200_services_as_among_20():
 def test_one_peak_causes_the_same_work_however_many_neighbours_are_raised():
     """Each raised service is planned about once a second anyway, so only the moment of the peak is counted."""
     few = work_for_one_peak(20, raised=True, seconds=0.25)
-    assert few.keys() >= {"facts collected", "claims on capacity", "plans put into messages", "bounds requested"}
+    assert few.keys() >= {"facts collected", "plans made", "plans put into messages", "bounds requested"}
     assert work_for_one_peak(200, raised=True, seconds=0.25) == few

@@ -158,26 +158,6 @@ def test_of_a_job_only_its_use_is_told(node):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("undo", "ends_at"), [(True, 100), (False, 400)])
-def test_with_patience_raises_that_do_not_help_stop_and_are_taken_back(node, undo, ends_at):
-    vehicle = node(policy=[{"undo": undo, "patience": 2}])
-    vehicle.latency["app"] = 400
-    vehicle.add("app", 100, needs=4000, **APP)
-    vehicle.wait(100)
-    assert (max(vehicle.changes("app")), vehicle.cpu("app")) == (400, ends_at)
-    assert reasons(vehicle)[-1] is Reason.NO_EFFECT
-
-
-def test_patience_lasts_while_the_queue_grows(node):
-    vehicle = node(policy=[{"patience": 1}])
-    vehicle.add("app", 100, needs=1200, **APP)
-    began = vehicle.seconds
-    for _ in vehicle.run(10):
-        vehicle.latency["app"] = 400 + 600 * (vehicle.seconds - began) if vehicle.slow("app") else 50
-    assert vehicle.changes("app") == [200, 400, 800, 1600]
-
-
-@pytest.mark.thorough
 @pytest.mark.parametrize(("recovers", "gets"), [(False, [400]), (True, [])])
 def test_a_need_that_arose_in_a_pause_is_met_at_its_end_if_it_is_still_there(node, recovers, gets):
     vehicle = node()

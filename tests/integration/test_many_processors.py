@@ -2,12 +2,10 @@
 
 from contextlib import closing
 from dataclasses import replace
-from unittest.mock import patch
 
 import pytest
 
-from components.policy_manager.allocation import reconcile
-from components.policy_manager.allocation.watched_cpu import awaits_watcher
+from components.policy_manager.inputs.record import Episode, Mark
 from schemas.enums import Reason
 from schemas.instant import InstantChange
 from schemas.limits import Amount, Limits
@@ -185,39 +183,9 @@ def test_a_service_that_is_gone_does_not_make_the_chain_compete_with_the_watcher
         media = serve(car, "media", 1000)
         car.wait(3)
         media.load = 9
-        with patch.object(reconcile, "watches", wraps=reconcile.watches) as watches:
-            car.until(lambda: car.plan("media").phase == "SEARCHING", 2)
-        node, now = watches.call_args.args
-        assert node.workloads["media"].record.search and node.workloads["old"].reported is None
-        assert [one.name for one in reconcile.watches(node, now)] == ["media"]
-        node.workloads["old"].record = (record := node.workloads["old"].record).with_accounts(
-            cpu_shares=replace(record.accounts["cpu_limit"], need=9999)
-        )
+        car.until(lambda: car.cpu("media") > 1000, 2)
+        node = car.components[2].state.nodes["hpc-1"]
+        assert node.workloads["old"].reported is None
+        record = node.workloads["old"].record.with_marks(cpu_shares=Mark(limit=1024, need=9999))
+        node.workloads["old"].record = replace(record, episode=Episode(episode_id="old", last_event_at=0))
         assert node.peer_needing_weight(node.workloads["media"]) is None
-
-
-@pytest.mark.parametrize("is_gone", [False, True])
-def test_the_first_raise_is_left_to_the_watcher_unless_a_lender_is_there(is_gone):
-    with closing(QueueVehicle(processors=8, resource_manager={"absent_hold_s": 2})) as car:
-        lender = serve(car, "lender", 1000, lend="true")
-        car.wait(3)
-        lender.load = 2  # after a raise, its record outlives its container
-        car.wait(2)
-        lender.load = 0
-        if is_gone:
-            car.runtime.remove("lender")
-            car.changed()
-        car.wait(5)
-        media = serve(car, "media", 1000, threshold_ms=100, raise_on="lateness")
-        car.wait(10)
-        answers = []
-
-        def noted(node, facts):
-            assert "lender" in node.workloads
-            answers.append(awaits_watcher(node, facts))
-            return answers[-1]
-
-        media.load = 3
-        with patch.object(reconcile, "awaits_watcher", noted):
-            car.until(lambda: car.cpu("media") > 3000, 10)
-        assert answers and answers[0] == is_gone

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from components.common.settings import Settings
-from components.policy_manager.allocation.preallocation import RAISES_AT_ONCE
+from components.node_agent.watcher.law.rest import FILLS_AT_ONCE
 from schemas.allocation import WorkloadDemand
 from schemas.codec import Cleared
 from schemas.enums import CauseType
@@ -480,5 +480,5 @@ def test_only_a_few_raises_for_preallocation_run_at_once(make):
         add(car, name, 50, 128, **ON)
     workloads = car.components[2].state.nodes[NODE].workloads
     at_once = [sum(len(one.actions) for one in workloads.values()) for _ in car.run(3)]
-    assert max(at_once) == RAISES_AT_ONCE < len(names)
+    assert max(at_once) == FILLS_AT_ONCE < len(names)
     assert {car.cpu(name) for name in names} == {200}

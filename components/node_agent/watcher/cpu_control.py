@@ -128,6 +128,7 @@ class CpuControl:
         self._waited = {who: one for who, one in self._waited.items() if now - one[0] < FORGOTTEN_S}
         self._full_at = {part: at for part, at in self._full_at.items() if now - at < RETURN_AFTER_S}
         jobs = [one for one in self._watched.values() if "most_borrowed" in one.member]
+        jobs = [one for one in jobs if CPU in one.member["counts_up_to"]]
         jobs = [one for one in jobs if one.cpu.recent_usage(now) >= SPENT_SHARE * one.cpu.limit]
         for one, more in [(one, self._room(one, now)[0] / len(jobs)) for one in jobs]:
             least = RETURN_SHARE * min(THREAD * len(self._runs_on[one.key]), self._capacity) / len(jobs)

@@ -110,8 +110,8 @@ class Pool:
         return budget.having({key: self.limit(key, budget.name) or limit for key, limit in waiting.items()})
 
     def may_lower(self, state: State, key: str, name: str, now: float) -> bool:
-        """Whether no call and no action is about to change a limit."""
-        return not (is_claimed(state, key, now) or self.proposals.is_urgent(key, name))
+        """Whether no call and no action is about to lower a limit."""
+        return not (is_claimed(state, key, now) or self.proposals.purpose(key, name) == Purpose.ROOM)
 
     def is_from_last_run(self, key: str) -> bool:
         """Whether a memory limit was noted before this run. Podman 5.1 and later restart with that limit."""
@@ -248,7 +248,7 @@ class Pool:
         self.plan, self.cgroups, self._number = plan, cgroups, number
         self.usage.keep_only(cgroups)
         self.refusals.keep_only(cgroups)
-        self.proposals.keep_only(cgroups)
+        self.proposals.follow(cgroups)
 
     # Reading, under the lock.
 

@@ -86,7 +86,7 @@ class RangeControl:
 
     def _serve(self, one: Watched, name: str, now: float) -> Iterator[Report]:
         own = range_of(one.member, name)
-        if self._pool.proposals.purpose(one.key, name) == Purpose.NEED:
+        if self._pool.proposals.purpose(one.key, name) in (Purpose.NEED, Purpose.ROOM):
             return
         if not one.member.get("observed"):
             self._asked_at[name] = now
@@ -170,7 +170,8 @@ class RangeControl:
     def _lend_idle_cpu(self, now: float) -> None:
         pool, usage = self._pool, self._usage
         borrowers = [one for one in self._watched.values() if "most_borrowed" in one.member]
-        self._borrowed_at = {key: at for key, at in self._borrowed_at.items() if now - at < loans.BUSY_PERIOD_S}
+        borrowers = [one for one in borrowers if CPU in one.member["counts_up_to"]]
+        self._borrowed_at = {one.key: self._borrowed_at.get(one.key, -math.inf) for one in borrowers}
         if not (borrowers and usage.is_due(now)):
             return
         counters = {}
@@ -181,7 +182,7 @@ class RangeControl:
         jobs = {one.key: job for one in borrowers if (job := self._job(one))}
         period_s = loans.PERIOD_S if now - self._cpu.short_at >= CALM_S else loans.BUSY_PERIOD_S
         for key, after in loans.loans(jobs, self._parts(jobs)).items():
-            is_due = jobs[key].limit <= jobs[key].floor or now - self._borrowed_at.get(key, -math.inf) >= period_s
+            is_due = jobs[key].limit <= jobs[key].floor or now - self._borrowed_at[key] >= period_s
             if is_due and now - self._cpu.moved_at.get(key, -math.inf) >= loans.BUSY_PERIOD_S:
                 self._borrowed_at[key] = now
                 pool.propose(Change(key, CPU, jobs[key].limit, after), Purpose.LOAN, now)

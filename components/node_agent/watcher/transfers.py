@@ -64,13 +64,15 @@ class Taking:
         if after >= self.budget.allocated[key]:
             return
         if not (taker and self.budget.members[taker].get("observed")):
-            before = pool.limit(key, name) if pool.proposals.is_urgent(key, name) else self.budget.allocated[key]
-            done = pool.move(
-                self._state, Change(key, name, before or after, after), Purpose.ROOM, self._now, taker
-            )
-            if not (done or pool.proposals.is_urgent(key, name)):
-                return
-            self.changes += done
+            before = self.budget.allocated[key]
+            if pool.proposals.is_urgent(key, name):  # a raise that is only proposed is the first to go
+                before = pool.limit(key, name) or after
+                pool.proposals.end(key, name)
+            if after < before:
+                done = pool.move(self._state, Change(key, name, before, after), Purpose.ROOM, self._now, taker)
+                if not (done or pool.proposals.is_urgent(key, name)):
+                    return
+                self.changes += done
         self.budget = self.budget.having({key: after})
 
 
@@ -154,7 +156,7 @@ def give_cpu(
         # Nobody waits for a job, and a written raise could only tempt it to use what a service needs next.
         by_action = is_need or member.get("cpu_role") == "job" or range_of(member, CPU).get("proposes")
         budget = pool.planned(state, CPU, key, now)
-        if by_action and not is_need and not pool.may_lower(state, key, CPU, now):
+        if by_action and not is_need and (is_claimed(state, key, now) or pool.proposals.is_urgent(key, CPU)):
             return []
         own = before if pool.proposals.is_urgent(key, CPU) else _own_cpu(state, key, before, budget.allocated[key])
         taking = Taking(pool, state, budget.having({key: own}), lambda _key: None, now)

@@ -31,6 +31,9 @@ FOREIGN_S: Final = 15.0
 """ActionController reports on an open action at least this often."""
 
 
+_BEFORE_GRANT: Final = (Phase.ACCEPTED, Phase.VALIDATING, Phase.WAITING)
+
+
 def on_event(state: State, event: PerfEvent, work: Work) -> None:
     """Update the workload's need. The reconciler answers an event that asks for more; others are answered here."""
     workload = state.known(event.node, event.workload_id)
@@ -83,6 +86,8 @@ def on_status(state: State, status: ScalingStatus, work: Work) -> None:
         if not action.dry_run:
             _on_action_ended(facts, workload, action, status, work)
             _answer(state, facts, workload, action, status, work)
+    elif action is not None and action.keeps_room and status.phase not in _BEFORE_GRANT:
+        workload.granted = action.action_id
     elif action is None and status.cause.type in (CauseType.CLI, CauseType.EXTERNAL) and not status.dry_run:
         _on_manual_action(workload, status, work)
     else:

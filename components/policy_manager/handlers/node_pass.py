@@ -22,6 +22,7 @@ from components.policy_manager.rules import (
     leak,
     peaks,
     preallocation,
+    ranges,
     startup,
     starvation,
     verdict,
@@ -38,7 +39,14 @@ from schemas.scaling import NodeLoans, ScalingAction
 
 SILENT_REPEATS: Final = 3
 """An open episode repeats its event. It counts as ended when this many repetitions are missing."""
-_RULES: Final = (startup.end_if_due, preallocation.mark_raises, giving_up.reconsider, peaks.remember, leak.judge)
+_RULES: Final = (
+    startup.end_if_due,
+    ranges.mark_floors,
+    preallocation.mark_raises,
+    giving_up.reconsider,
+    peaks.remember,
+    leak.judge,
+)
 """The rules that update a record for new samples and for the passing of time. They run in this order."""
 
 

@@ -167,6 +167,7 @@ def _bounds(
         state.pauses,
         comes_second(workload),
         may_write,
+        workload.awaits_room,
         asks,
     )
     if known is not None and known.terms == terms and (present == known.state or workload.foreign):

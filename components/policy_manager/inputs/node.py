@@ -95,7 +95,7 @@ class Node:
         }
 
     def refusal(self, workload: Workload, now: float, name: str) -> InstantRefusal | None:
-        """What the agent says stops a limit, unless the limit has passed that since. Its maximum is known here."""
+        """What the agent says stops a limit, unless the limit has passed that since. Its maximum is left out."""
         status, episode = self.answer, workload.record.episode
         listed = [*(status.refusals or ()), *(status.blocked or ())] if status else []
         listed += (

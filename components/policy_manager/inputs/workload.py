@@ -110,6 +110,8 @@ class Workload:
     """The entries of `depends_on` that name no workload of the node."""
     diagnoses: tuple[Diagnosis, ...] | None = None
     """The bottlenecks that the last plan found."""
+    granted: str = ""
+    """The id of its last action that ResourceManager has granted."""
     asked_at: float | None = None
     """Since when the node has been asked for room; None: it is not."""
     obstacles: dict[str, InstantRefusal] = field(default_factory=dict)
@@ -284,6 +286,11 @@ class Workload:
             and reported.at <= record.ended_at
         )
         return lags and now - record.ended_at < BEHIND_S
+
+    @property
+    def awaits_room(self) -> bool:
+        """Whether an action of its own may still have to wait for capacity."""
+        return any(one.keeps_room and key != self.granted for key, one in self.actions.items())
 
     def raises(self, name: str) -> int:
         """The target of an open action that raises this limit; 0: there is none."""

@@ -14,7 +14,7 @@ def why_no_room(node: Node, facts: Facts, name: str, wanted: int) -> str:
     text = f"needs {kind.show(wanted - has)} {kind.lack}"
     if refusal is None:
         return f"{text}, node {node.name} is full"
-    text, capacity = f"{text}, but {describe(refusal)}", node.capacity
+    text, capacity = f"{text}, {describe(refusal, node=node.name)}", node.capacity
     limited = capacity and kind.room(capacity.allocated) - kind.room(capacity.unlimited_usage or Amount())
     if refusal.bound == Bound.NODE and capacity and limited and limited > kind.room(capacity.grantable):
         setting = f"[resource_manager] overcommit = {{ {kind.part} = 2.0 }}"

@@ -5,7 +5,7 @@ whenever that holds its container back.
 
 1. A service with a threshold is left alone while it meets it. MonitoringServer says when it is late.
 2. An event that finds a limit too low asks for that limit times `factor`, and gets an action. That action is the
-   record which the verdict judges. Once it is sent, or has found no room, the maximum is open.
+   record which the verdict judges. Once it is granted, or has found no room, the maximum is open.
 3. The maximum stays open while the service keeps a raise, so that it is late once and not twice. It closes if the
    service is in time while it is still saturated. With `raise_on = "throttling"` or with preallocation, it is
    always open. That of a job is open only during its episode.
@@ -35,7 +35,7 @@ from schemas.performance import PerfEvent
 class Decision(NamedTuple):
     """What an event leads to.
 
-    If `record.pending_event_id` names the event, an action or the node's answer follows. Otherwise no action is needed, and
+    If `record.pending_event_id` names the event, `moves.py` answers it. Otherwise no action is needed, and
     `reason` and `message` are the event's outcome.
     """
 
@@ -46,8 +46,11 @@ class Decision(NamedTuple):
     """With AT_MAXIMUM: what keeps the limits that are short from rising."""
 
 
-def maximum_is_open(facts: Facts, *, by_throttling: bool) -> bool:
-    """Whether the node may raise a CPU limit without an event (rules 1 to 3). `by_throttling`: it needs none."""
+def maximum_is_open(facts: Facts, *, by_throttling: bool, awaits_room: bool = False) -> bool:
+    """Whether the node may raise a CPU limit without an event (rules 1 to 3).
+
+    `by_throttling`: it needs no event. `awaits_room`: its action has not been granted yet.
+    """
     record, episode = facts.record, facts.episode
     if CPU_LIMIT not in facts.limits or facts.boosted or facts.has_loan or CPU_LIMIT in episode.given_up:
         return False
@@ -57,9 +60,8 @@ def maximum_is_open(facts: Facts, *, by_throttling: bool) -> bool:
     # A service that polls is saturated at any limit, although it is in time.
     polls = facts.usage.cpu.relieved_at < min(record.recovered_at, facts.usage.cpu.saturated_at)
     keeps_raise = facts.service and facts.was_raised and record.useless_until != UNTIL_NEXT_RAISE and not polls
-    return (
-        (has_asked and record.pending_event_id is None) or keeps_raise or (has_asked and facts.was_raised)
-    ) and not facts.waits_for_metric
+    is_first = not facts.was_raised and (awaits_room or record.pending_event_id is not None)
+    return ((has_asked and not is_first) or keeps_raise) and not facts.waits_for_metric
 
 
 def decide(facts: Facts, event: PerfEvent, *, raising: str | None = None) -> Decision:  # noqa: C901
@@ -152,7 +154,7 @@ def _left_to_others(facts: Facts, event: PerfEvent, short: Mapping[str, Finding]
         most = ceiling(facts, CPU_LIMIT)
         bound = most.bound if facts.limits[CPU_LIMIT] >= most.limit else Bound.IDLE_CPU
         left[CPU_LIMIT] = Decision(record, Reason.AT_MAXIMUM, BORROWS, frozenset({bound}))
-    elif CPU_LIMIT in short and facts.node_moves_cpu and _is_left_to_watcher(facts, event):
+    elif CPU_LIMIT in short and facts.node_moves_cpu and facts.service and _is_left_to_watcher(facts, event):
         left[CPU_LIMIT] = Decision(
             record, Reason.COOLDOWN, f"{short[CPU_LIMIT].text}; its agent is moving that limit"
         )

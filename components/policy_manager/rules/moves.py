@@ -53,11 +53,8 @@ def _move(node: Node, plan: Plan, name: str, proposal: Proposal | None, *, may_r
     is_settled = not (plan.workload.reported and plan.workload.reported.is_changing)
     if name == WEIGHT:
         return _as_move(facts, name, weights.weight(facts)) if is_settled or facts.need(name) else None
-    if (
-        is_settled
-        and (most := cap(facts, name))
-        and most.limit >= facts.need(name) * (most.cause is not CauseType.MODE)
-    ):
+    most = cap(facts, name) if is_settled else None
+    if most and (most.cause is CauseType.MODE or not facts.need(name)):
         return _as_move(facts, name, most) if _has_ended_for_good(plan, most) else None
     if may_rise and (wanted := _wanted(facts, name, with_floor=is_settled)):
         return _raise(node, plan, name, wanted, proposal)

@@ -37,7 +37,8 @@ def bounds(workload: Workload, facts: Facts, asks: Mapping[str, Ask], *, may_wri
     is_left_alone = policy.observe or facts.paused is not None or facts.episode.gave_up.spins
     proposes = is_left_alone or not policy.instant
     is_open = {
-        CPU_LIMIT: not is_left_alone and maximum_is_open(facts, by_throttling=workload.raised_on_throttling),
+        CPU_LIMIT: not is_left_alone
+        and maximum_is_open(facts, by_throttling=workload.raised_on_throttling, awaits_room=workload.awaits_room),
         MEMORY_LIMIT: not proposes and workload.watches_memory,
     }
     most = {name: ceiling(facts, name).limit for name in is_open if is_open[name] and name in facts.limits}
@@ -99,7 +100,7 @@ def _takes_part(workload: Workload, facts: Facts, name: str, may_rise: bool) -> 
     if may_rise or facts.policy.observe:
         return may_rise
     if name == CPU_LIMIT and facts.has_loan:
-        return facts.borrows and facts.paused is None
+        return facts.paused is None
     has_extra = KINDS[name].exceeds(facts.limits[name], floor(facts, name).limit)
     # A workload that has given its raise keeps its rank, or the permit would change with each move.
     has_given = name == CPU_LIMIT and facts.mark(name).earned > 0 and facts.paused is None
@@ -117,7 +118,7 @@ def _range(workload: Workload, facts: Facts, name: str, ask: Ask | None) -> dict
     if lent := lending.lowest(facts, name):
         found |= {"lowest": lent, "lowest_for": policy.priority}
     keeps_raise = not policy.reclaim or facts.paused is not None
-    if keeps_raise and not (name == CPU_LIMIT and facts.borrows):
+    if keeps_raise and not (name == CPU_LIMIT and facts.has_loan):
         is_preallocated = facts.has_preallocation(name) and not facts.is_raised(name)
         is_lent = lent and facts.limits[name] <= least
         if not (is_preallocated or is_lent):
@@ -127,7 +128,7 @@ def _range(workload: Workload, facts: Facts, name: str, ask: Ask | None) -> dict
 
 def _cpu(facts: Facts, fields: dict[str, Any], *, is_second: bool) -> tuple[CpuBounds, int | None]:
     least = fields.pop("floor")
-    if facts.borrows and not facts.policy.observe:
+    if facts.has_loan and not facts.policy.observe:
         return CpuBounds(job=True, most_borrowed=ceiling(facts, CPU_LIMIT).limit), least
     return CpuBounds(
         job=is_second or not facts.service, restore_after_s=returns_after_s(facts, CPU_LIMIT), **fields

@@ -5,12 +5,13 @@ Each is the largest or the smallest of some named parts. The name of that part i
 
 import math
 from collections.abc import Iterator
+from dataclasses import replace
 from enum import StrEnum
 from typing import Final, NamedTuple
 
 from components.common.first_run import default_memory_max
 from components.policy_manager.inputs.facts import Facts
-from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT
+from components.policy_manager.inputs.record import CPU_LIMIT, MEMORY_LIMIT, WEIGHT, Record
 from components.policy_manager.measurement import tuning
 from schemas.diagnosis import Bottleneck
 from schemas.enums import CauseType
@@ -77,6 +78,16 @@ def floor(facts: Facts, name: str, *, with_boost: bool = True) -> Part:
 def baseline_in_mode(facts: Facts, name: str) -> int:
     """The floor without a start-up boost."""
     return floor(facts, name, with_boost=False).limit
+
+
+def mark_floors(facts: Facts) -> Record:
+    """The record in which a raise that has returned to a higher floor ends together with that floor."""
+    marks = {}
+    for name in (name for name, mark in facts.record.marks.items() if name in facts.limits and mark.earned):
+        mark, least = facts.mark(name), floor(facts, name)
+        if mark.earned == least.limit > facts.baseline(name) and mark.cause is CauseType.RESTORE:
+            marks[name] = replace(mark, cause=least.cause, earned=facts.baseline(name))
+    return facts.record.with_marks(**marks) if marks else facts.record
 
 
 def _why_baseline(facts: Facts, name: str) -> tuple[CauseType, str]:

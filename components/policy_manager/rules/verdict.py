@@ -52,7 +52,7 @@ That verdict may have rested on too few samples to show how noisy the metric is.
 """
 START_KNOWN_S: Final = 1.0
 """The start of a run is known this exactly."""
-STEADY_S: Final = 5.0
+STEADY_S: Final = 20.0
 """A memory raise was needless if the usage stays steady and below the earlier limit for this long."""
 RESTARTED: Final = "it was restarted in between"
 _IF_IT_POLLS: Final = " (if it polls, it takes all that it gets: give it a cpu-max)"
@@ -423,7 +423,8 @@ def _was_needed(facts: Facts, result: Result) -> bool | None:
     peak = max(facts.usage.memory.since(first.before.at) or 0, facts.usage.cache_need)
     if not first.before.is_usage or facts.high_memory_is_short or max(peak, _safe_memory(facts)) > earlier:
         return True
-    return False if facts.now - max(facts.usage.grew_at, first.at) >= STEADY_S else None
+    is_steady = facts.now - max(facts.usage.grew_at, first.at) >= STEADY_S and not facts.memory_floor.rising
+    return False if is_steady else None
 
 
 def _safe_memory(facts: Facts) -> int:

@@ -222,7 +222,7 @@ def _allowed(
     is_owners = cpu is not None and (cpu.manual or record.desired_limits.cpu_limit is None)
     if asked.least_cpu and cpu and is_owners and cpu.value > asked.least_cpu:
         changes["least_cpu"] = cpu.value
-    if asked.cpu and not (may_move_cpu and (asked.cpu.most_borrowed is None) == (record.borrows_above is None)):
+    if asked.cpu and not (may_move_cpu and (asked.cpu.most_borrowed or record.borrows_above is None)):
         changes |= {"cpu": None, "least_cpu": None}
     granted = asked.model_copy(update=changes) if changes else asked
     return granted if most or granted.cpu or granted.memory else None

@@ -16,8 +16,8 @@ are full. `cpu_meter.py` finds that out. The permit has each container's floor a
 5. A service that only waits gets no higher limit. Background jobs give all the same, until a fifth of the
    processors is idle. The other lower ranks follow if it never gets to sleep. The background jobs also give for a
    raise, since they have borrowed the CPU that counts as free. What they gave comes back gradually.
-6. A job is raised in the same way, at a rank below the services of its priority. It gets nothing from or beside a
-   higher rank that was short within the last seconds.
+6. A job is raised in the same way, at a rank below the services of its priority. Each step is an action, so it
+   takes none that is small. It gets nothing while a higher rank was short within the last seconds.
 7. Nothing else moves CPU that is in use. So when all demands fit, the limits come to rest.
 
 The lowest priority gives first, and among equals the one with the most to give.
@@ -38,6 +38,8 @@ SMALLEST_CHANGE: Final = 2 * STEP[CPU]
 """The control plane takes two limits for the same if they differ by less."""
 BURST_MARGIN: Final = 2.0
 """Against a mere burst, a neighbour keeps this multiple of its own largest one. With less, they would trade."""
+SERVICE_SLACK: Final = 0.375
+"""Against a job, a service keeps this share more than it uses. Its usage then shows no shortage."""
 DRAIN_FACTOR: Final = 1.25
 """A lasting queue gets this multiple of the demand that it has shown, so that it also drains."""
 WAITING_SHARE: Final = 0.15
@@ -79,7 +81,8 @@ def transfer(
     """Apply the law for a container that its limit holds back."""
     step, is_long = smallest_worthwhile_limit(taker.limit), short.throttled_s >= LASTS_S
     usable = min(offered, short.reach) if short.limit + SMALLEST_CHANGE <= short.reach else offered
-    smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long else step)
+    is_job = taker.role == "job"
+    smallest = min(usable, taker.limit + SMALLEST_CHANGE if is_long and not is_job else step)
 
     def unused(other: Party, target: int) -> int:  # rule 2
         if other.usage is None:
@@ -89,7 +92,8 @@ def transfer(
         is_burst = not short.has_queue or (takes_back and short.throttled_s < LONGEST_BURST_S)
         is_burst &= not short.is_guess
         bursts = min(BURST_MARGIN * other.usage.busiest_of_minute, _even(other, taker, target)) if is_burst else 0
-        slack = max(WORTH * other.usage.mean, target - short.usage)
+        share = SERVICE_SLACK if is_job and other.role == "service" else WORTH
+        slack = max(share * other.usage.mean, target - short.usage)
         keeps = math.ceil(max(other.usage.mean + slack, other.usage.busiest, bursts))
         has_won = other.usage.was_throttled and other.priority > taker.priority
         return other.limit if has_won and not is_worth(CPU, keeps, other.limit) else max(other.floor, keeps)
@@ -116,7 +120,7 @@ def transfer(
         (not short.is_guess and any(one.lowest for one in neighbours.values()), of_lenders, usable, usable),
         (not short.is_guess, of_jobs, usable, usable),
         (short.lasts, of_lower_ranks, step, needed),
-        (is_long, of_equals, step, step),
+        (is_long, of_equals, step, usable if is_job else step),
     ):
         if applies and limit < min(enough, usable):
             rules += (rule,)

@@ -43,10 +43,11 @@ class Proposals:
             if now - at >= STANDS_S or limit(*key) != proposal["before"]:
                 self.end(*key)
 
-    def keep_only(self, container_ids: Collection[str]) -> None:
-        """Withdraw those of all other containers."""
-        for key in [key for key in self._standing if key[0] not in container_ids]:
-            self.end(*key)
+    def follow(self, container_ids: Collection[str]) -> None:
+        """Take a new plan with these members. It may have room for a need that has found none so far."""
+        for key, (_, proposal) in list(self._standing.items()):
+            if key[0] not in container_ids or proposal["after"] == proposal["before"]:
+                self.end(*key)
 
     def purpose(self, key: str, name: str) -> str | None:
         """What the proposal for a limit is for; None: there is none."""
@@ -54,7 +55,8 @@ class Proposals:
 
     def is_urgent(self, key: str, name: str) -> bool:
         """Whether somebody waits for an action on this limit. Any other proposal gives way to a new decision."""
-        return self.purpose(key, name) in _URGENT
+        found = self._standing.get((key, name))
+        return found is not None and found[1]["purpose"] in _URGENT and found[1]["after"] != found[1]["before"]
 
     def limits(self, name: str, *purposes: Purpose) -> Amounts:
         """The limits that these proposals lead to. By default, those for which somebody waits."""

@@ -87,7 +87,7 @@ def offers(budget: Budget, taker: str, holders: Mapping[str, Holder]) -> Iterato
 
 
 def target(budget: Budget, key: str) -> int:
-    """A container's `rest`. It stays below the limit of its pod, or it would look like a member without a limit."""
+    """A container's `rest`. At the limit of its pod, it would look like a member without a limit of its own."""
     member = budget.members[key]
     parents = (limits[budget.name] - 1 for limits in member["parents"].values() if budget.name in limits)
     return min([range_of(member, budget.name)["rest"], *parents])

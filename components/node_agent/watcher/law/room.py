@@ -1,7 +1,7 @@
 """Who gives when a limit does not fit, for all but a CPU limit that holds its container back. Pure.
 
-1. Unused raises go first, the largest first. For a baseline or a floor, preallocation goes before those, in the
-   reverse order in which it was handed out.
+1. Unused raises go first, the largest first. For a baseline or a floor, a loan that has ended goes before
+   those, and then preallocation, in the reverse order in which it was handed out.
 2. Then lenders give the unused part of their baselines, to the same or a higher priority.
 3. For a baseline, a floor or a manual action, CPU that is in use follows, from the lowest rank up. Memory that is
    in use is never taken.
@@ -64,6 +64,7 @@ def offers(name: str, holders: Mapping[str, Holder], rank: int) -> Iterator[Offe
     """Who gives to a container of this rank, in order."""
     by_rank = sorted(holders.items(), key=lambda one: (one[1].member["priority"], _is_service(one[1].member)))
     if rank >= BASELINE_RANK:
+        yield from ((key, one.floor) for key, one in by_rank if name == CPU and _has_ended_loan(one.member))
         resting = (one for one in holders.items() if range_of(one[1].member, name).get("rest", 0) > one[1].floor)
         for key, one in sorted(resting, key=lambda one: turn(one[1].member), reverse=True):
             yield key, one.unused_above
@@ -86,3 +87,7 @@ def given(budget: Budget, taker: str | None, more: int, offer: Offer) -> int | N
 
 def _is_service(member: Member) -> bool:
     return member.get("cpu_role") == "service"
+
+
+def _has_ended_loan(member: Member) -> bool:
+    return "most_borrowed" in member and CPU not in member["counts_up_to"]
